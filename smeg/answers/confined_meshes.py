@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from smeg.commands.members import MemberRow
 from smeg.config.configuration import Config
 from smeg.documents.endpoints import Endpoint, is_private, may_be_public_ipv4, parse_endpoint
+from smeg.ports import in_words, inviter_ports
 
 
 def confinement(mesh: str, members: Sequence[MemberRow], config: Config) -> tuple[str, str] | None:
@@ -39,8 +40,9 @@ def _is_reached_at_public_address(member: MemberRow) -> bool:
 
 
 def _hint(tunnel: Endpoint, config: Config) -> str:
+    ports = in_words(inviter_ports(config.gossip_port, tunnel.port))
     return (
-        f"to use the mesh from other networks, have the router forward TCP ports {config.gossip_port} and "
-        f"{tunnel.port} and UDP port {tunnel.port} to a machine that stays, and run `smeg-cli up --public-endpoint "
-        "HOST` there, with the router's public address or name; or add a server that has a public address"
+        f"to use the mesh from other networks, have the router forward {ports} to a machine that stays, and run "
+        "`smeg-cli up --public-endpoint HOST` there, with the router's public address or name; or add a server that "
+        "has a public address"
     )

@@ -19,6 +19,7 @@ from smeg.errors import Problem
 from smeg.messages import DialledEndpoint, DialResult
 from smeg.model.members import Members
 from smeg.model.route_policy import RoutePolicy
+from smeg.ports import in_words, inviter_ports
 from smeg.problems.host import NO_DEFAULT_ROUTE
 from smeg.problems.tunnels import ALONE, NO_PEER, ONLY_CLIENTS
 from smeg.replacing import replace
@@ -130,13 +131,14 @@ def _remedy(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) 
     remedy, endpoint, record = _REMEDIES[first.result], first.endpoint, table[first.peer].record
     if first.result in (DialResult.NO_ANSWER, DialResult.OTHER_NETWORK):
         remedy, endpoint = _remedy_for_silence(record, dialled)
+    tunnel_port = record.wireguard[0].port if record.wireguard else DEFAULT_WIREGUARD_PORT
     hint = NO_PEER.hint(
         remedy,
         name=record.name,
         mesh=view.id[:SHORT_ID_LENGTH],
         host=first.address or first.endpoint.host,
         port=endpoint.port,
-        tunnel_port=record.wireguard[0].port if record.wireguard else DEFAULT_WIREGUARD_PORT,
+        ports=in_words(inviter_ports(endpoint.port, tunnel_port)),
     )
     if first.address and is_host_name(first.endpoint.host) and first.result in _FROM_A_WRONG_ADDRESS:
         return NO_PEER.hint("old_address", name=record.name, address=first.address, host=first.endpoint.host, then=hint)

@@ -10,9 +10,7 @@ from msgspec import Struct, field
 from smeg.commands.meshes import PortTest
 from smeg.commands.node import Rights
 from smeg.errors import Problem
-
-Port = tuple[str, int]
-"""`tcp` or `udp`, and the port number."""
+from smeg.ports import Port as Port
 
 
 class State(StrEnum):
@@ -65,6 +63,8 @@ class DaemonFacts(Struct, frozen=True):
     """The versions of the processes of wireguard-go that run its interfaces."""
     confined: tuple[tuple[str, str], ...] = ()
     """A message and a hint for each mesh that works only in one private network."""
+    without_codes: frozenset[str] = frozenset()
+    """The interfaces of the meshes in which it is no admin, and so serves no short codes."""
 
 
 class MeshTest(Struct, frozen=True):

@@ -13,6 +13,7 @@ from smeg.answers.findings import Facts, Finding, Firewall, MeshTest, Port, Stat
 from smeg.answers.wording import with_and
 from smeg.config.configuration import Config
 from smeg.documents.endpoints import is_private
+from smeg.ports import in_words, peer_ports
 
 OPEN_UPSTREAM = (
     "no firewall on this host drops it, so open the port at the router, or in the cloud's firewall for this host"
@@ -34,16 +35,17 @@ class _Result(NamedTuple):
     reached: list[str]
     """The members whose packets arrived."""
     missed: list[str]
+    is_doubtful: bool = False
+    """Whether only members have missed this UDP port that may be unable to send UDP."""
 
 
 def own_ports(facts: Facts, config: Config) -> list[Port]:
     """The ports of this host that other hosts have to reach."""
     daemon = facts.daemon
-    gossip = _gossip_port(facts, config)
-    tunnels = {port for _, port in daemon.tunnels if port} if daemon is not None else set()
-    found = [("tcp", gossip)] if gossip else []
-    found += [("tcp", facts.code_port)] if facts.code_port else []
-    return [*found, *(("udp", port) for port in sorted(tunnels or {config.wireguard_port}))]
+    tunnels = {name: port for name, port in daemon.tunnels if port} if daemon is not None else {}
+    tunnels = tunnels or {"": config.wireguard_port}
+    codes = [port for name, port in tunnels.items() if daemon is None or name not in daemon.without_codes]
+    return peer_ports(_gossip_port(facts, config), tunnels.values(), [*codes, facts.code_port])
 
 
 def ports_found_closed(facts: Facts, config: Config) -> set[Port]:
@@ -52,7 +54,7 @@ def ports_found_closed(facts: Facts, config: Config) -> set[Port]:
     if _nobody_answers(facts):
         return set(own_ports(facts, config))
     found = [each for test in facts.tests for each in _results(test, facts, config)]
-    return {port for port, _, reached, missed in found if port is not None and missed and not reached}
+    return {each.port for each in found if each.port is not None and each.missed and not each.reached}
 
 
 def check_ports(facts: Facts, config: Config) -> Iterator[Finding]:
@@ -60,6 +62,8 @@ def check_ports(facts: Facts, config: Config) -> Iterator[Finding]:
     # Behind a router that translates addresses, members can test pings, but do not know which address to dial.
     if not any("tcp" in result or config.is_client for test in facts.tests for result in test.results):
         findings.append(_NO_PORT_NEEDED if _only_dials_out(facts, config) else _untested_finding(facts, config))
+    elif all(finding.state is State.GOOD for finding in findings):
+        findings += _code_findings(facts, config)
     yield from dict.fromkeys([*findings, *_outgoing_findings(facts)])
 
 
@@ -114,6 +118,8 @@ def _results(test: MeshTest, facts: Facts, config: Config) -> Iterator[_Result]:
         missed = [result["member"] for result in test.results if result.get(field) is False]
         if reached or missed:
             yield _Result(port, label, reached, missed)
+        elif doubtful := [result["member"] for result in test.results if result.get(field, False) is None]:
+            yield _Result(port, label, [], doubtful, is_doubtful=True)
 
 
 def _gossip_port(facts: Facts, config: Config) -> int:
@@ -125,20 +131,25 @@ def _test_findings(test: MeshTest, facts: Facts, config: Config) -> Iterator[Fin
     if _needs_no_port(test, facts, config):
         yield _NO_PORT_NEEDED
     good: list[str] = []
-    for port, label, reached, missed in _results(test, facts, config):
+    for port, label, reached, missed, is_doubtful in _results(test, facts, config):
         if not missed:
             good.append(label)
             continue
         message = f"packets from {with_and(missed)} to {label} of this host did not arrive"
         message += f", but those from {with_and(reached)} did" if reached else ""
-        message += ", so this node can only be a client" if client and port is not None and not reached else ""
+        if is_doubtful:
+            message += f", but the network of {with_and(missed)} may block UDP"
+        elif client and port is not None and not reached:
+            message += ", so this node can only be a client"
         names = [firewall.name for firewall in facts.firewalls]
         message += f"; active here: {with_and(names)}" if names else ""
         state = State.WARNING if reached or client or port is None else State.WRONG
-        if port is None and not names and facts.daemon is not None and facts.daemon.problems:
+        if is_doubtful:
+            state = State.WARNING if names else State.UNKNOWN
+        elif port is None and not names and facts.daemon is not None and facts.daemon.problems:
             # Pings need a tunnel, and the daemon's problem may be the reason why there is none.
             state = State.UNKNOWN
-        yield Finding("firewall", state, message, _how_to_open(facts, port, test.interface))
+        yield Finding("firewall", state, message, _how_to_open(facts, config, port, test.interface))
     if good:
         members = with_and([result["member"] for result in test.results])
         yield Finding("firewall", State.GOOD, f"{members} reached {with_and(good)} of this host")
@@ -147,16 +158,44 @@ def _test_findings(test: MeshTest, facts: Facts, config: Config) -> Iterator[Fin
         yield Finding("firewall", State.UNKNOWN, message, "upgrade smegmesh there")
 
 
-def _how_to_open(facts: Facts, port: Port | None, interface: str) -> str:
-    found = {
-        firewall.name: firewall.ports.get(port, ()) if port is not None else firewall.pings.get(interface, ())
-        for firewall in facts.firewalls
-    }
+def _unreached_ports(facts: Facts, config: Config) -> list[Port]:
+    """The own ports at which no member's test has arrived. Members never test the ports for short codes."""
+    reached = {each.port for test in facts.tests for each in _results(test, facts, config) if each.reached}
+    return [port for port in own_ports(facts, config) if port not in reached]
+
+
+def _code_findings(facts: Facts, config: Config) -> Iterator[Finding]:
+    """A closed port for short codes is no fault, because tokens and `add` work without it."""
+    if config.is_client or _only_dials_out(facts, config):
+        return
+    unreached = _unreached_ports(facts, config)
+    for firewall in _blocking_firewalls(facts):
+        ports = [port for port in unreached if port[0] == "tcp" and firewall.ports.get(port)]
+        if commands := [command for port in ports for command in firewall.ports[port]]:
+            message = f"{firewall.name} shows no rule for {in_words(ports)}, which only short codes need"
+            yield Finding(
+                "firewall", State.GOOD, _with_commands(f"{message}; allow it with", commands, [firewall.name])
+            )
+
+
+def _how_to_open(facts: Facts, config: Config, port: Port | None, interface: str) -> str:
+    """The advice for a closed port covers all ports that may be closed, so that one fix is enough."""
+    if port is None:
+        found = {each.name: list(each.pings.get(interface, ())) for each in facts.firewalls}
+    else:
+        ports = [port, *_unreached_ports(facts, config)]
+        found = {
+            each.name: [command for one in ports for command in each.ports.get(one, ())]
+            for each in facts.firewalls
+            if each.ports.get(port)
+        }
     if commands := [command for each in found.values() for command in each]:
         return _with_commands("let it in with", commands, [name for name, each in found.items() if each])
     if facts.firewall_errors:
         return f"run this as root, to see the firewall of this host ({facts.firewall_errors[0]})"
-    return OPEN_UPSTREAM if port is not None else "`smeg-cli status` shows whether the tunnels work"
+    if port is None:
+        return "`smeg-cli status` shows whether the tunnels work"
+    return f"{OPEN_UPSTREAM}; this host needs {in_words(own_ports(facts, config))}"
 
 
 def _untested_finding(facts: Facts, config: Config) -> Finding:

@@ -51,14 +51,14 @@ from smeg.model.load_sharing import MAX_WEIGHT
 from smeg.model.route_policy import PrefixRule
 from smeg.model.shares import MAX_SHARES
 from smeg.notation import size
+from smeg.ports import DEFAULT_GOSSIP_PORT as DEFAULT_GOSSIP_PORT
+from smeg.ports import DEFAULT_WIREGUARD_PORT as DEFAULT_WIREGUARD_PORT
 from smeg.replacing import replace
 
 MAX_TEXT = 64 * 1024
 """Characters of a configuration file."""
-DEFAULT_GOSSIP_PORT = 51800
 WEB_PORTS = (80, 443)
 """A peer takes one of these as its gossip port if members are in networks that allow nothing else."""
-DEFAULT_WIREGUARD_PORT = 51820
 MIN_MTU = 1280
 MAX_MTU = 9000
 MAX_PUBLIC_ENDPOINTS = 8

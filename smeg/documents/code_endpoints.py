@@ -9,8 +9,9 @@ member, all of them are expected to be shifted by the same amount.
 from __future__ import annotations
 
 from smeg.documents.endpoints import Endpoint
+from smeg.ports import DEFAULT_WIREGUARD_PORT
 
-WIREGUARD_PORT = 51820
+WIREGUARD_PORT = DEFAULT_WIREGUARD_PORT
 """The WireGuard port of a member whose configuration names no other."""
 
 

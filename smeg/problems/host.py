@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from smeg.ports import in_words, inviter_ports
 from smeg.problems import exits, tunnels
 from smeg.problems.kind import Gravity, ProblemKind
 from smeg.problems.nftables import NFT_REMEDIES
@@ -189,7 +190,7 @@ NO_PORT_MAPPING = ProblemKind(
     "no-port-mapping",
     Gravity.PROBLEM,
     "`portMapping` is on, but the router has opened no usable port.",
-    "turn on PCP or UPnP in the router; or forward the ports there (by default TCP 51800, TCP 51820 and UDP 51820), "
+    f"turn on PCP or UPnP in the router; or forward the ports there (by default {in_words(inviter_ports())}), "
     "set publicEndpoint, and leave portMapping out",
     useless="leave portMapping out",
 )

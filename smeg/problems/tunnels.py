@@ -41,8 +41,8 @@ NO_PEER = ProblemKind(
     no_handshake="smeg-node on {name} may hang or be overloaded: run `smeg-cli status` there. If this network has a "
     "login page, log in",
     private="if this host is in the network of {name}, check that {name} is on and lets in TCP port {port}. From other "
-    "networks, {name} needs a public address: in its router, forward TCP ports {port} and {tunnel_port} and UDP port "
-    "{tunnel_port} to it; then run `smeg-cli up --public-endpoint HOST` there, and here the command that it prints. "
+    "networks, {name} needs a public address: in its router, forward {ports} to it; then run "
+    "`smeg-cli up --public-endpoint HOST` there, and here the command that it prints. "
     f"If {{name}} only has a new address, {_NEW_CODE}",
     moved="run `smeg-cli up` on an admin's machine, and on another member the command that it prints; or give this "
     "host its old address back",

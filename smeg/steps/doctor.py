@@ -19,7 +19,6 @@ from smeg.commands.members import MEMBERS, MemberList, MemberRow
 from smeg.commands.meshes import TEST_PORTS
 from smeg.commands.node import STATUS
 from smeg.config.configuration import Config
-from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.documents.endpoints import may_be_public_ipv4, parse_endpoint
 from smeg.edges.firewalls.firewall_advice import active_firewalls
 from smeg.edges.host_facts import facts as host_facts
@@ -27,8 +26,10 @@ from smeg.edges.system.commands import find_program
 from smeg.edges.wireguard.programs import chosen
 from smeg.edges.wireguard.speed import slow_version
 from smeg.errors import LocalError, Problem, SmegError
+from smeg.ports import DEFAULT_GOSSIP_PORT, peer_ports
 from smeg.replacing import replace
 from smeg.steps.configuring import configured, default_config
+from smeg.steps.inviting import may_be_admin
 
 _MAX_MEMBER_PORTS = 16
 """The most WireGuard ports of other members for which the firewall is checked."""
@@ -101,7 +102,7 @@ def _with_firewalls(facts: Facts, config: Config) -> Facts:
     daemon = facts.daemon
     tunnels = [name for name, _ in daemon.tunnels] if daemon is not None else []
     udp_ports = daemon.member_ports[:_MAX_MEMBER_PORTS] if daemon is not None else ()
-    others = [("tcp", DEFAULT_GOSSIP_PORT), *(("udp", port) for port in udp_ports or (config.wireguard_port,))]
+    others = peer_ports(DEFAULT_GOSSIP_PORT, udp_ports or (config.wireguard_port,))
     firewalls, read_errors = active_firewalls(
         own_ports(facts, config), ports_found_closed(facts, config), others, tunnels, facts.links
     )
@@ -168,9 +169,20 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
         rights=status.get("rights"),
         wireguard_versions=tuple(str(found) for mesh in meshes if (found := mesh.get("wireguard_version"))),
         confined=tuple(filter(None, (confinement(str(mesh.get("name")), rows, config) for mesh, rows in by_mesh))),
+        without_codes=frozenset(
+            str(mesh.get("interface")) for mesh in meshes if not _may_invite(ask, mesh.get("id", ""))
+        ),
     )
     hosts = (endpoint.rpartition(":")[0] for row in members for endpoint in row.get("endpoints", ()))
     return daemon, None, [host for host in hosts if host and not host.startswith("[")]
+
+
+def _may_invite(ask: Ask, mesh: str) -> bool:
+    """Also true if the daemon does not say, so that no port is missing from the advice."""
+    try:
+        return may_be_admin(ask, mesh)
+    except SmegError:
+        return True
 
 
 def _is_other_public_peer(member: MemberRow) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.declaration import Ask
 from smeg.commands.invitations import INVITE, LIST_TOKENS, Admitting, Inviting, TokenRow, Tokens
 from smeg.commands.members import MEMBERS
@@ -14,6 +15,7 @@ from smeg.edges.serving.control_client import default_socket
 from smeg.edges.serving.control_group import group_of
 from smeg.errors import LocalError, RemoteError
 from smeg.local.codes.short_codes import Code, easiest_endpoint, lan_endpoint
+from smeg.ports import in_words, inviter_ports
 
 CODE_SECONDS = 600
 """Seconds for which a code is valid."""
@@ -56,6 +58,12 @@ def _uses_port_mapping(ask: Ask) -> bool:
     return any(each.get("name") == "port-mapping" for each in ask(STATUS({})).get("actors", []))
 
 
+def may_be_admin(ask: Ask, mesh: str) -> bool:
+    """An attempt to invite would tell that, too, but the daemon logs every command that fails."""
+    listed = ask(ADMIN_LIST({"mesh": mesh}))
+    return listed["root"] or any(admin["self"] or not admin["node"] for admin in listed["admins"])
+
+
 def may_belong_to_code(token: TokenRow) -> bool:
     """Whether a row of `list-tokens` may be the token behind a short code."""
     return bool(token["uses"] == 1 and token["expires"] - token["made"] <= CODE_TOKEN_SECONDS)
@@ -69,8 +77,7 @@ def private_address_note(ask: Ask, code: Code) -> str:
     gossip = ask(STATUS({}))["gossip"]["port"]
     return (
         f"{host} is a private address. For a machine in another network, type after the @ the address by which `ssh` "
-        f"reaches this machine from there. Any router in between has to forward TCP ports {gossip} and "
-        f"{port}, and UDP port {port}"
+        f"reaches this machine from there. Any router in between has to forward {in_words(inviter_ports(gossip, port))}"
     )
 
 

@@ -198,6 +198,28 @@ def test_a_closed_port_is_named_with_the_command_that_opens_it() -> None:
     assert good.message == "athens reached UDP port 51820 and smeg-home (pings) of this host"
     (closed, _) = firewall({"tests": arrivals(tcp=False, udp=True, ping=True)})
     assert "router" in closed.hint, "this host has no firewall"
+    assert closed.hint.endswith("TCP ports 51800 and 51820 and UDP port 51820")
+
+
+@pytest.mark.parametrize("is_admin", [True, False])
+def test_one_fix_opens_all_ports_and_only_an_admin_needs_the_one_for_codes(is_admin: bool) -> None:
+    ufw = replace(UFW, ports={**UFW.ports, ("tcp", 51820): ("ufw allow 51820/tcp",)})
+    without_codes = frozenset() if is_admin else frozenset({"smeg-home"})
+    daemon = replace(WELL.daemon, tunnels=(("smeg-home", 51820),), without_codes=without_codes)
+    for tests in ((), arrivals(tcp=False, udp=False, ping=True)):
+        first, *_ = firewall({"daemon": daemon, "tests": tests, "firewalls": (ufw,)})
+        expected = {"51800/tcp", "51820/udp", *["51820/tcp"] * is_admin}
+        assert set(first.hint.split("`")[1].split(" && ")) == {f"ufw allow {port}" for port in expected}
+    found = firewall({"daemon": daemon, "tests": arrivals(tcp=True, udp=True, ping=True), "firewalls": (ufw,)})
+    assert {each.state for each in found} == {State.GOOD}
+    assert found[-1].message.endswith("short codes need; allow it with `ufw allow 51820/tcp`") == is_admin
+
+
+@pytest.mark.parametrize(("firewalls", "state"), [((), State.UNKNOWN), ((UFW,), State.WARNING)])
+def test_udp_from_a_member_that_may_have_none_proves_no_closed_port(firewalls, state) -> None:
+    lost, _ = firewall({"tests": arrivals(tcp=True, udp=None, ping=True), "firewalls": firewalls})
+    assert lost.state is state
+    assert "did not arrive, but the network of athens may block UDP" in lost.message
 
 
 @pytest.mark.parametrize(("firewalls", "state"), [((), State.UNKNOWN), ((UFW,), State.WARNING)])

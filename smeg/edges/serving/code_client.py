@@ -5,7 +5,6 @@ from __future__ import annotations
 import socket
 from contextlib import suppress
 
-from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.edges.serving.code_server import ANSWERED, LENGTH, UNKNOWN
 from smeg.edges.system.interfaces import read_local_networks
@@ -13,6 +12,7 @@ from smeg.edges.underlay.addresses import connect
 from smeg.errors import LocalError, RemoteError
 from smeg.local.codes.code_exchange import MESSAGE_BYTES, Joiner
 from smeg.local.codes.short_codes import Code
+from smeg.ports import in_words, inviter_ports
 
 _TIMEOUT = 10.0
 _FIRST_ROUND_TIMEOUT = 3.0
@@ -38,27 +38,30 @@ def _connect_remote(endpoint: Endpoint) -> socket.socket:
     """Raises `LocalError`."""
     host, port = endpoint.host, endpoint.port
     forward = f"if {host} belongs to a router or a cloud, it has to forward {{}} to that machine"
-    ports = f"TCP port {port}, UDP port {port} and the gossip port (TCP {DEFAULT_GOSSIP_PORT} by default)"
+    ports = f"{in_words(inviter_ports(wireguard=port))} (with the default gossipPort)"
+    firewall = f"that machine's firewall has to allow {ports}, and `smeg-cli doctor` there prints the commands"
     try:
         return connect(endpoint, _TIMEOUT)
     except ConnectionRefusedError:
-        message = f"{host} has no valid code now: the code has been used, or is older than ten minutes"
+        message = (
+            f"{host} has no valid code now: the code has been used, or is older than ten minutes; or a firewall "
+            f"rejects TCP port {port}"
+        )
+        hint = f"{_NEW_CODE_HINT}; if a new code fails too, {firewall}"
         raise LocalError(
-            "code-over",
-            message,
-            f"{_NEW_CODE_HINT}; {forward.format(ports)}" if not is_private(host) else _NEW_CODE_HINT,
+            "code-over", message, hint if is_private(host) else f"{hint}; {forward.format('them')}"
         ) from None
     except TimeoutError as error:
         message = f"{host} does not answer on TCP port {port}"
         upstream = "this private address works only in its own network" if is_private(host) else forward.format("them")
         hint = (
-            f"check that the machine is on, and open {ports} there; {upstream}. A token from "
+            f"check that the machine is on; {firewall}; {upstream}. A token from "
             f"`smeg-cli invite --output FILE` does not need TCP port {port}"
         )
         raise LocalError("code-unanswered", message, hint) from error
     except OSError as error:
         message = f"cannot connect to {host} on TCP port {port}: {error.strerror or error}"
-        hint = f"check the address after the @ and this host's network, and that the machine lets in {ports}"
+        hint = f"check the address after the @ and this host's network; if they are right, {firewall}"
         raise LocalError("code-unanswered", message, hint) from error
 
 

@@ -21,9 +21,10 @@ from smeg.documents.endpoints import Endpoint, is_dialable, is_private, parse_en
 from smeg.documents.pasted_tokens import normalise_pasted
 from smeg.errors import LocalError, RemoteError
 from smeg.local.codes.code_words import FIRST, SECOND
+from smeg.ports import DEFAULT_WIREGUARD_PORT
 from smeg.schedule import Schedule
 
-DEFAULT_PORT = 51820
+DEFAULT_PORT = DEFAULT_WIREGUARD_PORT
 """The TCP port to connect to if a code names none."""
 ATTEMPTS = 3
 """How many exchanges may be started for one code, whether they succeed or not."""

@@ -30,6 +30,7 @@ from smeg.edges.ssh.destinations import MAX_PORT
 from smeg.edges.ssh.logins import read_login, remember_login
 from smeg.edges.underlay.addresses import connect, may_be_overlay
 from smeg.errors import LocalError, SmegError
+from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.steps.configuring import configured
 from smeg.steps.polling import poll_for
 from smeg.steps.remote.findings import Reported, silence_error, with_hints
@@ -283,8 +284,9 @@ class Addition:
         if self._request.is_for_clients:
             return []
         member = find_member(self._own, self._mesh, daemon.node)
-        udp = f"UDP port {parse_endpoint(member['endpoints'][0]).port}" if member and member["endpoints"] else None
-        ports = f"TCP port {daemon.gossip.port} and {udp or 'the UDP port of WireGuard, by default 51820'}"
+        known = [parse_endpoint(member["endpoints"][0]).port] if member and member["endpoints"] else []
+        ports = in_words(peer_ports(daemon.gossip.port, known or [DEFAULT_WIREGUARD_PORT]))
+        ports += "" if known else ", unless its WireGuard uses another port"
         return [f"its firewall, and that of its cloud or router, must let in {ports}", *_firewall_advice(up)]
 
     def _remarks(self, member: MemberRow, up: _Up) -> Iterator[str]:
