@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 from collections.abc import Set as AbstractSet
+from itertools import islice
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.endpoints import Endpoint
+from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
 from smeg.interface.drift import roamed_relays
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.model.interface import PeerStats, WgPeer
-from smeg.model.path_state import LOCALHOST
+from smeg.model.path_state import LOCALHOST, is_by_tcp
 from smeg.paths.evidence.endpoint_search import EndpointSearches
 from smeg.replacing import replace
 
@@ -20,6 +21,8 @@ RETRIES_BEFORE_REPORT = 3
 """Failed handshakes through a relay before they are reported. The first ones often fail because they cross."""
 MAX_DETAILED = 16
 """If more members than this are silent, not every endpoint that is tried is reported."""
+MAX_UDP_SAMPLES = 32
+"""The most working tunnels that are examined for `UdpReach`."""
 
 
 class TunnelReports:
@@ -63,6 +66,7 @@ class TunnelReports:
             direct_works=frozenset(with_handshake | (proven & view.dialled.keys())),
             silent_through_relay=self._silent_through_relay(),
             roamed_relays=roamed_relays(view, set(planner.relayed.values()), stats, planned),
+            udp_reach=udp_reach(stats, planned, self._searches.silent),
         )
 
     def publish(self, report: m.TunnelsSeen) -> list[Message]:
@@ -93,3 +97,21 @@ def _differ(silent: Mapping[NodeKey, m.Silence], before: Mapping[NodeKey, m.Sile
     if silent.keys() != before.keys():
         return True
     return len(silent) <= MAX_DETAILED and any(silent[key].tried != before[key].tried for key in silent)
+
+
+def udp_reach(
+    stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer], silent: Container[bytes]
+) -> m.UdpReach:
+    """How far the tunnels get that have completed a handshake, use UDP, and have not fallen silent."""
+    working = (
+        tunnel.endpoint
+        for key, tunnel in stats.items()
+        if tunnel.age is not None and tunnel.endpoint is not None and not is_by_tcp(tunnel.endpoint)
+        if key not in silent and key in planned and not is_by_tcp(planned[key].endpoint)
+    )
+    reach = m.UdpReach.NONE
+    for endpoint in islice(working, MAX_UDP_SAMPLES):
+        if not is_private(endpoint.host):
+            return m.UdpReach.INTERNET
+        reach = m.UdpReach.PRIVATE
+    return reach

@@ -10,6 +10,7 @@ from msgspec import Struct, field
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
+from smeg.messages.gossip import UdpReach
 from smeg.model.interface import Quality
 from smeg.model.path_state import Agreement, Diagnosis, PathState
 from smeg.model.path_state import Silence as Silence
@@ -34,6 +35,7 @@ class TunnelsSeen(Struct, frozen=True):
     roamed_relays: Mapping[NodeKey, Endpoint] = field(default_factory=dict)
     """Relays whose own tunnels are at these endpoints instead of the planned ones."""
     diagnoses: Mapping[NodeKey, Diagnosis] = field(default_factory=dict)
+    udp_reach: UdpReach = UdpReach.NONE
 
 
 class TunnelsUsed(Struct, frozen=True):

@@ -46,6 +46,7 @@ PARTS = (
     Part("tests/daemons/test_silent_tunnels.py"),
     Part("tests/daemons/test_server_at_home.py"),
     Part("tests/daemons/test_move_to_direct_path.py"),
+    Part("tests/daemons/test_second_address.py"),
     Part("tests/daemons/test_clients.py", real_clock=True),
     Part("tests/edges/test_relay_of_joined_packets.py"),
     # Restarts without loss.

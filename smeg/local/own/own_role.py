@@ -38,6 +38,7 @@ class OwnRole(Behaviour):
         self._settings = settings
         self._reachability = Reachability(context.mesh, context.directory.own, context.random, context.entropy)
         self._dial_backs = DialBacks(context.mesh)
+        self._udp_reach = m.UdpReach.NONE
         self._latest_interface: m.InterfaceReady | None = None
         self._port_mapping: m.PortsOpened | None = None
         """None until the attempt to open ports on the router is over."""
@@ -70,6 +71,8 @@ class OwnRole(Behaviour):
             case m.PortsOpened():
                 self._port_mapping = message
                 self._reachability.endpoints_changed(now)
+            case m.TunnelsSeen():
+                self._udp_reach = message.udp_reach
             case m.LinkRestored():
                 self._reachability.link_restored(now)
             case m.MembersChanged() | m.LivenessChanged() | m.LinesMeasured():
@@ -168,7 +171,7 @@ class OwnRole(Behaviour):
     def handle_dial_back(self, message: m.Received | m.DialledBack, now: float) -> list[Message]:
         """Handle a member's request for a test, the result of that test, or a member's answer to this node."""
         if isinstance(message, m.DialledBack):
-            return self._dial_backs.report_result(message, self._context.directory.members)
+            return self._dial_backs.report_result(message, self._context.directory.members, self._udp_reach)
         try:
             if message.payload[:1] == PayloadKind.DIAL_BACK_REQUEST.value:
                 return self._dial_backs.start_test(message, self._context.directory.members, now)
