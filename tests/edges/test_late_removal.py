@@ -1,16 +1,23 @@
-"""After SIGTERM a shell waits, and then starts `smeg-node --clean-up`, unless the next daemon holds the lock."""
+"""After SIGTERM a shell waits, and then starts `smeg-node --clean-up`, unless the next daemon holds the lock or is
+about to take it."""
 
 from __future__ import annotations
 
+import os
+import signal
 import subprocess
 import sys
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from pathlib import Path
 
 import pytest
 
 from smeg.edges.disk.lock import StateLock
+from tests.helpers.nodes import GENEROUS, wait_for
 
+FOR_EVER = 10_000
+"""Pauses that take longer than a test waits."""
 PROGRAM = """
 import os, sys
 from contextlib import suppress
@@ -19,7 +26,7 @@ folder = Path(sys.argv[1])
 if "--clean-up" in sys.argv:
     sys.exit((folder / "cleaned").touch())
 from smeg.edges.system import late_removal
-late_removal.REMOVE_AFTER = 0
+late_removal.REMOVE_AFTER = late_removal.LONGEST_START = 0
 {}
 # If the shell is quick, `subprocess` has reaped it already.
 with suppress(ChildProcessError):
@@ -55,3 +62,54 @@ def test_python_starts_only_if_no_daemon_holds_the_lock(tmp_path: Path, ending: 
 def test_the_lock_file_of_a_crashed_daemon_does_not_prevent_the_clean_up(tmp_path: Path, text: str) -> None:
     (tmp_path / "lock").write_text(text)
     assert cleans_up(tmp_path)
+
+
+@contextmanager
+def waiting_for_successor(folder: Path, longest: int) -> Iterator[tuple[int, subprocess.Popen[bytes]]]:
+    """Yields the pid of the shell in its second pause, and a successor that is slow to take the lock. The shell's
+    `sleep` reads a line from a pipe, so that the successor starts within the first pause."""
+    os.mkfifo(folder / "time")
+    sleep = folder / "sleep"
+    sleep.write_text(
+        f"""#!/bin/sh
+echo $PPID >>{folder}/pauses
+[ "$1" != 0 ] || read -r _ <{folder}/time
+PATH=${{PATH#*:}} exec sleep 0.02
+"""
+    )
+    sleep.chmod(0o755)
+    (pauses := folder / "pauses").touch()
+    program = PROGRAM.format(f"late_removal.LONGEST_START = {longest}\n{ENDINGS['daemon']}")
+    environment = {**os.environ, "PATH": f"{folder}:{os.environ['PATH']}"}
+    with subprocess.Popen([sys.executable, "-c", program, folder], env=environment) as daemon:
+        wait_for("the shell waits", pauses.read_text, 1)
+        with subprocess.Popen(["sh", "-c", "read -r _", "/bin/smeg-node"], stdin=subprocess.PIPE) as successor:
+            (folder / "time").write_text("\n")
+            wait_for("the shell pauses again", lambda: pauses.read_text().count("\n") > 1 or daemon.poll() == 0, 1)
+            assert pauses.read_text().count("\n") > 1
+            yield int(pauses.read_text().split()[0]), successor
+            daemon.wait(GENEROUS)
+
+
+def test_python_does_not_start_if_a_slow_successor_takes_the_lock(tmp_path: Path) -> None:
+    with waiting_for_successor(tmp_path, FOR_EVER) as (_, successor):
+        (tmp_path / "lock").write_text(f"{successor.pid}\n")
+    assert not (tmp_path / "cleaned").exists()
+
+
+def test_the_clean_up_follows_a_successor_that_fails(tmp_path: Path) -> None:
+    with waiting_for_successor(tmp_path, FOR_EVER) as (_, successor):
+        successor.kill()
+    assert (tmp_path / "cleaned").exists()
+
+
+def test_sigterm_ends_the_wait_for_a_successor(tmp_path: Path) -> None:
+    with waiting_for_successor(tmp_path, FOR_EVER) as (shell, _):
+        os.kill(shell, signal.SIGTERM)
+    assert (tmp_path / "cleaned").exists()
+
+
+def test_the_wait_for_a_successor_that_hangs_is_bounded(tmp_path: Path) -> None:
+    with waiting_for_successor(tmp_path, 3):
+        pass
+    assert (tmp_path / "cleaned").exists()
