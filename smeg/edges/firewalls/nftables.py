@@ -6,9 +6,12 @@ the host. The name of every table begins with `smeg-`. `smeg/host/nft_text.py` w
 
 from __future__ import annotations
 
+import errno
 import re
+from contextlib import closing
 
 from smeg.edges.netlink.host_watch import filter_generation
+from smeg.edges.netlink.requests import GET, Netlink, text_attribute
 from smeg.edges.system.commands import run
 
 _LOAD = ("nft", "-f", "-")
@@ -17,6 +20,13 @@ _LEARNED_ELEMENTS = re.compile(r"(flags dynamic[^}]*?)\s*elements = \{[^}]*\}")
 TIMEOUT_SECONDS = 45.0
 """On a slow machine, the first table has to wait until the kernel has loaded its modules. This limit has to stay
 below the time after which a waiting actor counts as stuck."""
+# From linux/netlink.h, linux/netfilter.h and linux/netfilter/nf_tables.h.
+_NETLINK_NETFILTER = 12
+_GET_TABLE = 10 << 8 | 1
+_GET_CHAIN = 10 << 8 | 4
+_FAMILIES = {"inet": 1, "ip": 2, "arp": 3, "netdev": 5, "bridge": 7, "ip6": 10}
+_NAME_OF_TABLE = 1
+_NAME_OF_CHAIN = 3
 
 
 def removal(family: str, name: str) -> str:
@@ -27,6 +37,31 @@ def removal(family: str, name: str) -> str:
 def replacement(family: str, name: str, rules: str) -> str:
     """Input for `nft -f` that replaces a whole table atomically. Without rules it removes the table."""
     return removal(family, name) + (f"table {family} {name} {{\n{rules}}}\n" if rules else "")
+
+
+def has_table(family: str, name: str) -> bool:
+    """Whether a table exists, as far as this user can see. Asking the kernel is much cheaper than running `nft`."""
+    try:
+        return _is_found(_GET_TABLE, family, text_attribute(_NAME_OF_TABLE, name))
+    except OSError:
+        return False
+
+
+def has_chain(table: str, name: str) -> bool:
+    """Whether an `inet` table has this chain. The kernel is asked directly, because `nft` may be what has failed.
+    Raises `OSError` if it does not say."""
+    return _is_found(_GET_CHAIN, "inet", text_attribute(_NAME_OF_TABLE, table) + text_attribute(_NAME_OF_CHAIN, name))
+
+
+def _is_found(request: int, family: str, names: bytes) -> bool:
+    try:
+        with closing(Netlink(_NETLINK_NETFILTER)) as kernel:
+            return bool(kernel.request(request, GET, bytes([_FAMILIES[family], 0, 0, 0]) + names))
+    except OSError as error:
+        # The last two come from a kernel without nftables.
+        if error.errno in (errno.ENOENT, errno.EPROTONOSUPPORT, errno.EINVAL):
+            return False
+        raise
 
 
 class NftablesTable:
@@ -61,7 +96,7 @@ class NftablesTable:
         return error
 
     def exists(self) -> bool:
-        return bool(self._list())
+        return has_table(self._family, self._name)
 
     def is_intact(self) -> bool:
         """Whether the table is still as it was loaded."""
@@ -78,5 +113,7 @@ class NftablesTable:
 
     def _list(self) -> str:
         """Empty if there is no such table. The elements that packets have added to sets are left out."""
+        if not self.exists():
+            return ""
         listed = run(["nft", *self._list_options, "list", "table", self._family, self._name], timeout=TIMEOUT_SECONDS)
         return _LEARNED_ELEMENTS.sub(r"\1", _COUNT_OF_ELEMENTS.sub("", listed.output))

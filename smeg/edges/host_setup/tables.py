@@ -5,13 +5,10 @@ These tables outlast the daemon. Beside them it holds copies that outlast a relo
 
 from __future__ import annotations
 
-import errno
 from collections.abc import Collection, Iterable
-from contextlib import closing
 
-from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, removal
+from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, has_chain, removal
 from smeg.edges.host_setup.held_tables import HeldTables
-from smeg.edges.netlink.requests import GET, Netlink, text_attribute
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.netlink_errors import explained
@@ -24,12 +21,6 @@ from smeg.model.host_plan import Filter
 _EXIT_OF_RELEASE_3 = "smeg-exit"
 _OFFER_OF_RELEASE_3 = "smeg-offer"
 _REWRITING = "table inet smeg-test-of-rewriting { chain test { ip daddr set ip daddr & 0.0.0.255 | 192.0.2.0; }; }"
-# From linux/netlink.h and linux/netfilter/nf_tables.h.
-_NETLINK_NETFILTER = 12
-_GET_CHAIN = 10 << 8 | 4
-_FAMILY_INET = bytes([1, 0, 0, 0])
-_TABLE_OF_CHAIN = 1
-_NAME_OF_CHAIN = 3
 
 
 class Tables:
@@ -130,9 +121,9 @@ def instead_of_rules(interface: str) -> Instead:
     """The way the host filters after the rules could not be loaded. The kernel keeps the table that it had, perhaps
     from an earlier daemon."""
     try:
-        if _has_chain(table_name(interface), "towards"):
+        if has_chain(table_name(interface), "towards"):
             return Instead.EARLIER_RULES
-        return Instead.CLOSED if _has_chain(table_name(interface), "passing") else Instead.OPEN
+        return Instead.CLOSED if has_chain(table_name(interface), "passing") else Instead.OPEN
     except OSError:
         return Instead.UNKNOWN
 
@@ -140,7 +131,7 @@ def instead_of_rules(interface: str) -> Instead:
 def keeps_in() -> bool:
     """Whether a table in the kernel keeps internet traffic inside an exit, as far as this user can see."""
     try:
-        return _has_chain(TABLE, KEEPING_IN) or _has_chain(_EXIT_OF_RELEASE_3, "last")
+        return has_chain(TABLE, KEEPING_IN) or has_chain(_EXIT_OF_RELEASE_3, "last")
     except OSError:
         return False
 
@@ -149,26 +140,12 @@ def remove_exit_chains() -> str:
     """Let traffic leave directly, and leave the rest of the packet path as it is. Raises `LocalError` if the kernel
     does not say which chains there are."""
     with explained("read the tables of nftables", "the kernel"):
-        named = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if _has_chain(TABLE, name)]
-        has_earlier_table = _has_chain(_EXIT_OF_RELEASE_3, "last")
+        named = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if has_chain(TABLE, name)]
+        has_earlier_table = has_chain(_EXIT_OF_RELEASE_3, "last")
     commands = [f"{verb} {each}\n" for verb in ("flush", "delete") for each in named]
     if has_earlier_table:
         commands.append(removal("inet", _EXIT_OF_RELEASE_3))
     return run(["nft", "-f", "-"], "".join(commands)).error if commands else ""
-
-
-def _has_chain(table: str, name: str) -> bool:
-    """Whether a table has this chain. The kernel is asked directly, because `nft` may be what has failed. Raises
-    `OSError` if it does not say."""
-    names = text_attribute(_TABLE_OF_CHAIN, table) + text_attribute(_NAME_OF_CHAIN, name)
-    try:
-        with closing(Netlink(_NETLINK_NETFILTER)) as kernel:
-            return bool(kernel.request(_GET_CHAIN, GET, _FAMILY_INET + names))
-    except OSError as error:
-        # The last two come from a kernel without nftables.
-        if error.errno in (errno.ENOENT, errno.EPROTONOSUPPORT, errno.EINVAL):
-            return False
-        raise
 
 
 def _earlier_tables(interfaces: Iterable[str], of_host: bool) -> str:

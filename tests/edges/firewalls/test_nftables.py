@@ -50,6 +50,14 @@ rules = chain("test", ["tcp dport 443 accept"])
 assert table.ensure(rules, update="no command") == "" and "dport 443" in listing(), "a failed update replaces all"
 assert table.ensure(chain("test", ["no rule"])) and "dport 443" in listing(), "an error leaves the table"
 assert table.ensure("") == "" and not table.exists()
+
+programs = []
+nftables.run = lambda *arguments, **named: programs.append(arguments) or run(*arguments, **named)
+nft("add table netdev smeg-test")
+assert table.is_intact() and not table.exists() and nftables.has_table("netdev", "smeg-test")
+nft("add table inet smeg-test")
+assert table.exists() and not programs, "whether a table exists is known without a child process"
+assert not table.is_intact()
 """
 
 
