@@ -8,12 +8,10 @@ from pathlib import Path
 
 from actors.node_parts.switches import with_switches
 from smeg.config.configuration import Config
-from smeg.config.remarks import remarks
 from smeg.config.variables import misspelt_variables
 from smeg.edges.as_root.obstacles import refuse_exposed_files
 from smeg.edges.disk.restored_name import read_name
 from smeg.edges.disk.volumes import state_folder
-from smeg.edges.serving.known_meshes import known_meshes
 from smeg.edges.system.config_source import ConfigSource, ConfigText, config_source
 from smeg.edges.system.daemon_user import belongs_to_daemon
 from smeg.errors import LocalError
@@ -62,6 +60,10 @@ class ConfigFile:
 
     def check(self) -> list[str]:
         """Raises `LocalError` for mistakes. Returns remarks on settings that are valid, but may be unintended."""
+        # A daemon that runs needs neither.
+        from smeg.config.remarks import remarks
+        from smeg.edges.serving.known_meshes import known_meshes
+
         found = self.source.read()
         config = self.source.parse(found)
         if os.geteuid() == 0 and belongs_to_daemon(config.state_dir):

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import MISSING, dataclass, field, fields
+from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -203,6 +204,10 @@ def table() -> str:
     return "\n".join(lines) + "\n"
 
 
+_read_once = lru_cache(maxsize=1)(read)
+"""A starting daemon parses the same text six times, and YAML is slow. The result is shared, and must not be changed."""
+
+
 def parse(text: str, source: str, base: Config | None = None) -> Config:
     """The configuration in the YAML `text` of the file called `source`. Keys that are not set there come from `base`
     (default: root's defaults, with the name `node`).
@@ -211,9 +216,10 @@ def parse(text: str, source: str, base: Config | None = None) -> Config:
     expected …`.
     """
     base = defaults("node", True, {}) if base is None else base
-    reading = read(text)
+    reading = _read_once(text)
     config = replace(base, **reading.values, meshes={**base.meshes, **reading.meshes})
     if config.state_dir == config.runtime_dir:
+        reading = read(text)
         line = reading.lines.get("runtimeDir") or reading.lines.get("stateDir", 1)
         reading.add_mistake(line, "runtimeDir", "is the same folder as stateDir", "a separate folder")
     if reading.mistakes:

@@ -12,20 +12,17 @@ BREAK = re.compile(r"\r\n|[\n\r\x85\u2028\u2029]")
 """The line breaks of YAML 1.1."""
 _INVISIBLE = "\u200b-\u200f\u202a-\u202e\u2060\ufeff"
 _BLANKS = "\t\xa0\u1680\u2000-\u200a\u202f\u205f\u3000"
-_UNUSUAL_BLANK = re.compile(
-    rf"""(?P<indent>^\ *\t[ \t]*) | (?<![^\s\[{{,:-]) (?P<quoted>"(?:\\.|[^"\\\n])*"|'(?:''|[^'\n])*')
-    | (?P<blank>[{_BLANKS}]) | (?P<invisible>[{_INVISIBLE}])""",
-    re.MULTILINE | re.VERBOSE,
-)
-_LINE = re.compile(
-    r"(?P<indent>[ \t]*)(?:-[ ]+)?(?:(?P<key>[^\s:=#'\"\[{][^:=#]*?):(?:[ ]+|$))?(?P<value>.*?)(?:[ ]+#.*)?"
-)
+# These patterns are only needed for a file with mistakes, so they are not compiled at each start.
+_UNUSUAL_BLANK = rf"""(?mx)
+    (?P<indent>^\ *\t[ \t]*) | (?<![^\s\[{{,:-]) (?P<quoted>"(?:\\.|[^"\\\n])*"|'(?:''|[^'\n])*')
+    | (?P<blank>[{_BLANKS}]) | (?P<invisible>[{_INVISIBLE}])"""
+_LINE = r"(?P<indent>[ \t]*)(?:-[ ]+)?(?:(?P<key>[^\s:=#'\"\[{][^:=#]*?):(?:[ ]+|$))?(?P<value>.*?)(?:[ ]+#.*)?"
 """A line of YAML as people read it: an optional key, a value, and a comment."""
 _RESERVED = "!&*%@`|>,]}"
-_BRACKETED = re.compile(r"\[[^\[\]]*\]|\{[^{}]*\}")
-_RESERVED_IN_LIST = re.compile(r"\[(?:.*,)? *[!&*%@`]")
-_QUOTED = re.compile(r"\"(?:\\.|[^\"\\])*\"|'(?:''|[^'])*'")
-_WRONG_SEPARATOR = re.compile(r"(?P<key>[\w-]+)[ ]*(?P<sign>[:=\uff1a])[ ]*(?P<value>[^\s:].*)")
+_BRACKETED = r"\[[^\[\]]*\]|\{[^{}]*\}"
+_RESERVED_IN_LIST = r"\[(?:.*,)? *[!&*%@`]"
+_QUOTED = r"\"(?:\\.|[^\"\\])*\"|'(?:''|[^'])*'"
+_WRONG_SEPARATOR = r"(?P<key>[\w-]+)[ ]*(?P<sign>[:=\uff1a])[ ]*(?P<value>[^\s:].*)"
 Cause = tuple[str, str]
 """The mistake, and what to write instead."""
 
@@ -43,7 +40,7 @@ def with_usual_blanks(text: str) -> str:
             return found["indent"].replace("\t", " ") if is_json else found["indent"]
         return found["quoted"] or (" " if found["blank"] else "")
 
-    return _UNUSUAL_BLANK.sub(usual, text)
+    return re.sub(_UNUSUAL_BLANK, usual, text)
 
 
 def cause(text: str, first: int, last: int) -> tuple[int, Cause] | None:
@@ -56,7 +53,7 @@ def cause(text: str, first: int, last: int) -> tuple[int, Cause] | None:
 
 
 def _cause(line: str) -> Cause | None:
-    found = _LINE.fullmatch(line)
+    found = re.fullmatch(_LINE, line)
     if found is None or not line.strip() or line.lstrip().startswith("#"):
         return None
     if "\t" in found["indent"]:
@@ -69,13 +66,13 @@ def _cause(line: str) -> Cause | None:
 
 def _quoting_mistake(before: str, value: str) -> Cause | None:
     """Explain a value that needs quotes, or has them in the wrong places."""
-    if _QUOTED.match(value):
-        if not _QUOTED.sub("", value, count=1):
+    if re.match(_QUOTED, value):
+        if not re.sub(_QUOTED, "", value, count=1):
             return None
         return f"{value[:60]} goes on after its closing quote", "one pair of quotes around the whole value"
     if value[:1] in ('"', "'"):
         return f"{value[:60]} has no closing quote", "the same quote at the end"
-    if _RESERVED_IN_LIST.match(value):
+    if re.match(_RESERVED_IN_LIST, value):
         return (
             f"{value[:60]} contains a character with a special meaning in YAML",
             "quotes around each value in the list",
@@ -87,7 +84,7 @@ def _quoting_mistake(before: str, value: str) -> Cause | None:
 
 _NEEDS_QUOTES: Sequence[tuple[str, Callable[[str], object]]] = (
     ("begins with a character that has a special meaning in YAML", lambda value: value[:1] and value[0] in _RESERVED),
-    ("goes on after its closing bracket", lambda value: _BRACKETED.match(value) and not _BRACKETED.fullmatch(value)),
+    ("goes on after its closing bracket", lambda value: re.match(f"(?:{_BRACKETED}).", value)),
     ("contains a colon and a space, which make a key in YAML", lambda value: value[:1] not in "[{" and ": " in value),
     ("ends in a colon, which makes a key in YAML", lambda value: value.endswith(":")),
 )
@@ -97,7 +94,7 @@ def _separator_mistake(value: str) -> Cause | None:
     """Explain a line that should be `key: value`."""
     if value.startswith("```"):
         return "``` is not YAML", "only the lines between the ones with ```"
-    found = _WRONG_SEPARATOR.fullmatch(value)
+    found = re.fullmatch(_WRONG_SEPARATOR, value)
     if found is None:
         return None
     signs = {":": "has no space after its colon", "=": "has = instead of a colon", "\uff1a": "has a wide colon"}

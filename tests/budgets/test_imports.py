@@ -35,6 +35,14 @@ for name, module in sys.modules.items():
         if isinstance(value, type) and value.__module__ == name and "__dataclass_fields__" in vars(value):
             print(value.__name__)
 """
+COUNT_YAML_PARSES = """
+import sys, yaml
+from actors import daemon, program
+parses, parse = [], yaml.SafeLoader.get_single_node
+yaml.SafeLoader.get_single_node = lambda loader: parses.append(loader) or parse(loader)
+daemon.run = lambda *arguments: print(len(parses))
+program.main()
+"""
 
 
 def modules(report: str) -> Counter[str]:
@@ -52,6 +60,13 @@ def test_the_dataclasses_of_the_daemon() -> None:
     """A dataclass compiles its methods at each start, which takes longer than loading a module. A struct does not."""
     names = subprocess.check_output([sys.executable, "-c", LIST_DATACLASSES], text=True, timeout=GENEROUS)
     check({"dataclasses-of-daemon": Counter(names.split())}, 0)
+
+
+def test_the_configuration_is_parsed_once(tmp_path: Path) -> None:
+    """Each pass over the file of `smeg-cli config init` takes as long as loading thirty modules."""
+    (file := tmp_path / "node.yaml").write_text(f"stateDir: {tmp_path}/state\n")
+    command = [sys.executable, "-c", COUNT_YAML_PARSES, "--config", file]
+    assert subprocess.check_output(command, text=True, timeout=GENEROUS) == "1\n"
 
 
 def test_the_libraries_of_status_on_a_terminal(tmp_path: Path) -> None:

@@ -22,19 +22,25 @@ class _ReplacedFileGuard:
     def __init__(self, packages: Sequence[str]) -> None:
         self._packages = packages
         folders = [folder for package in packages for folder in sys.modules[package].__path__]
-        files = (f"{path}/{name}" for folder in folders for path, _, names in os.walk(folder) for name in names)
-        self._stamps = {file: _stamp(file) for file in files if file.endswith(".py")}
+        self._stamps = {file: _stamp(file) for folder in folders for file in _source_files(folder)}
 
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
         if fullname.partition(".")[0] not in self._packages:
             return None
-        others = (finder for finder in sys.meta_path if not isinstance(finder, _ReplacedFileGuard))
-        spec = next(filter(None, (finder.find_spec(fullname, path, target) for finder in others)), None)
-        if spec is not None and spec.origin is not None and _stamp(spec.origin) != self._stamps.get(spec.origin):
-            raise ImportError(f"{spec.origin} has changed", name=fullname)
-        return spec
+        for finder in sys.meta_path:
+            if not isinstance(finder, _ReplacedFileGuard) and (spec := finder.find_spec(fullname, path, target)):
+                if spec.origin is not None and _stamp(spec.origin) != self._stamps.get(spec.origin):
+                    raise ImportError(f"{spec.origin} has changed", name=fullname)
+                return spec
+        return None
+
+
+def _source_files(folder: str) -> Iterator[str]:
+    for path, folders, names in os.walk(folder):
+        folders[:] = (name for name in folders if name != "__pycache__")
+        yield from (f"{path}/{name}" for name in names if name.endswith(".py"))
 
 
 def _stamp(file: str) -> tuple[int, int, int]:
