@@ -15,6 +15,7 @@ from smeg.cli.settings import CliSettings
 from smeg.cli.tables import Cell, show_rows
 from smeg.commands.shares import SHARES, UNSHARE, ShareList, ShareRow
 from smeg.errors import Problem
+from smeg.problems.routes import CONTAINERS_BLOCKED
 from smeg.steps.share_warnings import SITE_COMES_LATER
 from smeg.steps.sharing import SharedNetwork, share_network
 
@@ -66,10 +67,14 @@ def _show_shared(result: SharedNetwork, undo: str) -> None:
     for problem in result["problems"]:
         report("problem", str(problem["message"]))
         report("hint", str(problem["hint"]))
+    # The other warnings were shown before the change.
+    for warning in (each for each in result["warnings"] if each["code"] == CONTAINERS_BLOCKED.code):
+        report("warning", str(warning["message"]))
+        report("hint", str(warning["hint"]))
     if not result["shares"]:
         report("note", "the setting is saved, but the members cannot reach the network yet")
     for row in result["shares"]:
-        if result["warnings"] or result["problems"]:
+        if result["warnings"]:
             also = f", with the range {row['range']}" if row["range"] else ""
             report("done", f"this machine shares {row['network']} in {row['mesh']}{also}")
             continue

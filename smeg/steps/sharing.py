@@ -42,7 +42,8 @@ class SharedNetwork(Changed):
     problems: list[ProblemRow]
     """Empty if the members reach the network. The setting stays anyway."""
     warnings: list[ProblemRow]
-    """Signs that this is the wrong machine, and the other members' shares with the same addresses."""
+    """Signs that this is the wrong machine, the other members' shares with the same addresses, and containers that
+    Docker's firewall keeps from the members."""
     router_routes: list[RouterRoute]
     """For `both_ways`, unless this host is the network's router."""
 
@@ -107,12 +108,12 @@ def share_network(
     details = {"site": site_label, "translated": translate} if ip_network(net).version == 4 else {}
     details |= {"both_ways": both_ways} | ({"range": also_as} if also_as else {})
     rows, withheld = _await_rows(ask, {"node": own, "network": net, **details}, len(expected))
-    problems = _why_unpublished(ask, net, withheld) if len(rows) < len(expected) else _blocked(ask, net)
+    problems = _why_unpublished(ask, net, withheld) if len(rows) < len(expected) else []
     published = [mesh for mesh in expected if both_ways and any(row["mesh"] == mesh["name"] for row in rows)]
     return {
         "shares": rows,
         "problems": problems,
-        "warnings": list(map(problem_row, warnings)),
+        "warnings": [*map(problem_row, warnings), *_blocked(ask, net)],
         "router_routes": _router_routes(net, published),
         "changed": changed,
     }
