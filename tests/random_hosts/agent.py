@@ -3,8 +3,8 @@
 Every request is a DNS query, whatever its port is, and its name is a token. So an exit can pass it on to a resolver.
 
 Its arguments are the ports at which it answers. A line of its input is a JSON list of requests, each with its token,
-protocol, address and port. They replace the earlier ones. It prints `heard TOKEN SOURCE` for a request that it gets,
-and `answered TOKEN` when one of its own has succeeded.
+protocol, address, port and bytes of padding. They replace the earlier ones. It prints `heard TOKEN SOURCE` for a
+request that it gets, and `answered TOKEN` when one of its own has succeeded. An answer has the padding of its request.
 """
 
 import json
@@ -40,6 +40,15 @@ def framed(message: bytes) -> bytes:
     return struct.pack("!H", len(message)) + message
 
 
+def read_framed(connection: socket.socket, received: bytearray) -> bytes | None:
+    """The message, or None while a part of it is missing. It is empty if the connection has ended before."""
+    with suppress(OSError):
+        if piece := connection.recv(1 << 16):
+            received += piece
+            return bytes(received[2:]) if len(received) == 2 + int.from_bytes(received[:2]) else None
+    return b""
+
+
 def close(one: socket.socket) -> None:
     if one.fileno() >= 0:
         with suppress(KeyError):
@@ -58,12 +67,14 @@ def serve(port: int) -> None:
 
 def accept(listening: socket.socket) -> None:
     connection, (source, *_) = listening.accept()
-    selector.register(connection, selectors.EVENT_READ, partial(answer_connection, source))
+    selector.register(connection, selectors.EVENT_READ, partial(answer_connection, source, bytearray()))
 
 
-def answer_connection(source: str, connection: socket.socket) -> None:
+def answer_connection(source: str, received: bytearray, connection: socket.socket) -> None:
+    if (request := read_framed(connection, received)) is None:
+        return
     with suppress(OSError):
-        if request := connection.recv(4096)[2:]:
+        if request:
             connection.send(framed(answer(request, source)))
     close(connection)
 
@@ -75,7 +86,7 @@ def answer_datagram(datagrams: socket.socket) -> None:
         datagrams.sendmsg([answer(request, source[0])], [(level, kind, asked[:16] + bytes(4))], 0, source)
 
 
-def ask(token: str, protocol: str, address: str, port: int) -> None:
+def ask(token: str, protocol: str, address: str, port: int, padding: int) -> None:
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
     one = socket.socket(family, socket.SOCK_STREAM if protocol == "tcp" else socket.SOCK_DGRAM)
     asking.append(one)
@@ -85,21 +96,23 @@ def ask(token: str, protocol: str, address: str, port: int) -> None:
         one.bind(("", next(source_ports)))
         with suppress(BlockingIOError):
             one.connect((address, port))
-        selector.register(one, selectors.EVENT_WRITE, partial(send, token))
+        selector.register(one, selectors.EVENT_WRITE, partial(send, token, query(token) + bytes(padding)))
 
 
-def send(token: str, one: socket.socket) -> None:
+def send(token: str, request: bytes, one: socket.socket) -> None:
     try:
-        one.send(framed(query(token)) if one.type == socket.SOCK_STREAM else query(token))
+        one.send(framed(request) if one.type == socket.SOCK_STREAM else request)
     except OSError:
         close(one)
     else:
-        selector.modify(one, selectors.EVENT_READ, partial(receive, token))
+        selector.modify(one, selectors.EVENT_READ, partial(receive, token, bytearray()))
 
 
-def receive(token: str, one: socket.socket) -> None:
+def receive(token: str, received: bytearray, one: socket.socket) -> None:
     with suppress(OSError):
-        reply = one.recv(4096)[2 if one.type == socket.SOCK_STREAM else 0 :]
+        reply = read_framed(one, received) if one.type == socket.SOCK_STREAM else one.recv(4096)
+        if reply is None:
+            return
         if len(reply) > HEADER and reply[3] & 0xF == 0:
             print("answered", token)
     close(one)

@@ -24,12 +24,15 @@ _QUIET = 0.05
 """Seconds without news after which a round ends, once all expected answers have come."""
 _SHORTEST, _LONGEST = 0.2 * PATIENCE, 3.0 * PATIENCE
 """Seconds for which a round waits for expected answers."""
+_PADDING = 3000
 
 
 class Agents:
     """One `agent.py` on each of these machines."""
 
-    def __init__(self, hosts: Iterable[Host]) -> None:
+    def __init__(self, hosts: Iterable[Host], fills_packets: bool = False) -> None:
+        self.fills_packets = fills_packets
+        """Whether the requests and answers by TCP need full-size packets. Those to DNS servers never do."""
         self._programs = {}
         for host in hosts:
             ports = (OPEN, CLOSED, DNS) if host.name in _DNS_SERVERS else (OPEN, CLOSED)
@@ -62,7 +65,9 @@ class Agents:
     def _send(self, probes: Mapping[str, Probe], addresses: Addresses) -> None:
         requests = defaultdict(list)
         for token, probe in probes.items():
-            requests[probe.client].append((token, probe.protocol, addresses[probe.target, probe.family], probe.port))
+            padding = _PADDING if self.fills_packets and probe.protocol == "tcp" and probe.port != DNS else 0
+            address = addresses[probe.target, probe.family]
+            requests[probe.client].append((token, probe.protocol, address, probe.port, padding))
         for name, program in self._programs.items():
             program.stdin.write(f"{json.dumps(requests[name])}\n".encode())
             program.stdin.flush()

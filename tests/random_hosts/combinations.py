@@ -37,6 +37,8 @@ class Combination:
     rp_filter: Literal["0", "1", "2"] = "0"
     vpn: Literal["", "before", "after"] = ""
     """Another VPN takes all traffic, and starts before or after the daemon. Such a host cannot use an exit."""
+    narrow_link: Switch = ""
+    """The host's uplink drops the full-size packets of its tunnels."""
 
     @property
     def phone_has_exit(self) -> bool:
@@ -48,8 +50,9 @@ class Combination:
 
 
 CHOICES: dict[str, tuple[str, ...]] = {name: get_args(kind) for name, kind in get_type_hints(Combination).items()}
-_WEIGHTS = {"uses_exit": (4, 3, 2, 1), "rules": (3, 1, 1, 1)}
-"""Rules and a missing exit refuse much, which would hide other faults. So they are drawn less often."""
+_WEIGHTS = {"uses_exit": (4, 3, 2, 1), "rules": (3, 1, 1, 1), "narrow_link": (3, 1)}
+"""Rules and a missing exit refuse much, which would hide other faults, and a narrow link takes time. So they are drawn
+less often."""
 
 
 def draw(seed: int, number: int) -> Combination:

@@ -10,7 +10,7 @@ from scenarios.real.hosts import World
 from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value, wait_until_all_alive
 from tests.random_hosts.combinations import Combination
 from tests.random_hosts.model import RULES
-from tests.random_hosts.network import CONTAINERS, FIXED, LAN, OFFICE, PRIVATE_UPLINK, Addresses, shell
+from tests.random_hosts.network import CONTAINERS, FIXED, LAN, OFFICE, PRIVATE_UPLINK, Addresses, set_narrow_link, shell
 from tests.random_hosts.other_vpn import start_vpn, stop_vpn
 from tests.random_hosts.owner import change_host
 
@@ -82,6 +82,8 @@ class Meshes:
         if new.vpn == "before" and new.phone:
             # The new interface cannot dial the phone, and an idle phone renews its session only after two minutes.
             shell(self._phone, "wg-quick down ./wg0.conf", "wg-quick up ./wg0.conf")
+        if differs("narrow_link"):
+            set_narrow_link(self._world, bool(new.narrow_link))
         self._aim_laptop_at_host()
         self._converge()
 

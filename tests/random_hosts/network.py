@@ -10,6 +10,7 @@ from functools import partial
 from ipaddress import ip_interface
 
 from scenarios.real.hosts import Host, World
+from tests.daemons.narrow_links import NARROW, without_gso
 from tests.helpers.nodes import all_at_once
 
 Addresses = dict[tuple[str, int], str]
@@ -75,6 +76,17 @@ def _plugging(machine: str, interface: str, switch: str, name: str = "") -> str:
 
 def _behind(machine: str, switch: str, gateway: str) -> list[str]:
     return [_plugging(machine, "eth0", switch, machine), _routing(_DEFAULT, gateway)]
+
+
+def set_narrow_link(world: World, is_narrow: bool) -> None:
+    """The router drops large UDP packets from and to the host. TCP outside the meshes passes, as with MSS clamping."""
+    rules = (
+        f'{end} {{ "host0", "vpn0" }} meta l4proto udp meta length > {NARROW} drop;' for end in ("iifname", "oifname")
+    )
+    table = f"table inet narrow {{ chain passing {{ type filter hook forward priority 0; {' '.join(rules)} }}; }}"
+    for name in _PUBLIC:
+        without_gso(world.hosts[name])
+    world.hosts["resolver"].run(["nft", table if is_narrow else "delete table inet narrow"])
 
 
 def build(world: World) -> None:

@@ -71,9 +71,10 @@ def _compare(meshes: Meshes, agents: Agents) -> None:
     present = {"container": c.container, "phone": c.phone, "partner": c.second_mesh}
     absent = {name for name, exists in present.items() if not exists}
     claims = {probe: expected(c, probe) for probe in probes(absent, addresses, c.phone_has_exit)}
+    agents.fills_packets = bool(c.narrow_link)
     comparison = Comparison(agents, claims, addresses)
     try:
-        wait_for("the packets agree with the model", comparison.agrees, 20)
+        wait_for("the packets agree with the model", comparison.agrees, 40 if c.narrow_link else 20)
     except pytest.fail.Exception as failure:
         problems = {node.name: node.problems() for node in meshes.nodes}
         raise AssertionError(f"{failure.msg}\n{comparison.report()}\nproblems in `status`: {problems}") from None

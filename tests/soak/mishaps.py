@@ -7,7 +7,9 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
+from scenarios.real.hosts import Host
 from smeg.edges.wireguard.routes import PROTOCOL
+from tests.daemons.narrow_links import NARROW, WIDE, set_link_mtu
 from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value
 from tests.random_hosts.network import shell
 from tests.soak.company import MESH, Company
@@ -38,12 +40,13 @@ class Mishaps:
         """The daemons of these machines are never ended, so that growth can show."""
         self._mortals = [name for name in MEMBERS if name not in self.survivors]
         self._has_small_mtu: set[str] = set()
+        self._narrow: list[Host] = []
 
     def endless(self) -> Iterator[Callable[[], None]]:
         """All kinds of mishaps in a random order, and then all of them again in another."""
         kinds = [
             *(self.restart, self.crash, self.power_cut, self.sleep, self.lost_interface, self.firewall_reload),
-            *(self.move, self.outage, self.new_nat_address, self.phone_switch),
+            *(self.move, self.outage, self.new_nat_address, self.narrow_link, self.phone_switch),
             *(self.reload, self.other_rules, self.new_key, self.rename, self.lab_share, self.tablet, self.job),
             *(self.three_at_once, self.changes_while_away),
         ]
@@ -113,10 +116,20 @@ class Mishaps:
     def outage(self) -> None:
         name, seconds = self._random.choice((*SERVERS, self._place_of_a_laptop())), self._random.choice((8, 25))
         self._tell(f"the line of {name} is down for {seconds} s")
-        with self._network.cut_off(
-            self._network.places[name].router if name not in SERVERS else self._nodes[name].host
-        ):
+        with self._network.cut_off(self._at_uplink(name)):
             self._observer.watch(seconds)
+
+    def narrow_link(self) -> None:
+        """The link stays narrow during the next mishaps, until another one takes its place."""
+        name = self._random.choice((*SERVERS, self._place_of_a_laptop()))
+        self._tell(f"the link of {name} drops packets of more than {NARROW} bytes, and no other link does")
+        set_link_mtu(self._network.world, self._narrow, WIDE)
+        self._narrow = [self._at_uplink(name)]
+        set_link_mtu(self._network.world, self._narrow, NARROW)
+
+    def _at_uplink(self, name: str) -> Host:
+        """A server, or the router of a place."""
+        return self._nodes[name].host if name in SERVERS else self._network.places[name].router
 
     def new_nat_address(self) -> None:
         place = self._place_of_a_laptop()

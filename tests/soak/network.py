@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from scenarios.real.hosts import Host, World
 from scenarios.real.nat import Nat
 from tests.daemons.lans import plug
+from tests.daemons.narrow_links import without_gso
 from tests.daemons.phones import Phone
 from tests.random_hosts.network import RESOLVER, Addresses, shell
 
@@ -37,6 +38,8 @@ class Network:
         }
         self.place_of = {"ada": "house", "bo": "cafe", "cy": "hotel", "phone": "mobile"}
         self.move("job", "cafe")
+        for host in world.hosts.values():
+            without_gso(host)
         self._build_internet()
         self._build_office()
 

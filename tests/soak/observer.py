@@ -28,7 +28,7 @@ _BETWEEN_ROUNDS = 3.0
 class Observer:
     def __init__(self, company: Company) -> None:
         self._company = company
-        self._agents = Agents(company.network.hosts.values())
+        self._agents = Agents(company.network.hosts.values(), fills_packets=True)
         self._addresses: Addresses = {}
         self._refused: set[Probe] = set()
         """The requests that were forbidden when the mesh last healed, and have been ever since."""
