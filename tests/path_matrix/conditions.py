@@ -9,8 +9,8 @@ from functools import partial
 
 from scenarios.real.hosts import Host
 from tests.daemons.narrow_links import NARROW, WIDE, routes_with_mtu, set_link_mtu
-from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value, wait_until_all_alive
-from tests.path_matrix.sites import HOME, Sites
+from tests.helpers.nodes import Node, all_at_once, wait_for, wait_for_value
+from tests.path_matrix.sites import Sites
 
 Check = Callable[[str], None]
 
@@ -144,7 +144,7 @@ def failover(sites: Sites) -> Iterator[Check]:
         with _cut_off(sites, lost.host):
             sites.connect_phone(left)
             sites.transfer(traffic)
-        wait_until_all_alive(sites.nodes[:4], HOME)
+        sites.wait_until_all_alive()
 
     sites.begin_duties(sites.spare)
     with _blocked("udp", sites.laptop, sites.nas):

@@ -15,12 +15,11 @@ from __future__ import annotations
 
 import select
 import sys
-from collections.abc import Callable
-from functools import cached_property
+from collections.abc import Callable, Sequence
 from ipaddress import ip_network
 from pathlib import Path
 
-from scenarios.real.hosts import World
+from scenarios.real.hosts import Host, World
 from tests.daemons.host_resolvers import own_resolvers, sh
 from tests.daemons.lans import plug
 from tests.daemons.narrow_links import without_gso
@@ -36,53 +35,74 @@ _TRANSFER = (sys.executable, "-IS", "-c", Path(__file__).with_name("transfer.py"
 
 
 class Sites:
+    """At first there are only `laptop`, `gateway` and `office`, which is enough for some cells and much cheaper."""
+
     def __init__(self, world: World) -> None:
         self.world = world
-        backend = world.wireguard()
-        self.laptop, self.nas = (Node(world.host(name), backend, role="client") for name in ("laptop", "nas"))
-        self.gateway, self.spare, self.partner = (
-            Node(world.host(name), backend) for name in ("gateway", "spare", "partner")
-        )
-        self.nodes = [self.laptop, self.nas, self.gateway, self.spare, self.partner]
-        self.phone = Phone(world)
-        self._build_office()
-        for host in world.hosts.values():
-            without_gso(host)
-        for name in ("nas", "partner", "phone", "office"):
-            world.hosts[name].start(_TRANSFER)
-        self._form_meshes()
-
-    def _build_office(self) -> None:
-        office = self.world.host("office")
-        for host, number in ((office, 20), (self.gateway.host, 1), (self.spare.host, 2)):
-            ipv4, ipv6 = f"192.168.44.{number}/24", f"2001:db8:44::{number}/64"
-            plug(self.world, host, ipv4)
-            sh(host, f"ip address add {ipv6} dev lan nodad")
+        self._backend = world.wireguard()
+        self.nodes: list[Node] = []
+        self.laptop, self.gateway = self._node("laptop", "client"), self._node("gateway", "peer")
+        office = world.host("office")
+        self._plug_into_office(office, 20)
         sh(office, "; ".join(f"ip address add {each} dev lo" for each in _INTERNET))
-        for node in (self.gateway, self.spare):
-            sh(node.host, "; ".join(f"ip route add default via {each}" for each in _OFFICE))
-        for node in self.nodes:
-            own_resolvers(node.host, _OFFICE[0])
-
-    def _form_meshes(self) -> None:
+        office.start(_TRANSFER)
+        self._route_through_office(self.gateway, 1)
         all_at_once(node.start for node in self.nodes)
         self.gateway.cli_in_process("new-mesh", HOME, "--ipv4", "10.20.0.0/16")
-        self.partner.cli_in_process("new-mesh", WORK)
-        _join(self.spare, self.gateway, HOME, "--exit", *(word for each in _SUBNETS for word in ("--prefix", each)))
         _join(self.laptop, self.gateway, HOME)
-        _join(self.nas, self.gateway, HOME)
-        wait_until_all_alive(self.nodes[:4], HOME)
-        self.begin_duties(self.gateway)
-        self._device = self.phone.scan(self.gateway, HOME, "--spare", self.spare.name)
+        self._offer(self.gateway)
         wait_for("the exit node is known", lambda: any(row["ipv4"] for row in self.laptop.call("exits")["exits"]), 10)
         self.laptop.cli("exit", "use")
 
-    def begin_duties(self, peer: Node) -> None:
-        peer.reconfigure(advertiseRoutes=True)
-        _join(peer, self.partner, WORK)
+    def complete(self) -> None:
+        """Add the other machines, unless they exist."""
+        if "phone" in self.world.hosts:
+            return
+        others = self._node("nas", "client"), self._node("spare", "peer"), self._node("partner", "peer")
+        self.nas, self.spare, self.partner = others
+        self._route_through_office(self.spare, 2)
+        self.phone = Phone(self.world)
+        without_gso(self.phone.nat.router)
+        for host in (self.nas.host, self.partner.host, self.phone.host):
+            host.start(_TRANSFER)
+        all_at_once(node.start for node in others)
+        self.partner.cli_in_process("new-mesh", WORK)
+        _join(self.spare, self.gateway, HOME, "--exit", *(word for each in _SUBNETS for word in ("--prefix", each)))
+        _join(self.nas, self.gateway, HOME)
+        self.wait_until_all_alive()
+        self._bridge(self.gateway)
+        self._device = self.phone.scan(self.gateway, HOME, "--spare", self.spare.name)
+
+    def _node(self, name: str, role: str) -> Node:
+        node = Node(self.world.host(name), self._backend, role=role)
+        without_gso(node.host)
+        own_resolvers(node.host, _OFFICE[0])
+        self.nodes.append(node)
+        return node
+
+    def _plug_into_office(self, host: Host, number: int) -> None:
+        plug(self.world, host, f"192.168.44.{number}/24")
+        sh(host, f"ip address add 2001:db8:44::{number}/64 dev lan nodad")
+
+    def _route_through_office(self, peer: Node, number: int) -> None:
+        self._plug_into_office(peer.host, number)
+        sh(peer.host, "; ".join(f"ip route add default via {each}" for each in _OFFICE))
+
+    def wait_until_all_alive(self) -> None:
+        wait_until_all_alive([self.laptop, self.nas, self.gateway, self.spare], HOME)
+
+    def _offer(self, peer: Node) -> None:
         peer.cli_in_process("exit", "offer")
         for subnet in _SUBNETS:
             peer.cli_in_process("share", subnet, "--site", "office")
+
+    def _bridge(self, peer: Node) -> None:
+        peer.reconfigure(advertiseRoutes=True)
+        _join(peer, self.partner, WORK)
+
+    def begin_duties(self, peer: Node) -> None:
+        self._offer(peer)
+        self._bridge(peer)
 
     def end_duties(self, peer: Node) -> None:
         peer.cli_in_process("leave-mesh", WORK, "--yes")
@@ -93,23 +113,18 @@ class Sites:
     def connect_phone(self, peer: Node) -> None:
         self.phone.up(self._device["configuration" if peer is self.gateway else "spare_configuration"])
 
-    @cached_property
-    def destinations(self) -> dict[str, tuple[str, ...]]:
-        """The addresses for each kind of traffic."""
-
-        def mapped_subnets() -> list[str]:
-            return [row["range"] for row in self.laptop.call("shares")["shares"] if row["range"]]
-
-        wait_for("the addresses are known", lambda: mapped_subnets() and self.row_of(self.nas).get("ipv4"), 10)
-        return {
-            "member_ipv6": (self.row_of(self.nas)["address"],),
-            "member_ipv4": (self.row_of(self.nas)["ipv4"],),
-            "shared_subnet": _OFFICE,
-            "mapped_subnet": (str(ip_network(mapped_subnets()[0])[20]),),
-            "exit_node": _INTERNET,
-            "phone": (self._device["ipv4"], self._device["address"]),
-            "bridged_mesh": (self.partner.address(WORK),),
-        }
+    def _addresses(self, traffic: str) -> Sequence[str | None]:
+        """The destinations of this kind of traffic. None stands for one that the laptop does not know yet."""
+        if traffic == "mapped_subnet":
+            mapped = (row["range"] for row in self.laptop.call("shares")["shares"] if row["range"])
+            return [next((str(ip_network(each)[20]) for each in mapped), None)]
+        if traffic.startswith("member"):
+            return [self.row_of(self.nas).get("ipv4" if traffic == "member_ipv4" else "address")]
+        if traffic == "phone":
+            return self._device["ipv4"], self._device["address"]
+        if traffic == "bridged_mesh":
+            return [self.partner.address(WORK)]
+        return _OFFICE if traffic == "shared_subnet" else _INTERNET
 
     def row_of(self, node: Node) -> dict:
         """What the laptop knows about a member."""
@@ -117,7 +132,8 @@ class Sites:
 
     def transfer(self, traffic: str, once_connected: Callable[[], None] = lambda: None) -> None:
         """Move a file and large datagrams from the laptop to each address of this kind, and back."""
-        client = self.laptop.host.converse([*_TRANSFER, *self.destinations[traffic]])
+        wait_for("the destinations are known", lambda: all(self._addresses(traffic)), 10)
+        client = self.laptop.host.converse([*_TRANSFER, *self._addresses(traffic)])
 
         def expect(step: str) -> None:
             line = b""

@@ -16,9 +16,10 @@ from tests.path_matrix.sites import TRAFFIC, Sites
 pytestmark = pytest.mark.slow
 
 IN_CI = {
-    (conditions.narrow_at_laptop, "member_ipv4"),
+    (conditions.narrow_at_laptop, "mapped_subnet"),
     (conditions.narrow_at_laptop, "exit_node"),
 }
+"""These cells need only the first machines of the sites."""
 CELLS = [
     pytest.param(
         condition,
@@ -42,10 +43,12 @@ class Bench:
         self._condition = None
         self._check: Check | None = None
 
-    def sites(self, condition=None) -> Sites:
+    def sites(self, condition=None, is_complete: bool = True) -> Sites:
         """The sites under this condition, by default under none."""
         if self._sites is None:
             self._sites = Sites(self._world.enter_context(make_world()))
+        if is_complete:
+            self._sites.complete()
         if condition is not self._condition:
             self._column.close()
             self._check = condition and self._column.enter_context(condition(self._sites))
@@ -54,7 +57,7 @@ class Bench:
 
     def check(self, condition, traffic: str) -> None:
         try:
-            self.sites(condition)
+            self.sites(condition, is_complete=(condition, traffic) not in IN_CI)
             self._check(traffic)
         except (Exception, pytest.fail.Exception):
             self.close()
