@@ -43,6 +43,7 @@ PARTS = (
     Part("tests/daemons/test_spare_peers.py", smoke=True),
     # Path MTU, relays and TCP.
     Part("tests/daemons/test_bad_links.py"),
+    Part("tests/path_matrix/test_path_matrix.py", ("-k", "narrow_at_laptop or narrow_beyond or narrow_relay")),
     Part("tests/daemons/test_silent_tunnels.py"),
     Part("tests/daemons/test_server_at_home.py"),
     Part("tests/daemons/test_move_to_direct_path.py"),
