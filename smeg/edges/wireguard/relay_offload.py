@@ -14,7 +14,7 @@ from functools import cache, cached_property
 from ipaddress import ip_address
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.firewalls.nftables import removal
+from smeg.edges.firewalls.nftables import has_table, removal
 from smeg.edges.netlink.host_watch import filter_generation
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import MESH_PREFIX
@@ -108,6 +108,8 @@ class RelayOffload:
 
     def offloaded_flows(self) -> frozenset[Flow]:
         """The flows in the rules that an earlier daemon has left."""
+        if not has_table("netdev", self._table):
+            return frozenset()
         listed = run(["nft", "list", "table", "netdev", self._table])
         return relay_rules.listed_flows(listed.output) if listed.worked else frozenset()
 
