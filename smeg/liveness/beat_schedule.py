@@ -36,13 +36,13 @@ TO_ALL_FOR = 2.5 * BEAT_EVERY
 TO_ALL_EVERY = 120.0
 """Seconds without a change after which all observers get a heartbeat, because idle connections are closed."""
 CLIENT_PHASE = 0.2
-"""Seconds by which a client follows its peers. It has to read their heartbeats before it would ping them."""
+"""Seconds by which a client follows a peer, less `EARLY_SECONDS`: halfway from its heartbeat to the first ping."""
 
 
 class BeatSchedule:
     def __init__(self, recipients: Recipients, probes: Probes) -> None:
         self._patience = 0.0
-        """How long a heartbeat waits for another to arrive. It differs between nodes, so that one sets off the rest."""
+        """How long a peer's heartbeat waits for another to arrive. It differs, so that one peer sets off the rest."""
         self._recipients = recipients
         self._probes = probes
         self.next_at: float | None = None
@@ -92,7 +92,8 @@ class BeatSchedule:
         return self._second_half
 
     def _is_nearly_due(self, schedule: Schedule, time: float | None) -> bool:
-        return time is not None and schedule.is_due(time - EARLY_SECONDS, slack=self._patience)
+        patience = self._patience if self._recipients.is_peer else 0.0
+        return time is not None and schedule.is_due(time - EARLY_SECONDS, slack=patience)
 
     def _shift(self, planned: float) -> float:
         """The seconds by which the next heartbeats move."""

@@ -50,13 +50,14 @@ def test_a_peer_moves_to_the_beat_of_the_epoch_so_slowly_that_no_observer_pings_
 
 @pytest.mark.parametrize("seed", range(1, 6))
 def test_a_client_sends_after_its_peers_and_before_it_would_ping_them(seed: int) -> None:
+    """Its other peer may send `EARLY_SECONDS` earlier or later than the one that it follows."""
     node = in_an_epoch(CLIENT, seed)
     for _ in range(15):
         heard_at = node.now
         for peer in EVERYBODY.rings.observers(CLIENT):
             node.receive(Beat(1, EMPTY_ROOT, 0, 0.0).pack(PayloadKind.BEAT.value), peer)
         times = beat_times(node, BEAT_EVERY)
-    assert EARLY_SECONDS < max(map(max, times.values())) - heard_at < FIRST_PING_AHEAD
+    assert EARLY_SECONDS < max(map(max, times.values())) - heard_at < FIRST_PING_AHEAD - EARLY_SECONDS
 
 
 def test_a_client_that_hears_no_peer_keeps_its_own_phase() -> None:
