@@ -9,11 +9,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from smeg.answers.findings import DaemonFacts, Facts, Finding, State
-from smeg.answers.port_check import check_ports
+from smeg.answers.port_check import check_ports, own_ports
 from smeg.clock import NTP_ADVICE
 from smeg.config.configuration import Config
 from smeg.config.keys import MAX_MTU, MIN_MTU
 from smeg.errors import Problem
+from smeg.ports import in_words
 from smeg.problems.host import NO_FORWARDING
 from smeg.problems.interfaces import NO_BACKEND, without_ipv6
 from smeg.public_addresses import is_public
@@ -181,7 +182,8 @@ def _endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
         if config.role == "auto":
             yield Finding("endpoint", State.GOOD, f"{message}. If other members cannot, it becomes a client")
             return
-        hint = "to be reached from elsewhere, forward both ports and set publicEndpoint; or set `role: client`"
+        ports = in_words(own_ports(facts, config))
+        hint = f"to be reached from elsewhere, forward {ports} and set publicEndpoint; or set `role: client`"
         yield Finding("endpoint", State.WARNING, message, hint)
     else:
         yield Finding("endpoint", State.GOOD, f"this node publishes {' and '.join(facts.addresses)}")

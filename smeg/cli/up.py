@@ -30,7 +30,6 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
 from smeg.cli.tables import clean
-from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.node import RELOAD, STATUS
@@ -47,7 +46,7 @@ from smeg.problems.interfaces import without_ipv6
 from smeg.public_addresses import is_public
 from smeg.steps.configuring import configured
 from smeg.steps.doctor import active_firewall, closed_ports, confinement_hint
-from smeg.steps.inviting import new_code, private_address_note
+from smeg.steps.inviting import may_be_admin, new_code, private_address_note
 from smeg.steps.polling import poll_for
 
 _TIMEOUT = 30.0
@@ -222,7 +221,7 @@ def _ping_members(
 def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
     """The command for the next machine if this node may invite, a note about it, and commands that open the
     firewall."""
-    if not _may_be_admin(settings, mesh):
+    if not may_be_admin(settings.ask, mesh):
         return _without_code(settings)
     try:
         code = new_code(settings.ask, {"mesh": mesh}, settings.socket)
@@ -230,12 +229,6 @@ def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
         return _without_code(settings, "" if error.problem.code == "not-an-admin" else str(error))
     closed = closed_ports(settings.ask, (code.inner or code.endpoint).port)
     return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": closed}
-
-
-def _may_be_admin(settings: CliSettings, mesh: str) -> bool:
-    """An attempt to invite would tell that, too, but the daemon logs every command that fails."""
-    listed = settings.ask(ADMIN_LIST({"mesh": mesh}))
-    return listed["root"] or any(admin["self"] or not admin["node"] for admin in listed["admins"])
 
 
 def _without_code(settings: CliSettings, note: str = "") -> dict[str, Any]:

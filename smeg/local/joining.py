@@ -29,7 +29,6 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Certificate, Countersignature, Grant, new_node
-from smeg.documents.code_endpoints import WIREGUARD_PORT
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import NodeKey, Secret, possession, x25519_public
@@ -47,6 +46,7 @@ from smeg.local.via import ViaSearch, readable
 from smeg.membership.chain import Chain, MissingDocuments
 from smeg.model.ipv4 import plain
 from smeg.model.settings.tags import merged_tags, tags_of_invitation
+from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
@@ -217,8 +217,10 @@ class ContactAttempts:
         """A clause with all ports that the first contact needs. A short code has the number of its WireGuard port."""
         if not self._contacts or not (contact := self._contacts[0]).endpoints:
             return ""
-        tunnel = f"UDP port {contact.found.port}" if contact.found else f"its UDP port ({WIREGUARD_PORT} by default)"
-        return f": its firewall and its router have to let in TCP port {contact.endpoints[0].port}, and {tunnel}"
+        tunnel = contact.found.port if contact.found else DEFAULT_WIREGUARD_PORT
+        ports = in_words(peer_ports(contact.endpoints[0].port, [tunnel]))
+        unless = "" if contact.found else ", unless its WireGuard uses another port"
+        return f": its firewall and its router have to allow {ports}{unless}"
 
 
 class Joining:

@@ -116,7 +116,7 @@ def home() -> Iterator[Home]:
 def test_in_a_network_with_only_web_ports_the_guide_leads_to_port_443(home: Home) -> None:
     with firewall(home.server, "input", "tcp dport 51800 reject with tcp reset"):
         command = home.invitation()
-        assert "TCP port 51800, and UDP port 51820" in sh(home.laptop, command, status=1)
+        assert "TCP port 51800 and UDP port 51820" in sh(home.laptop, command, status=1)
         assert sh(home.laptop, "stat -c %a /run/smegmesh-codes /run/smegmesh-codes/*") == "700 600"
     sh(home.laptop, command)
     assert sh(home.laptop, "ls /run/smegmesh-codes") == "", "the same command has worked, and the token is gone"
