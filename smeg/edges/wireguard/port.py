@@ -127,16 +127,14 @@ class WireGuardPort:
         for family, each in self._sockets.items():
             for _ in range(_MAX_READ):
                 try:
-                    packet, info, _, (host, *_) = each.recvmsg(65535, _PACKET_INFO_BYTES)
+                    host, local, datagram = _read(each, family)
                 except OSError:
                     break
-                # Only IPv4 packets come with their IP header.
-                start, local = (0, info[0][2][:16]) if info else ((packet[0] & 15) * 4, packet[16:20])
-                if len(packet) >= start + _HEADER.size:
-                    source = Endpoint(host.partition("%")[0], _HEADER.unpack_from(packet, start)[0])
-                    in_session = packet.startswith((DATA, RESPONSE), start + _HEADER.size)
-                    self.local_addresses.arrived(source, socket.inet_ntop(family, local), in_session)
-                    for payload in split_joined(packet[start + _HEADER.size :]):
+                if len(datagram) >= _HEADER.size:
+                    source, address = _ends(host, datagram[:2], local)
+                    joined = datagram[_HEADER.size :]
+                    self.local_addresses.arrived(source, address, joined[:4] in (DATA, RESPONSE))
+                    for payload in split_joined(joined):
                         yield source, payload
 
     def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
@@ -156,6 +154,22 @@ class WireGuardPort:
         for each in self._sockets.values():
             each.close()
         self._sockets.clear()
+
+
+def _read(raw: socket.socket, family: int) -> tuple[str, bytes, bytes]:
+    """The source address, the destination address and the UDP datagram of the next packet. Raises `OSError`."""
+    if family == socket.AF_INET:
+        packet, source = raw.recvfrom(65535)
+        return source[0], packet[16:20], packet[(packet[0] & 15) * 4 :]
+    # IPv6 packets come without their IP header.
+    datagram, info, _, source = raw.recvmsg(65535, _PACKET_INFO_BYTES)
+    return source[0], info[0][2][:16], datagram
+
+
+@lru_cache(maxsize=1024)
+def _ends(host: str, port: bytes, local: bytes) -> tuple[Endpoint, str]:
+    """The source of a packet, and its destination address. Making them anew for each packet would be slow."""
+    return Endpoint(host.partition("%")[0], int.from_bytes(port)), str(ip_address(local))
 
 
 def _attach(raw: socket.socket, port: int, sessions: Sequence[int] | None) -> None:
