@@ -149,7 +149,8 @@ def _test_findings(test: MeshTest, facts: Facts, config: Config) -> Iterator[Fin
         elif port is None and not names and facts.daemon is not None and facts.daemon.problems:
             # Pings need a tunnel, and the daemon's problem may be the reason why there is none.
             state = State.UNKNOWN
-        yield Finding("firewall", state, message, _how_to_open(facts, config, port, test.interface))
+        hint = _how_to_open(facts, config, port, test.interface)
+        yield Finding("firewall", state, message, f"if that network allows UDP: {hint}" if is_doubtful else hint)
     if good:
         members = with_and([result["member"] for result in test.results])
         yield Finding("firewall", State.GOOD, f"{members} reached {with_and(good)} of this host")
