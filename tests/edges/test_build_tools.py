@@ -79,9 +79,10 @@ def test_a_platform_gets_the_tools_for_its_packages_without_wheels(tmp_path, mac
 
 
 @pytest.mark.slow
-def test_the_newer_rust_of_debian_12_is_taken(tmp_path):
-    host = Host(tmp_path, "i686", I386, **{"rustc": "1.63.0+dfsg1-2", "rustc-web": "1.85.0+dfsg3-1~deb12u3"})
-    assert host.listed("will_install") == C | {"cargo-web", "rustc-web", "libssl-dev"}
+@pytest.mark.parametrize(("usual", "suffix"), [("1.63.0+dfsg1-2", "-web"), ("1.85.0+dfsg3-1", "")])
+def test_debians_newer_rust_is_taken_only_if_the_usual_one_is_too_old(tmp_path, usual, suffix):
+    host = Host(tmp_path, "i686", I386, **{"rustc": usual, "rustc-web": "1.96.0+dfsg1-1~deb12u1"})
+    assert host.listed("will_install") == C | {f"cargo{suffix}", f"rustc{suffix}", "libssl-dev"}
 
 
 @pytest.mark.slow

@@ -70,12 +70,16 @@ rust_package() {
 # is_at_least VERSION MINIMUM
 is_at_least() { [ "$(printf '%s\n' "$1" "$2" | sort -V | head -n 1)" = "$2" ]; }
 
-# rust_of_apt [OPTION...] prints the newest Rust in apt's lists, and its packages. Debian 12 has a newer one as rustc-web.
+# rust_of_apt [OPTION...] prints the version and the packages of apt's Rust. If that is older than $minimum, it takes
+# Debian's newer rustc-web, which replaces rustc.
 rust_of_apt() {
-  for suffix in -web ''; do
-    LC_ALL=C apt-cache "$@" policy "rustc$suffix" |
-      sed -n "s/^ *Candidate: \([0-9][0-9.]*\).*/\1 cargo$suffix rustc$suffix/p"
-  done | sort -V | tail -n 1
+  found=''
+  for suffix in '' -web; do
+    version=$(LC_ALL=C apt-cache "$@" policy "rustc$suffix" | sed -n 's/^ *Candidate: \([0-9][0-9.]*\).*/\1/p')
+    [ -z "$version" ] || found="$version cargo$suffix rustc$suffix"
+    if is_at_least "$version" "$minimum"; then break; fi
+  done
+  echo "$found"
 }
 
 # The machine's lists may be old or empty. They stay as they are, and apt's hooks do not run.
@@ -91,18 +95,18 @@ rust_of_new_lists() (
 
 # need_rust PACKAGE VERSION adds Rust to $packages, or refuses if neither the machine nor apt has that version.
 need_rust() {
-  installed=$(rustc --version 2>/dev/null | cut -d ' ' -f 2)
-  if is_at_least "$installed" "$2" && command -v cargo >/dev/null; then return; fi
+  minimum=$2 installed=$(rustc --version 2>/dev/null | cut -d ' ' -f 2)
+  if is_at_least "$installed" "$minimum" && command -v cargo >/dev/null; then return; fi
   offered=
   if command -v apt-get >/dev/null; then
     offered=$(rust_of_apt -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache=)
-    is_at_least "${offered%% *}" "$2" || offered=$(rust_of_new_lists)
+    is_at_least "${offered%% *}" "$minimum" || offered=$(rust_of_new_lists)
   fi
-  if is_at_least "${offered%% *}" "$2"; then
+  if is_at_least "${offered%% *}" "$minimum"; then
     packages="$packages ${offered#* }"
     return
   fi
-  problem="$1 has no wheel for this machine, and compiling it needs Rust $2 or later with cargo"
+  problem="$1 has no wheel for this machine, and compiling it needs Rust $minimum or later with cargo"
   problem="$problem (installed: ${installed:-none}${offered:+, in apt: ${offered%% *}}); root can install it from https://rustup.rs"
   if [ $only_list = yes ]; then echo "missing=$problem"; else echo "$problem" >&2 && exit 1; fi
 }
