@@ -27,7 +27,7 @@ need = sh $(packaging)/needs.sh programs $(1) || exit
 need_python = sh $(packaging)/needs.sh python $(PYTHON)
 kernel_wireguard = sh $(packaging)/needs.sh kernel-wireguard
 
-.PHONY: help docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines test-versions test-all soak soak-day week fuzz check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go python-packages demo-packages test-packages
+.PHONY: help docs demo test test-left-out test-slow test-long test-hosts test-kernel kernel-packages test-machines machine-packages test-arm test-versions test-all soak soak-day week fuzz check lint compiled-tests bench scenarios bench-names bench-pairs clean image manual install uninstall deb release renew-locks wireguard-go python-packages demo-packages test-packages
 
 ## Run three nodes on this machine, kill one, and let it recover. KEEP=1 ends in a shell on a node.
 ## Where tunnels are forbidden it runs without them, or fails with REAL=1.
@@ -67,11 +67,14 @@ test-kernel: .venv/installed-dev | test-packages kernel-packages
 
 ## Test in Debian containers with systemd. Needs root. SMOKE=1 runs the quickest tests.
 test-machines: WORKERS = 3
-test-machines: .venv/installed-dev
-	@($(call need,mmdebstrap:mmdebstrap dnsmasq:dnsmasq-base nft:nftables ip:iproute2 git:git \
-	  gpg:gpg gpg-agent:gpg-agent apt-ftparchive:apt-utils \
-	  $$([ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || echo debian-archive-keyring))) || true
+test-machines: .venv/installed-dev | machine-packages
 	$(bin)/python -m pytest $(if $(SMOKE),-m smoke) $(PYTEST_FLAGS) tests/machines
+
+## Test on an emulated ARM machine. Needs root and micromamba. ONLY=arm64 or armhf chooses one system.
+test-arm: .venv/installed-dev | machine-packages
+	@[ "$$(id -u)" = 0 ] || { echo 'Only root can run these tests. Use `sudo make test-arm`.' >&2; exit 1; }
+	@$(call need,qemu-system-aarch64:qemu-system-arm ssh:openssh-client mke2fs:e2fsprogs depmod:kmod xz:xz-utils)
+	SMEG_ARM=yes SMEG_PATIENCE=$${SMEG_PATIENCE:-2} $(bin)/python -m pytest --verbose --tb=short $(addprefix -k ,$(ONLY)) tests/arm
 
 # TESTS=... names other tests. uv can choose the lowest versions, and pip cannot.
 versions := $(BUILD)/versions
@@ -271,6 +274,11 @@ test-packages: | python-packages
 	  traceroute:traceroute dig:bind9-dnsutils dnsmasq:dnsmasq-base dot:graphviz curl:curl miniupnpd:miniupnpd \
 	  tayga:tayga ethtool:ethtool zbarimg:zbar-tools)) || true
 	@($(call need,chromium:chromium)) || true
+
+machine-packages:
+	@($(call need,mmdebstrap:mmdebstrap dnsmasq:dnsmasq-base nft:nftables ip:iproute2 git:git \
+	  gpg:gpg gpg-agent:gpg-agent apt-ftparchive:apt-utils \
+	  $$([ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || echo debian-archive-keyring))) || true
 
 # A guest is needed unless root has a kernel with WireGuard. QEMU is needed only if User-Mode Linux cannot be built.
 kernel-packages: .venv/installed-dev

@@ -35,6 +35,7 @@ SUITES = (
     Suite("hosts", ("test-hosts",), MACHINES + PAGES),
     Suite("kernel", ("test-kernel",), PAGES),
     Suite("machines", ("test-machines",)),
+    Suite("arm", ("test-arm",), PAGES),
     Suite("versions", ("test-versions",), MACHINES),
     Suite("lowest", ("test-versions", "LOWEST=1"), MACHINES),
     Suite("scenarios", ("scenarios",), (":!tests", *PAGES)),

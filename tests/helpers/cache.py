@@ -13,7 +13,7 @@ from pathlib import Path
 
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "smegmesh" / "machines"
 BUILD_SECONDS = 1200
-"""The longest that one step of a build may take."""
+"""The longest that one step of a build may take, unless it is emulated."""
 
 
 def cached(name: str, ingredients: Iterable[str | bytes], build: Callable[[Path], None]) -> Path:
@@ -55,7 +55,9 @@ def _lock_of(folder: Path) -> Path:
     return folder.with_name(f"{folder.name}.lock")
 
 
-def build_step(script: str, arguments: Sequence[str | Path], *, network: bool = True) -> None:
+def build_step(
+    script: str, arguments: Sequence[str | Path], *, network: bool = True, seconds: float = BUILD_SECONDS
+) -> None:
     """Run a shell script. Its mounts and its processes end with it, and with this process."""
     namespaces = ["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", *([] if network else ["--net"])]
     command = ["setpriv", "--pdeathsig=KILL", "unshare", *namespaces, "sh", "-euc", script, "sh", *map(str, arguments)]
@@ -66,7 +68,7 @@ def build_step(script: str, arguments: Sequence[str | Path], *, network: bool = 
         stderr=subprocess.STDOUT,
         text=True,
         umask=0o022,
-        timeout=BUILD_SECONDS,
+        timeout=seconds,
         check=False,
     )
     if done.returncode:

@@ -29,7 +29,7 @@ COMMIT = os.environ.get("SMEG_COMMIT") or None
 MAKE = "umask 077; cd /root/smegmesh; PIP_NO_INDEX=1 PIP_FIND_LINKS=/root/wheels make"
 """Runs make in the sources from `put_source`."""
 MAKE_SECONDS = 900
-_KEEP_SECONDS = 24 * 3600
+KEEP_SECONDS = 24 * 3600
 _PIP_SETTINGS = ("index-url", "extra-index-url", "trusted-host", "proxy", "timeout", "default-timeout")
 
 _ENTER = """
@@ -72,7 +72,6 @@ result=$1 python=$2 cache=$3
 cd "$result/source"
 build() { "$python" -m smeg.edges.packaging.release --cache "$cache" build "$result" "$@"; }
 """
-_TAR = f"{_RELEASE}build --quick --processor=x86_64"
 _SIGNED_RELEASE = f"""{_RELEASE}
 mount -t tmpfs -o mode=700 tmpfs /mnt
 export NFPM_PASSPHRASE='two words'
@@ -145,12 +144,12 @@ def _wheels(release: int, requirements: str) -> Path:
     tree = layers(release, BUILD_PACKAGES)
 
     def download(folder: Path) -> None:
-        build_step(_WHEELS, [folder, tree, requirements, *_pip_of_host()])
+        build_step(_WHEELS, [folder, tree, requirements, *pip_of_host()])
 
     return cached(f"wheels{release}", [_WHEELS, requirements], download)
 
 
-def _pip_of_host() -> list[str]:
+def pip_of_host() -> list[str]:
     """The file of the certificates that the host's pip trusts, and then its settings as environment variables."""
     listed = subprocess.run([sys.executable, "-m", "pip", "config", "list"], capture_output=True, text=True, check=True)
     settings = {}
@@ -174,7 +173,7 @@ def deb(release: int, commit: str | None = COMMIT) -> Path:
         build_step(_DEB, [folder, tree, needed], network=False)
 
     built = cached(f"package{release}", [_DEB, tree, needed.name, source(commit)], build)
-    forget_unused(f"package{release}", _KEEP_SECONDS)
+    forget_unused(f"package{release}", KEEP_SECONDS)
     return next(built.glob("*.deb"))
 
 
@@ -197,13 +196,19 @@ def _build_release(
         shutil.rmtree(folder / "folders")
 
     built = cached("release", [script, source(commit), repr((version, append))], build)
-    forget_unused("release", _KEEP_SECONDS)
+    forget_unused("release", KEEP_SECONDS)
     return built / "release"
 
 
-def tar(version: str | None = None, append: dict[str, str] | None = None, commit: str | None = COMMIT) -> Path:
-    """The tar file for x86-64. It may get another version, and more text at the end of some of its source files."""
-    return next(_build_release(_TAR, version, append, commit).glob("*.tar.gz"))
+def tar(
+    version: str | None = None,
+    append: dict[str, str] | None = None,
+    commit: str | None = COMMIT,
+    processor: str = "x86_64",
+) -> Path:
+    """The tar file of a release. It may get another version, and more text at the end of some of its source files."""
+    script = f"{_RELEASE}build --quick --processor={processor}"
+    return next(_build_release(script, version, append, commit).glob("*.tar.gz"))
 
 
 def signed_release() -> Path:

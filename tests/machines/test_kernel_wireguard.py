@@ -7,7 +7,6 @@ mesh: a server, and three clients whose NATs drop each other's packets.
 from __future__ import annotations
 
 import json
-import re
 
 import pytest
 
@@ -17,16 +16,12 @@ from tests.helpers.nodes import wait_for, wait_for_value
 from tests.machines.bed import Bed, switch_on
 from tests.machines.machine import INTERFACE, Machine
 from tests.machines.processes import DAEMON
+from tests.machines.relaying import block_direct_paths, packets_relayed_by_daemon
 from tests.machines.router import INTERNET, INTERNET_NAME, NETWORK
 from tests.machines.traffic import OFFICE, PRINTER, Running, add_printer, command, put_program
 from tests.machines.user import form_mesh, install, mesh_addresses, ping
 from tests.machines.watching import no_ping_lost, traces_in_the_running_system
 
-NO_DIRECT_PATH = """
-table ip closed {{
-  chain incoming {{ type filter hook prerouting priority raw; iifname outside ip saddr {{ {} }} drop; }}
-}}
-"""
 PHONE = f"""
 {add_namespace("phone")}
 ip link add phone master wire up type veth peer name eth0 netns phone
@@ -35,12 +30,6 @@ ip -netns phone link set eth0 up
 cat >/run/wg0.conf
 ip netns exec phone wg-quick up /run/wg0.conf
 """
-COUNTER = """
-table ip sent {
-  chain output { type filter hook output priority 0; udp length > 1000 @th,64,32 0x04000000 counter; }
-}
-"""
-"""Counts large data packets of WireGuard. Those that the kernel relays do not pass this hook."""
 
 
 @pytest.fixture(scope="module")
@@ -50,8 +39,7 @@ def machines(shared_bed: Bed) -> list[Machine]:
         pytest.skip("this kernel has no WireGuard; `make test-kernel` runs these tests")
     server = shared_bed.add("server")
     clients = [shared_bed.add(name, nat="home") for name in ("laptop", "desk", "nas")]
-    closed = NO_DIRECT_PATH.format(", ".join(client.public_address for client in clients))
-    router.run(f"ip -all netns exec nft '{closed}'")
+    block_direct_paths(shared_bed, *clients)
     made = [server, *clients]
     for machine in made:
         put_program(machine)
@@ -106,9 +94,7 @@ def test_the_kernel_relays_two_transfers_of_one_sender_unless_the_interface_has_
             laptop.eventually(ping(address))
 
     def packets_that_the_daemon_passes_on() -> int:
-        server.run("nft -f -", stdin=COUNTER.encode())
-        laptop.run(command(laptop, "transfer", *addresses))
-        return int(re.findall(r"packets (\d+)", server.run("nft list table ip sent; nft delete table ip sent"))[0])
+        return packets_relayed_by_daemon(server, lambda: laptop.run(command(laptop, "transfer", *addresses)))
 
     # A veth interface joins packets only if the other end of its cable has no segmentation offload.
     shared_bed.router.run(f"ethtool -K {server.cable} tso off tx-udp-segmentation off")
