@@ -25,7 +25,7 @@ table ip sent {
 def block_direct_paths(bed: Bed, *clients: Machine) -> None:
     """All NATs drop the packets from these machines."""
     closed = _NO_DIRECT_PATH.format(", ".join(client.public_address for client in clients))
-    bed.router.run(f"ip -all netns exec nft '{closed}'")
+    bed.router.run(f"for nat in /run/netns/nat*; do nsenter --net=$nat nft '{closed}'; done")
 
 
 def packets_relayed_by_daemon(server: Shell, transfer: Callable[[], object]) -> int:
