@@ -12,14 +12,13 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from math import isfinite
 from typing import Any, TextIO
 
 import click
 
 from smeg.cli.sudo import with_sudo_in_text
-from smeg.clock import utc_time
 from smeg.commands.declaration import R
 from smeg.commands.values import ID_SHOWN
 from smeg.decoding import without_shaping
@@ -122,7 +121,7 @@ def local_time(at: object) -> str:
         return datetime.fromtimestamp(at).isoformat(" ", "minutes")
     except OverflowError:
         # Where `time_t` has 32 bits, the time zone is known only until 2038.
-        return f"{utc_time(at):%Y-%m-%d %H:%M} UTC"
+        return f"{datetime(1970, 1, 1) + timedelta(seconds=at):%Y-%m-%d %H:%M} UTC"
 
 
 def show_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]], optional: Sequence[str] = ()) -> None:
