@@ -52,6 +52,7 @@ import os
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.relaying.table import Flow
+from smeg.replacing import replace
 
 flows = {Flow(Endpoint("10.77.0.8", 51820), 5, Endpoint("10.77.0.9", 51820), 1452)}
 relay = RelayOffload(7)
@@ -67,7 +68,7 @@ os.environ.update(VERSION="1.0.2", REFUSED="[.] @th")
 relay, more = RelayOffload(7), {Flow(Endpoint("fd77::8", 51820), 6, Endpoint("fd77::9", 51820))}
 assert relay.set(flows | more) == flows | more and len(relay.offloaded_flows()) == 2, "with an older nftables"
 os.environ["REFUSED"] = "[.] @th|delete table"
-assert relay.set(more) == more == relay.offloaded_flows(), "only what differs is changed"
+assert relay.set(more) == more == {replace(flow, local="") for flow in relay.offloaded_flows()}, "only one is removed"
 """
 
 
