@@ -102,7 +102,7 @@ def relay_move_delay(lag: float) -> float:
 
 
 def handshake_factor(last_factor: int) -> int:
-    """The factor for the timeout of the next handshake with a host that has accepted the last one, but was too slow."""
+    """The factor for the handshake timeout after a host has accepted a connection, but was too slow."""
     return min(MAX_PATIENCE, 2 * last_factor)
 
 

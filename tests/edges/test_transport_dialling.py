@@ -108,22 +108,29 @@ def test_a_host_that_is_late_with_handshakes_gets_ever_more_time_until_it_has_an
         client.events.clear()
         assert until(lambda: client.step(now) or client.events_of(kind), *others)
 
-    def time_for_a_handshake() -> float:
+    def timeouts_of_a_connection(count: int) -> list[float]:
         """The server's sockets accept a connection, but nobody answers the request for access."""
         nonlocal now
         run_until(TcpConnected)
-        given, now = client.deadline - now, client.deadline
-        run_until(ConnectFailed)
-        now = client.deadline
-        return given
+        connected_at, timeouts = now, []
+        for _ in range(count):
+            now = client.deadline
+            timeouts.append(now - connected_at)
+            run_until(ConnectFailed)
+        return timeouts
 
-    assert [time_for_a_handshake() for _ in range(4)] == pytest.approx([3.0, 6.0, 12.0, 12.0])
+    assert timeouts_of_a_connection(3) == pytest.approx([3.0, 6.0, 12.0])
+    now = client.deadline
+    assert timeouts_of_a_connection(1) == pytest.approx([12.0])
+    now = client.deadline
     run_until(Connected, server)
     server.transport.close()
     server = outside.node(port=server.transport.port, curve=server.curve)
     run_until(Disconnected)
     now = client.deadline
-    assert time_for_a_handshake() == pytest.approx(3.0)
+    assert timeouts_of_a_connection(1) == pytest.approx([3.0])
+    run_until(Connected, server)
+    assert not client.events_of(TcpConnected), "the handshake that was late has gone on"
 
 
 UNREACHED = """

@@ -307,8 +307,9 @@ class Dialler:
         if attempt is not None and attempt.answered_at is not None:
             self._events.append(ClosedIdle(target.curve, attempt.endpoint))
             self._end(self._targets.pop(target.curve))
+        elif attempt is not None and target.extend(attempt):
+            self._events.append(ConnectFailed(target.curve, attempt.endpoint, attempt.timeout_reason()))
         elif attempt is not None:
-            target.mark_timed_out(attempt)
             self._fail(target, attempt, attempt.timeout_reason(), now)
         elif now >= target.wanted_at + self._limits.idle:
             del self._targets[target.curve]

@@ -97,11 +97,14 @@ class Target(Struct):
             return self.attempt.deadline(limits)
         return min(self.retry_at, self.wanted_at + limits.idle)
 
-    def mark_timed_out(self, attempt: Attempt) -> None:
-        """A host that has accepted the connection may be overloaded. It would never finish a handshake if every attempt
-        were given up equally soon, and each new attempt adds to its load."""
-        if attempt.descriptor is not None:
-            self.patience = handshake_factor(self.patience)
+    def extend(self, attempt: Attempt) -> bool:
+        """An attempt has timed out. A host that has accepted the connection may be overloaded, and each new attempt
+        adds to its load, so it gets more time. Returns whether this attempt goes on, as no other endpoint is left."""
+        if attempt.descriptor is None:
+            return False
+        before, self.patience = attempt.patience, handshake_factor(self.patience)
+        attempt.patience = self.patience
+        return self.endpoints == (attempt.endpoint,) and attempt.patience > before
 
     def mark_answered(self, attempt: Attempt, now: float) -> None:
         """The holder of the key has answered this attempt. The next attempt will begin at the endpoint where
