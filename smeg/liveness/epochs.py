@@ -195,11 +195,11 @@ class Epochs:
 
     def _find_silent(self, now: float) -> None:
         epoch = self._refresh.take_epoch_to_check(now)
-        silent = self._refresh.silent(epoch)
-        if not self._recipients.is_peer and self._refresh.is_unanswered(epoch):
-            # This client reaches no peer, and only peers could send it the answers of other clients.
+        silent, epochs = self._refresh.silent(epoch), range(epoch - SILENT_EPOCHS + 1, epoch + 1)
+        if not self._recipients.is_peer and not self._refresh.were_answered(epochs):
+            # This client reached no peer in that time, and only peers could send it the answers of other clients.
             silent = [key for key in silent if self._recipients.members.rings.is_peer(key)]
-        self._pruning.add(silent, epoch - SILENT_EPOCHS + 1, epoch, now)
+        self._pruning.add(silent, epochs.start, epoch, now)
 
     # Sending.
 

@@ -144,9 +144,9 @@ class Refresh:
         heard = (bits | self._excused[at] for at, bits in self._answers.items() if at >= epoch)
         return rank is not None and bool(self._expected >> rank & 1) and not any(bits >> rank & 1 for bits in heard)
 
-    def is_unanswered(self, epoch: int) -> bool:
-        """Whether no other member is known to have answered an epoch."""
-        return self._answers[epoch] == self.ranks.bits((self._own,))
+    def were_answered(self, epochs: range) -> bool:
+        """Whether another member is known to have answered each of these epochs."""
+        return all(self._answers.get(epoch, 0) & ~self.ranks.bits((self._own,)) for epoch in epochs)
 
     # Answers.
 

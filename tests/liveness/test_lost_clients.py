@@ -15,7 +15,7 @@ from smeg.liveness.probes import FEW_WATCHED
 from smeg.liveness.refresh import GRACE
 from smeg.wire import PayloadKind, pack
 from tests.helpers.variations import long_cases
-from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, Bench, OneCore, members, received, refresh
+from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, SLOW, Bench, OneCore, members, received, refresh
 
 FAST = Detection()
 KNOWN = members(40, 4)
@@ -52,6 +52,22 @@ def test_clients_that_lose_all_peers_do_not_take_each_other_for_dead(peers: int,
     bench.run(60.0)
     assert bench.agree(*known.rings.peers)
     assert bench.false_deaths() == set()
+
+
+def test_a_client_does_not_count_the_epochs_in_which_it_heard_nobody_against_other_clients() -> None:
+    """After a restart of all, the first peer that answers has not heard most clients yet."""
+    known = members(6, 3)
+    peers, (own, *others) = known.rings.peers, known.rings.clients
+    client = OneCore(own, known, SLOW)
+    client.receive(refresh(1, {1: known}, known), peers[0])
+    client.pass_time(12 * SLOW.interval)
+    last_alone = client.epochs[-1]
+    assert last_alone > 3
+    for epoch in range(last_alone + 1, last_alone + 4):
+        assert client.pruned.isdisjoint(others)
+        client.receive(refresh(epoch, {epoch: peers}, known), peers[0])
+        client.pass_time(SLOW.interval)
+    assert client.pruned == set(others)
 
 
 def lost(client: OneCore) -> OneCore:
