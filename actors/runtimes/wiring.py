@@ -71,7 +71,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.TcpTunnels: (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS),
     m.PairMoved: (ActorKind.WIREGUARD_DEVICE,),
     m.DeathsDated: (ActorKind.CONTROL,),
-    m.HearingChanged: (ActorKind.CONTROL, ActorKind.GOSSIP),
+    m.HearingChanged: (ActorKind.CONTROL, ActorKind.GOSSIP, ActorKind.PATHS),
     m.PeersDialled: (ActorKind.CONTROL,),
     m.FirstContact: (ActorKind.CONTROL, ActorKind.MESH),
     m.EpochSeen: (ActorKind.CONTROL,),

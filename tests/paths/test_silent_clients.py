@@ -54,6 +54,19 @@ def test_each_member_asks_once_and_restarts_are_rate_limited() -> None:
     assert mesh.restarts_after(OTHERS[2], RELAYED_IS_SILENT) == {RELAYS.relay}
 
 
+def test_a_client_that_hears_nobody_queues_no_requests_at_its_relay() -> None:
+    def messages(*hears_nobody: bool) -> int:
+        mesh = Mesh()
+        for each in hears_nobody:
+            mesh.send(CLIENT.key, m.HearingChanged(MESH.id, each))
+        mesh.send(CLIENT.key, m.TunnelsSeen(MESH.id, {}, silent_through_relay=frozenset({OTHERS[0]})))
+        mesh.run(30.0)
+        return mesh.messages
+
+    assert messages(True) == 0
+    assert messages(True, False) == messages() > 0
+
+
 def test_a_peer_that_cannot_be_dialled_restarts_the_tunnel_that_another_peer_finds_silent() -> None:
     gate, other = NODES[0], KEYS[1]
     is_silent = m.TunnelsSeen(MESH.id, {gate.key: m.Silence(0.0, ())})

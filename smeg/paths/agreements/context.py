@@ -62,6 +62,7 @@ class PathContext:
         """The members among them that UDP would reach again."""
         self.small_packets_only: frozenset[NodeKey] = frozenset()
         """The members to which only small packets get through."""
+        self._hears_nobody = False
         self.udp_blocked = False
         """Whether no member answers by UDP. Then a tunnel that is not reported as silent is only idle."""
         self.has_dialled_only_localhost = False
@@ -94,6 +95,8 @@ class PathContext:
                 self.small_packets_only = frozenset(key for key, path in message.paths.items() if path.size < MIN_MTU)
             case m.HostsReached():
                 self.has_dialled_only_localhost = message.hosts == {LOCALHOST}
+            case m.HearingChanged():
+                self._hears_nobody = message.hears_nobody
             case m.TcpTunnels():
                 self.tcp = message
 
@@ -202,7 +205,8 @@ class PathContext:
         """The members to which this node gives a message.
 
         - A client gives it to its own relay, which sees where the client's packets come from. If the addressee is in
-          the same network, the client also gives it to the addressee itself.
+          the same network, the client also gives it to the addressee itself. While it hears no member, the
+          relay gets nothing: it would have to work through outdated requests and their retries when it is back.
         - A peer gives a message for another peer to that peer, or to the relay between the two.
         - A peer gives a message for a client to all peers to which the client may be connected. If the client has just
           sent a message through its relay, that relay is enough for the further steps of an agreement.
@@ -213,7 +217,7 @@ class PathContext:
         key = message.to
         own_relays, their_relays = self.client_relays(self.own), self.client_relays(key)
         if own_relays is not None or self.has_no_relay:
-            hops = [own_relays.relay] if own_relays is not None else []
+            hops = [own_relays.relay] if own_relays is not None and not self._hears_nobody else []
             # A member in the same network gets it at once, and even while no relay answers.
             return [*hops, key] if self.is_on_same_lan(key) else hops
         if key not in self.members or key in self.pruned:

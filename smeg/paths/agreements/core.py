@@ -102,7 +102,7 @@ class Paths(Scheduled):
                 return doubts
             case m.LinesMeasured() | m.PeersLate() | m.TunnelsSeen() | m.TcpTunnels() | m.PathsMeasured():
                 self._context.update(message)
-            case m.HostsReached():
+            case m.HostsReached() | m.HearingChanged():
                 self._context.update(message)
             case m.PeerStatsRead():
                 self._context.update(message)
