@@ -81,7 +81,7 @@ def dial_back_to(node: Node, port: int, monkeypatch: pytest.MonkeyPatch) -> clos
 
 def test_a_test_of_a_client_ends_at_once_and_says_nothing_about_its_ports(listener: socket.socket, monkeypatch) -> None:
     with dial_back_to(DEMOTED, listener.getsockname()[1], monkeypatch) as attempt:
-        assert attempt.poll(0.0) == m.DialledBack(HOME.id, DEMOTED.key, 1, None, False)
+        assert attempt.poll(0.0) == m.DialledBack(HOME.id, DEMOTED.key, 1, None, False, HOST)
     assert not is_readable(listener, 0)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import shutil
 import subprocess
 import sys
@@ -19,7 +20,7 @@ HF, I386 = "arm-linux-gnueabihf", "i386-linux-gnu"
 C = set("python3.13-venv gcc libc6-dev python3.13-dev g++ cmake make pkg-config libffi-dev libzmq3-dev".split())  # noqa: SIM905
 RUST = {"cargo", "rustc", "libssl-dev"}
 
-PYTHON = """#!{executable} -IS
+PYTHON = """
 import platform, sys, sysconfig
 platform.machine, platform.libc_ver = lambda: {machine!r}, lambda: ("glibc", {glibc!r})
 sysconfig.get_config_var, sysconfig.get_path = lambda _: {multiarch!r}, lambda _: "/nonexistent"
@@ -37,7 +38,8 @@ class Host:
             (folder / name).symlink_to(shutil.which(name))
         bits = 64 if "64" in multiarch else 32
         facts = {"machine": machine, "multiarch": multiarch, "glibc": glibc, "bits": bits}
-        self._write("python3", PYTHON.format(executable=sys.executable, **facts))
+        self._write("python3.py", PYTHON.format(**facts))
+        self.add("python3", f'exec {shlex.join([sys.executable, "-IS", str(folder / "python3.py")])} "$@"')
         self.add("id", "echo 0")
         self.add("apt-get", f'echo "$*" >>{folder}/apt.log')
         answers = "".join(f"*Lists*{name}) echo '  Candidate: {to}' ;; " for name, to in offers.items())

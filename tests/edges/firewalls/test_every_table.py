@@ -50,11 +50,12 @@ import sys
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.relaying.table import Flow
+from smeg.replacing import replace
 
 relay = RelayOffload(40000)
 flows = {Flow(Endpoint(host, 5000), 7, Endpoint(host, 5001)) for host in sys.argv[1:]}
 assert relay.set(flows) == flows, relay.problem
-assert relay.offloaded_flows() == flows
+assert {replace(flow, local="") for flow in relay.offloaded_flows()} == flows
 """
 THROUGH_RELAY = """
 import socket, sys
