@@ -94,7 +94,7 @@ def test_one_command_makes_a_mesh_the_next_one_joins_it_and_after_an_eviction_no
     code = again["next"].split()[-1].partition("@")[0]
     other = cli(two, "up", f"{code}@[{one.address(6)}]")
     assert (other["reached"], other["alone"]) == (["one"], [own["mesh"]["id"]])
-    assert len(other["closed"]) == 3, "the commands that open the firewall for two meshes"
+    assert len(other["closed"]) == 4, "the commands that open the firewall for two meshes and for short codes"
     error = cli(two, "members", status=2)["error"]["message"]
     assert all(mesh["mesh"]["id"][:12] in error for mesh in (own, other)), "two meshes of one name are told apart"
 
