@@ -87,7 +87,7 @@ class Guest(Shell):
         self.run(f"cat >{shlex.quote(path)}", stdin=content)
 
     def describe(self) -> str:
-        """What helps to understand a failure."""
+        """The guest's console and diagnostics, for a failure report."""
         return f"--- machine pi\n{self.console()[-3000:]}\n{self.attempt(_REPORT).stdout}"
 
     def console(self) -> str:

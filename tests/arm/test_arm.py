@@ -40,7 +40,7 @@ class Home(NamedTuple):
     laptop: Machine
     desk: Machine
     added: dict
-    """What `smeg-cli add` has answered about pi."""
+    """The result of `smeg-cli add` for pi."""
 
 
 @pytest.fixture(scope="module", params=["arm64", "armhf"])

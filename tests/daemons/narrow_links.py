@@ -12,7 +12,7 @@ NARROW, WIDE = 1440, 1500
 
 
 def without_gso(host: Host) -> None:
-    """Virtual links pass on the batches of segmentation offload whole, whatever the size of their packets is."""
+    """Virtual links forward GSO batches without segmenting them, so these would bypass the MTU."""
     host.run(["ip", "link", "set", "eth0", "gso_max_segs", "1"])
 
 

@@ -127,7 +127,7 @@ class Sites:
         return _OFFICE if traffic == "shared_subnet" else _INTERNET
 
     def row_of(self, node: Node) -> dict:
-        """What the laptop knows about a member."""
+        """The member's row in the laptop's `members`."""
         return self.laptop.members(HOME)[node.name]
 
     def transfer(self, traffic: str, once_connected: Callable[[], None] = lambda: None) -> None:

@@ -120,7 +120,7 @@ class Mishaps:
             self._observer.watch(seconds)
 
     def narrow_link(self) -> None:
-        """The link stays narrow during the next mishaps, until another one takes its place."""
+        """The link keeps its small MTU during later faults, until another link gets it."""
         name = self._random.choice((*SERVERS, self._place_of_a_laptop()))
         self._tell(f"the link of {name} drops packets of more than {NARROW} bytes, and no other link does")
         set_link_mtu(self._network.world, self._narrow, WIDE)

@@ -40,7 +40,8 @@ def replacement(family: str, name: str, rules: str) -> str:
 
 
 def has_table(family: str, name: str) -> bool:
-    """Whether a table exists, as far as this user can see. Asking the kernel is much cheaper than running `nft`."""
+    """Whether a table exists. Asking the kernel is much cheaper than running `nft`. After an error the table counts as
+    missing, so that the caller loads it again and reports a failure of that."""
     try:
         return _is_found(_GET_TABLE, family, text_attribute(_NAME_OF_TABLE, name))
     except OSError:

@@ -53,7 +53,7 @@ class Routes:
         return bool(self._with_mtu)
 
     def read(self, index: int, listed: Sequence[KernelRoute]) -> dict[Table, tuple[IPv6Network, ...]]:
-        """Those of the `listed` routes that lead through an interface, sorted, for each table."""
+        """smegmesh's routes through an interface among `listed`, sorted, for each table."""
         routes = [route for route in listed if route.index == index]
         self._with_mtu = {(route.table, _prefix(route)) for route in routes if route.metric == MTU_METRIC}
         found: dict[int, set[IPv6Network]] = {}

@@ -205,8 +205,8 @@ class PathContext:
         """The members to which this node gives a message.
 
         - A client gives it to its own relay, which sees where the client's packets come from. If the addressee is in
-          the same network, the client also gives it to the addressee itself. While it hears no member, the
-          relay gets nothing: it would have to work through outdated requests and their retries when it is back.
+          the same network, the client also gives it to the addressee itself. While it hears no member, it sends
+          the relay nothing, because outdated requests and their retries would pile up there.
         - A peer gives a message for another peer to that peer, or to the relay between the two.
         - A peer gives a message for a client to all peers to which the client may be connected. If the client has just
           sent a message through its relay, that relay is enough for the further steps of an agreement.
