@@ -33,14 +33,14 @@ up for each frame of a message. With Python's 5 ms, it then sends only a fractio
     "--state-dir", type=click.Path(path_type=Path), help="The folder for keys and meshes, instead of stateDir."
 )
 @click.option("--check", is_flag=True, help="Check the configuration and exit.")
-@click.option("--clean-up", is_flag=True, help="Remove the interfaces that a daemon has left, and exit.")
+@click.option("--clean-up", is_flag=True, help="Remove the interfaces that a stopped daemon left behind, and exit.")
 @click.option("--restore-block", is_flag=True, help="Restore the kill switch of an exit node after a boot, and exit.")
 @click.version_option(__version__, prog_name="smeg-node")
 def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool, restore_block: bool) -> None:
     """Run the daemon that keeps this machine in its WireGuard meshes.
 
-    It runs in the foreground until it gets SIGINT, or SIGTERM: then its tunnels stay for 10 seconds, so that a restart
-    loses no packets. `smeg-cli up` starts it as a service.
+    It runs in the foreground until SIGINT or SIGTERM. After SIGTERM its tunnels stay up for 10 seconds, so that a
+    restart loses no packets. `smeg-cli up` starts it as a service.
     """
     faulthandler.enable()
     if restore_block:

@@ -46,13 +46,17 @@ _Results = dict[str, Mapping[str, object]]
 @remote.port_option
 @remote.mesh_option
 @click.option("--name", type=name_type, metavar="NAME", help="The name of the new member. Default: its host name.")
-@click.option("--tag", "tags", type=tag, multiple=True, help="A tag for the new members, which rules can name.")
-@click.option("--role", type=one_of(["peer", "client"]), help="With client, the new members can never become peers.")
+@click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for the new members; can be repeated.")
+@click.option(
+    "--role",
+    type=one_of(["peer", "client"]),
+    help="Peers accept connections and relay for others. With client, the new members never do.",
+)
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
-              help="A network that the new members may share or advertise; can be repeated.")  # fmt: skip
-@click.option("--exit", "exit_", is_flag=True, help="Let the new members be exits to the internet.")
+              help="A subnet that the new members may share or advertise; can be repeated.")  # fmt: skip
+@click.option("--exit", "exit_", is_flag=True, help="Allow the new members to be exit nodes.")
 @click.option("--ephemeral", is_flag=True,
-              help="For machines that come and go: they leave when stopped, and are hidden when dead.")  # fmt: skip
+              help="For short-lived machines: they leave when stopped, and are hidden while offline.")  # fmt: skip
 @remote.package_option
 @with_settings
 def add(
@@ -69,14 +73,14 @@ def add(
     ephemeral: bool,
     packages: tuple[Path, ...],
 ) -> int:
-    """Install smegmesh on other machines over ssh, and join them.
+    """Install smegmesh on other machines over ssh, and add them to the mesh.
 
     USER must be root, or be allowed to use sudo on HOST. Your ssh keys, your agent and ~/.ssh/config apply, also under
     sudo.
 
     If this machine has no mesh, the command first creates a mesh, as `smeg-cli up --no-invite` does.
 
-    You can run the command again at any time. It completes an interrupted run, and otherwise changes nothing.
+    It is safe to run again, and resumes an interrupted run.
     """
     if name is not None and len(hosts) > 1:
         raise click.UsageError("--name is for one host")

@@ -74,8 +74,8 @@ def add(settings: CliSettings, mesh: str, node: str) -> None:
 def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> None:
     """Revoke the admin permissions of NODE.
 
-    NODE stays a member, unless you run `smeg-cli evict`. Nothing that it signs as an admin from now on is valid, and
-    its unused tokens stop working. NODE can also be a key that `admin list` shows.
+    NODE stays a member, unless you run `smeg-cli evict`. Its admin key and its unused tokens stop working. NODE can
+    also be a key that `admin list` shows.
     """
     node = confirmed_node(settings, mesh, node, "Remove {} as an admin")
     result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))

@@ -55,8 +55,8 @@ passphrase_option = click.option(
 def backup(settings: CliSettings, file: Path, passphrase_file: str | None, config_file: Path | None) -> None:
     """Save the keys and meshes of this node in an encrypted file.
 
-    smeg-node can keep running. Keep FILE on another machine: without the admin key of a mesh nobody can ever invite or
-    evict again. `smeg-cli restore FILE` puts everything back.
+    smeg-node can keep running. Keep FILE on another machine: if the last admin key of a mesh is lost, nobody can invite
+    or evict. `smeg-cli restore FILE` restores the backup.
     """
     with new_file(file, PRIVATE) as write:
         secret = read_passphrase(passphrase_file, confirm=True)
@@ -70,7 +70,7 @@ def backup(settings: CliSettings, file: Path, passphrase_file: str | None, confi
 
 @click.command()
 @click.argument("file", type=FILE)
-@click.option("--replace", is_flag=True, help="Set aside the keys and meshes that this node has now.")
+@click.option("--replace", is_flag=True, help="Move this node's current keys and meshes aside first.")
 @passphrase_option
 @config_option
 @with_settings
@@ -79,8 +79,8 @@ def restore(
 ) -> None:
     """Restore the keys and meshes from a backup.
 
-    Stop smeg-node first. Without --replace, its state folder must not contain a mesh. This machine takes the place of
-    the machine on which the backup was made, so the old machine must no longer run smeg-node.
+    Stop smeg-node first. Without --replace, its state folder must not contain a mesh. This machine takes over the
+    identity in the backup, so the original machine must no longer run smeg-node.
     """
     sealed = read_encrypted(file, "backup")
     folder = configured(config_file).state_dir

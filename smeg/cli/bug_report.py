@@ -19,11 +19,11 @@ from smeg.steps.bug_report import LAST_LINES, bug_report
 @config_option
 @with_settings
 def report(settings: CliSettings, file: Path, config_file: Path | None) -> None:
-    """Write what a bug report needs into FILE.
+    """Collect diagnostics for a bug report in FILE.
 
-    The file has versions, the configuration, status, doctor, members and paths, routes, tables of nftables, and the
-    last events and lines of the log. It has no keys, tokens or hooks, but it has names and addresses. The command also
-    works while smeg-node is not running. As root it can collect more.
+    The file has versions, the configuration, status, doctor, members, paths, routes, nftables rules, and recent events
+    and logs. It contains names and addresses, but no keys, tokens or hooks. The command also works without smeg-node,
+    and collects more as root.
     """
     with new_file(file, PRIVATE) as write:
         write(bug_report(settings.ask, config_file, node_service().log_command(LAST_LINES)))

@@ -54,10 +54,10 @@ def _created_message(output: Path) -> str:
 @click.argument("file", type=FileOrText(), required=False)
 @with_settings
 def check(settings: CliSettings, file: str | None) -> int:
-    """Check FILE for mistakes, and name the line of each.
+    """Validate a configuration file, and print each error with its line.
 
-    Without FILE, the command checks the file that smeg-node reads. If FILE is -, it reads standard input. A file of the
-    predecessor of smegmesh is translated: the command prints the new file and what became of each key, and exits with
+    Without FILE, the command checks the file that smeg-node reads. If FILE is -, it reads standard input. A file in the
+    format of smegmesh's predecessor is converted: the command prints the new file, explains each change, and exits with
     status 3.
     """
     name = file or str(default_config_file())

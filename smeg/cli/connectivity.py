@@ -32,10 +32,10 @@ MAX_PINGED = 8
 @click.option("-c", "--count", type=Whole(1, 10000), default=3, show_default=True, help="How many packets to send.")
 @with_settings
 def ping(settings: CliSettings, node: str, count: int) -> int:
-    """Ping a member or address, and show the path to it.
+    """Ping a machine, and show whether the path is direct or relayed.
 
-    NODE can also be a device, or a name from `smeg-cli name add`. `smeg-cli why` explains the path. The exit
-    status is 1 if there is no answer.
+    NODE is a member, a device, a DNS record or an address. `smeg-cli why NODE` explains the path. The exit status is 1
+    if there is no reply.
     """
     path = settings.ask(WHY({"destination": node}))
     if settings.machine_format is None:
@@ -64,9 +64,8 @@ def ping_all(addresses: Mapping[str, str], timeout: float, source: str = "::") -
 def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
     """Check whether other members have this node's changes.
 
-    This node compares its copy of the mesh with the copies of the members with which it exchanges heartbeats. A peer
-    checks eight members, and a client checks two. In a larger mesh, changes spread to the other members at the same
-    time, but these members are not checked. The exit status is 3 if a member is out of date or none answers.
+    This node compares its state with that of its gossip neighbours: eight members on a peer, and two on a client. Other
+    members are not checked. The exit status is 3 if a member is out of date or none answers.
     """
     timeout = settings.timeout_or(60.0)
     check = ConvergenceCheck()

@@ -38,10 +38,10 @@ _mesh_option = click.option("--mesh", type=MESH, metavar="MESH", help="Look only
 @_mesh_option
 @with_settings
 def ip(settings: CliSettings, name: str | None, only_ipv4: bool, only_ipv6: bool, mesh: str | None) -> None:
-    """Print the address of this machine, or of NAME.
+    """Print the IP address of this machine, or of NAME.
 
-    NAME is a member, a device, or a name from `smeg-cli name add`. The command prints the IPv4 address if there is one,
-    and otherwise the IPv6 address.
+    NAME is a member, a device, or a DNS record. The command prints the IPv4 address if there is one, and otherwise the
+    IPv6 address. `smeg-cli show NAME` prints both.
     """
     if only_ipv4 and only_ipv6:
         raise click.UsageError("give either -4 or -6")

@@ -61,26 +61,25 @@ class _Expiry(Duration):
 _FILE_OPTIONS = (
     output_option("Write a file for the apps of Windows and macOS, such as laptop.conf."),
     click.option("--qr", is_flag=True, help="Show the QR code even in a pipe, or with --output."),
-    click.option("--exit/--no-exit", default=None, help="Send all internet traffic of the device through this node."),
+    click.option("--exit/--no-exit", default=None, help="Use this node as the device's exit node (full tunnel)."),
     click.option("--networks", multiple=True, metavar="LIST",
-                 help="Further shared networks that the device reaches at their own addresses. With the "
-                      "word `ranges`, it reaches the IPv4 networks that this node shares only at their "
-                      "ranges, and does not route all of fd00::/8."),
+                 help="More shared subnets for the device's AllowedIPs, separated by commas. The word `ranges` routes "
+                     "this node's IPv4 subnets only by their mapped addresses, and leaves out fd00::/8."),
     click.option("--endpoint", metavar="HOST[:PORT]",
                  help="The address or host name at which the device reaches this node."),
     click.option("--mtu", type=click.IntRange(MIN_DEVICE_MTU, MAX_DEVICE_MTU), metavar="BYTES",
-                 help=f"The largest packet in the tunnel. A new device has {MIN_DEVICE_MTU}."),
+                 help=f"The MTU of the tunnel. Default for a new device: {MIN_DEVICE_MTU}."),
     click.option("--dns", multiple=True, metavar="LIST",
-                 help="The addresses of the device's DNS servers, or `none` to leave its DNS unchanged. "
-                      "The names of members work only if the word `mesh` comes first."),
+                 help="The device's DNS servers, or `none` to leave its DNS unchanged. Member names resolve only if "
+                     "the word `mesh` comes first, as in mesh,9.9.9.9."),
     click.option("--spare", type=NODE, metavar="PEER",
-                 help="Make a second file that connects to this other peer, for times when this node is down."),
+                 help="Create a second WireGuard file for this other peer, as a fallback while this node is down."),
     click.option("--tag", "tags", multiple=True, metavar="TAG",
-                 help="A tag by which rules can name the device; can be repeated. Only an admin can give tags."),
-    click.option("--public-key", metavar="KEY", help="The public key of a key pair that was made on the device."),
+                 help="An ACL tag for the device; can be repeated. Only an admin can assign tags."),
+    click.option("--public-key", metavar="KEY", help="The public key of a key pair generated on the device."),
     click.option("--expires", type=_Expiry(MAX_STATIC_LIFETIME),
-                 help="How long the device may connect, such as 12h or 30d, or until when, as in `device list`. With "
-                      "`never`, it has no limit, like a new device."),
+                 help="When the device expires: a duration such as 12h or 30d, a time as in `device list`, or `never` "
+                     "(the default for a new device)."),
 )  # fmt: skip
 
 
@@ -102,11 +101,12 @@ def devices_group() -> None:
 @_file_options
 @with_settings
 def add(settings: CliSettings, **options: Any) -> None:
-    """Add a device called NAME, which connects to this node.
+    """Add a phone or computer that connects to this node with the WireGuard app.
 
-    On a terminal the command shows a QR code for the WireGuard app, and in a pipe it prints the device's file. The code
-    or the file has the only copy of the private key. The device then reaches the members by name, and also shared
-    networks and bridged meshes.
+    Run this on a peer that the device can reach, such as a server with a public address. The command shows a QR code on
+    a terminal, and prints the WireGuard file in a pipe. This is the only copy of the private key.
+
+    The device can reach members by name, shared subnets and bridged meshes. `smeg-cli device remove NAME` removes it.
     """
     _hand_over(settings, False, **options)
 
@@ -118,10 +118,11 @@ def add(settings: CliSettings, **options: Any) -> None:
 @click.option("--no-spare", is_flag=True, help="Remove the spare peer, and make no second file.")
 @with_settings
 def renew(settings: CliSettings, no_spare: bool, spare: str | None, **options: Any) -> None:
-    """Give the device called NAME a new file, and end its old key.
+    """Create a new key and WireGuard file for a device, and revoke its old key.
 
     The device keeps its name, its IPv4 address, its expiry, and the options that you do not give again. The value
-    `auto` resets --networks, --endpoint or --dns. If the device has tags, or rules name it, this node must be an admin.
+    `auto` resets --networks, --endpoint or --dns. If the device has tags, or appears in the access rules, this node
+    must be an admin.
     """
     if no_spare and spare:
         raise click.UsageError("give either --spare or --no-spare")
@@ -284,10 +285,10 @@ _RARE_COLUMNS = {"SPARE": "spare", "EXIT": "uses_exit", "TAGS": "tags", "RECEIVE
 @click.argument("name", type=DEVICE)
 @with_settings
 def remove(settings: CliSettings, mesh: str, name: str) -> None:
-    """Remove the device called NAME.
+    """Remove a device.
 
-    Run this on the peer that has added the device. On any other node that is an admin, the command evicts the device,
-    so that its key can never be used again. If several peers have a device of this name, write NAME.PEER.
+    Run this on the peer that added the device (VIA in `smeg-cli device list`). On any other admin, the command evicts
+    the device, which bans its key permanently. If several peers have a device of this name, write NAME.PEER.
     """
     result = remove_device(settings.ask, mesh, name)
     show_done(settings, result, f"{name} is no longer in {mesh}")
@@ -301,9 +302,9 @@ def remove(settings: CliSettings, mesh: str, name: str) -> None:
 @click.argument("name", type=DEVICE)
 @with_settings
 def disable(settings: CliSettings, mesh: str, name: str) -> None:
-    """Suspend the device called NAME.
+    """Suspend a device until `device enable`.
 
-    Run this on the peer that has added the device. The device keeps its name, its addresses and its tags.
+    Run this on the peer that added the device. The device keeps its name, its addresses and its tags.
     """
     result = settings.ask(DISABLE_DEVICE({"mesh": mesh, "name": own_device_name(settings.ask, mesh, name)}))
     show_done(settings, result, f"{name} is disabled" if result["changed"] else f"{name} was disabled already")
@@ -316,6 +317,6 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
 @click.argument("name", type=DEVICE)
 @with_settings
 def enable(settings: CliSettings, mesh: str, name: str) -> None:
-    """Let a disabled device connect again, with the file that it has."""
+    """Let a disabled device connect again, with its existing file."""
     result = settings.ask(ENABLE_DEVICE({"mesh": mesh, "name": own_device_name(settings.ask, mesh, name)}))
     show_done(settings, result, f"{name} may connect again" if result["changed"] else f"{name} was not disabled")

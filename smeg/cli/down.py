@@ -42,8 +42,12 @@ _CHOICES = "--direct lets the traffic leave directly, and --keep-block leaves th
 
 
 @click.command()
-@click.option("--direct", is_flag=True, help="If an exit is in use, let internet traffic leave directly until `up`.")
-@click.option("--keep-block", is_flag=True, help="If an exit is in use, block internet traffic until `up`.")
+@click.option("--direct", is_flag=True, help="If an exit node is in use, lift the kill switch until `up`.")
+@click.option(
+    "--keep-block",
+    is_flag=True,
+    help="If an exit node is in use, keep the kill switch on, which blocks the internet until `up`.",
+)
 @click.option("--yes", is_flag=True, help="Do not ask, even if you are logged in through the mesh.")
 @with_settings
 def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> None:
@@ -51,8 +55,8 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
 
     The machine stays down after a reboot or an upgrade. It remains a member, and keeps its addresses and settings.
 
-    If the machine uses an exit, the command asks whether internet traffic may leave directly. A script has to give
-    --direct or --keep-block.
+    If the machine uses an exit node, the command asks whether to lift the kill switch. A script must pass --direct or
+    --keep-block.
     """
     if direct and keep_block:
         raise click.UsageError("give either --direct or --keep-block")

@@ -41,7 +41,7 @@ _NOT_APPLIED: Mapping[Literal["waiting", "unreached", "unknown"], str] = {
 @click.option(
     "--wait",
     is_flag=True,
-    help="Wait until all members that are alive have applied the eviction, for at most --timeout (default: "
+    help="Wait until all online members have applied the eviction, for at most --timeout (default: "
     f"{APPLY_TIMEOUT_SECONDS:g}s).",
 )
 @yes_option
@@ -49,11 +49,11 @@ _NOT_APPLIED: Mapping[Literal["waiting", "unreached", "unknown"], str] = {
 def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests: bool, wait: bool, yes: bool) -> int:
     """Remove NODE from MESH permanently, on all members.
 
-    This node needs an admin key of the mesh. The command lists the members that NODE admitted, and says which of them
-    stay. To remove them later, use --with-guests with the id of NODE. To evict a device without smeg-node, give its
-    name, NAME.PEER or its address.
+    Run this on an admin. The token with which NODE joined stops working. For a machine that is merely gone, use
+    `smeg-cli forget`. NODE can also be a device: give its name, NAME.PEER or its address.
 
-    An eviction also ends the token with which NODE had joined. For machines that are merely gone, use `forget`.
+    The command lists the members that NODE admitted, and says which of them stay. To remove those later, run it again
+    with --with-guests and the id of NODE.
     """
     if not yes:
         node = confirmed_node(settings, mesh, node, "Evict {} permanently", devices=True)
@@ -111,15 +111,15 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
 @click.option(
     "--dead-for",
     type=Duration(LIFETIME, may_be_zero=True),
-    help="Instead of NODE, forget all members that have been dead for this long, such as 7d.",
+    help="Instead of NODE, forget all members that have been offline for this long, such as 7d.",
 )
 @click.option("--dry-run", is_flag=True, help="Only list the members that would be forgotten.")
 @with_settings
 def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: int | None, dry_run: bool) -> None:
-    """Remove dead members, without ending their tokens.
+    """Remove offline members, without banning them.
 
-    This node needs an admin key of the mesh. A forgotten machine that starts again is a member again, unless its token
-    was cancelled meanwhile. Use `evict` for a machine that must not come back.
+    Run this on an admin. A forgotten machine rejoins when it starts again, unless its token was cancelled. Use
+    `smeg-cli evict` for a machine that must not come back.
     """
     if dead_for is None and node is None:
         mesh, node = None, mesh

@@ -23,7 +23,10 @@ _STOP_OFFERING = "smeg-cli exit offer --stop"
 @click.group("exit")
 @shared_options
 def exit_() -> None:
-    """Use another member as an exit node, or be one for others."""
+    """Use another member as an exit node, or be one for others.
+
+    On the exit node, run `smeg-cli exit offer`. On the machines that use it, run `smeg-cli exit use NODE`.
+    """
 
 
 @exit_.command("list")
@@ -58,18 +61,20 @@ def _show_exits(result: ExitList) -> None:
 @exit_.command()
 @click.argument("node", type=NODE, required=False)
 @click.option(
-    "--or-direct", is_flag=True, help="Let traffic leave directly while no exit is reachable, instead of blocking it."
+    "--or-direct",
+    is_flag=True,
+    help="No kill switch: use the direct internet connection while no exit node is reachable.",
 )
-@click.option("--local-names", is_flag=True, help="Let queries to the local network's DNS server bypass the exit.")
+@click.option("--local-names", is_flag=True, help="Let queries to the local network's DNS server bypass the exit node.")
 @with_settings
 def use(settings: CliSettings, node: str | None, or_direct: bool, local_names: bool) -> int:
     """Send the internet traffic of this host through an exit node.
 
-    Without NODE, the traffic is spread over all exits. While no exit is reachable, the traffic is blocked. The setting
-    also applies after a reboot, until you run `smeg-cli exit off`.
+    Without NODE, traffic is load-balanced across all exit nodes. While none is reachable, a kill switch blocks internet
+    traffic. The setting persists across reboots, until `smeg-cli exit off`.
 
-    The command waits until the exit answers, for 20 seconds or --timeout. If the exit does not answer, the exit status
-    is 3, and the setting stays.
+    The command waits up to 20 seconds (or --timeout) for the exit node. If it does not answer, the exit status is 3,
+    and the setting stays.
     """
     result = use_exit(settings.ask, node, or_direct, local_names, settings.timeout_or(CHECK_FOR))
     settings.show({**result, "undo": _STOP_USING}, lambda _: _show_used(result))
@@ -96,7 +101,7 @@ def _show_used(result: UsedExits) -> None:
 
 @exit_.command()
 @click.option("--for", "seconds", type=Duration(LONGEST_PAUSE), metavar="TIME",
-              help="Use the exit again after this time, such as 5m.")  # fmt: skip
+              help="Pause only for this long, such as 5m.")  # fmt: skip
 @click.option("--config", "file", type=click.Path(path_type=Path), metavar="FILE",
               help="The configuration file, if smeg-node is not running. Default: the file that smeg-node "
                    "reads.")  # fmt: skip
@@ -104,8 +109,8 @@ def _show_used(result: UsedExits) -> None:
 def off(settings: CliSettings, seconds: int | None, file: Path | None) -> None:
     """Stop using an exit node, and lift the kill switch.
 
-    With --for, the host uses the exit again after that time. This lets you sign in to the network of a hotel, for
-    example. Without --for, the command also works while smeg-node is not running.
+    Use --for to pause it, for example to sign in to a captive portal. Without --for, the command also works while
+    smeg-node is not running.
     """
     if seconds is not None:
         _pause(settings, seconds)
@@ -136,12 +141,13 @@ def _pause(settings: CliSettings, seconds: int) -> None:
 
 
 @exit_.command()
-@click.option("--stop", is_flag=True, help="Stop being an exit.")
+@click.option("--stop", is_flag=True, help="Stop being an exit node.")
 @with_settings
 def offer(settings: CliSettings, stop: bool) -> None:
     """Offer this host as an exit node to the other members.
 
-    The members cannot reach the other machines in this host's own networks. This applies after a reboot too.
+    Unless this host is an admin, first run `smeg-cli grant NODE --exit` on an admin. Members reach the internet through
+    it, but not its LAN. The setting persists across reboots.
     """
     if stop:
         result = settings.ask(EXIT_OFFER({"offer": False}))

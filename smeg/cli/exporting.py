@@ -48,7 +48,7 @@ from smeg.steps.devices import add_static_client
 @click.option(
     "--dns", type=address, multiple=True, metavar="ADDRESS", help="A DNS server for the new device. Can be repeated."
 )
-@click.option("--qr", is_flag=True, help="Show the file of the new device as a QR code for its camera.")
+@click.option("--qr", is_flag=True, help="Show the new device's file as a QR code.")
 @click.option(
     "--config",
     "config_file",
@@ -73,7 +73,7 @@ def export(
     Before you use the file with the private key on another machine, stop smeg-node here.
 
     --static NAME instead adds a device to MESH, and prints its file, which has the only copy of its private key. Prefer
-    `smeg-cli device add NAME`, whose devices also get names, an IPv4 address of their own, and exits.
+    `smeg-cli device add NAME`, whose devices also get DNS, their own IPv4 address, and exit nodes.
     """
     if static is not None:
         _export_static(settings, mesh, static, expires, dns, output, qr)

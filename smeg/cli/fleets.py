@@ -23,8 +23,8 @@ from smeg.steps import fleets
 def inventory(settings: CliSettings, mesh: str, as_script: bool) -> None:
     """Print the members of MESH as an inventory for Ansible.
 
-    Each tag is a group, such as tag_web. Dead members are included. The group state_alive has only the members that are
-    alive. The output is an inventory file in YAML, unless you give --list.
+    Each tag is a group, such as tag_web. Offline members are included; the group state_alive has only those that are
+    online. The output is an inventory file in YAML, unless you give --list.
     """
     listed = fleets.inventory(settings.ask, mesh)
     if as_script:
@@ -45,7 +45,7 @@ def targets(
 ) -> None:
     """Print the members of MESH as targets for Prometheus.
 
-    Give --port or --service. Dead members are included, so that Prometheus finds them down.
+    Give --port or --service. Offline members are included, so that Prometheus reports them as down.
     """
     if (port is None) == (service is None):
         raise click.UsageError("give either --port or --service")

@@ -40,7 +40,7 @@ from smeg.steps.polling import poll_for
 _APPLY_SECONDS = 15.0
 _PRIVATE_TOP_LEVEL = ("corp", "example", "home", "internal", "intranet", "lan", "localdomain", "private", "test")
 """Top-level domains that private networks use, and that the internet does not have."""
-_replace_option = click.option("--replace", is_flag=True, help="Change the target of a name that exists.")
+_replace_option = click.option("--replace", is_flag=True, help="Change the target of an existing record.")
 
 
 @click.group("name")
@@ -63,8 +63,8 @@ def add(settings: CliSettings, mesh: str, name: str, target: str, site: str | No
     """Add a DNS record for a member, or an address in a shared subnet.
 
     A NAME such as wiki means wiki.MESH.smeg. A NAME with a dot is a full name, and may be a wildcard, such as
-    '*.lab.example.org'. Only an admin can add records. The command waits up to five seconds until this host finds the
-    name.
+    '*.lab.example.org'. Only an admin can add records. The command waits up to five seconds until the name resolves on
+    this host.
     """
     result = settings.ask(ADD_NAME({"mesh": mesh, "name": name, "target": target, "site": site, "replace": replace}))
     warnings = await_given_name(settings, mesh, result["name"])
@@ -75,8 +75,8 @@ def add(settings: CliSettings, mesh: str, name: str, target: str, site: str | No
 @mesh_argument
 @click.argument("domain")
 @click.argument("server", type=NODE)
-@click.option("--second", type=NODE, metavar="SERVER", help="A second server, for times when SERVER does not answer.")
-@click.option("--site", help="The site of the office, if several sites have its addresses, or if SERVER is a member.")
+@click.option("--second", type=NODE, metavar="SERVER", help="A fallback DNS server, used when SERVER does not answer.")
+@click.option("--site", help="The site that the answers refer to. Needed if sites overlap, or if SERVER is a member.")
 @_replace_option
 @with_settings
 def forward(
@@ -84,8 +84,8 @@ def forward(
 ) -> None:
     """Forward the queries for DOMAIN to a DNS server (split DNS).
 
-    SERVER is an address in a shared network, or a member, and may end in :PORT. The names lead to the office's machines
-    even for a member whose own network has the same addresses. Only an admin can forward a domain.
+    SERVER is a member or an address in a shared subnet, with an optional :PORT. Answers lead to that subnet even if a
+    member's own LAN overlaps it. Only an admin can forward a domain.
     """
     result = settings.ask(
         FORWARD_DOMAIN(
@@ -111,7 +111,7 @@ def _show_given(result: ChangedName, mesh: str, outcome: str, warnings: list[str
 @click.argument("name")
 @with_settings
 def remove(settings: CliSettings, mesh: str, name: str) -> None:
-    """Remove a DNS record or a forwarded domain, on all members."""
+    """Remove a DNS record or a split DNS domain, on all members."""
     result = settings.ask(REMOVE_NAME({"mesh": mesh, "name": name}))
     show_done(settings, result, f"{mesh} no longer has the name {result['name']}")
 
@@ -160,12 +160,12 @@ def _show_notes(result: NameList) -> None:
 @config_option
 @with_settings
 def accept(settings: CliSettings, mesh: str, domain: str, config_file: Path | None) -> int:
-    """Let the admins of MESH define the names in DOMAIN for this host.
+    """Let the admins of MESH define DNS names in DOMAIN for this host.
 
-    This applies to this host and its devices, and also to names that are given later. So accept only a domain that
-    belongs to these admins.
+    This applies to this host and its devices, and also to future records. So accept only a domain that belongs to these
+    admins.
 
-    The exit status is 3 if the setting is saved, but is not yet in force for the programs of this host.
+    The exit status is 3 if the setting is saved, but this host's resolver does not use it yet.
     """
     domain, known = domain.removeprefix("*."), settings.ask(LIST_NAMES({"mesh": mesh}))["mesh"]
     result = _change(settings, ACCEPT_DOMAIN({"mesh": known["id"], "domain": domain}), known["id"], config_file)

@@ -18,10 +18,10 @@ from smeg.commands.members import RoleName
 @mesh_argument
 @click.argument("node", type=NODE)
 @click.option("--prefix", "prefixes", type=prefix, multiple=True,
-              help="A network that NODE may share or advertise; can be repeated.")  # fmt: skip
-@click.option("--exit", "exit_", is_flag=True, help="Let NODE be an exit to the internet.")
+              help="A subnet that NODE may share or advertise; can be repeated.")  # fmt: skip
+@click.option("--exit", "exit_", is_flag=True, help="Allow NODE to be an exit node.")
 @click.option("--role", type=click.Choice(["peer", "client"]), help="With client, NODE can no longer be a peer.")
-@click.option("--tag", "tags", type=tag, multiple=True, help="A tag for NODE, which rules can name; can be repeated.")
+@click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for NODE; can be repeated.")
 @with_settings
 def grant(
     settings: CliSettings,
@@ -50,9 +50,9 @@ def grant(
 @mesh_argument
 @click.argument("node", type=NODE)
 @click.option(
-    "--prefix", "prefixes", type=prefix, multiple=True, help="A network that NODE may no longer share or advertise."
+    "--prefix", "prefixes", type=prefix, multiple=True, help="A subnet that NODE may no longer share or advertise."
 )
-@click.option("--exit", "exit_", is_flag=True, help="NODE may no longer be an exit.")
+@click.option("--exit", "exit_", is_flag=True, help="NODE may no longer be an exit node.")
 @click.option("--tag", "tags", type=tag, multiple=True, help="A tag to remove; this applies at once.")
 @with_settings
 def revoke(

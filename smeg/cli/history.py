@@ -41,11 +41,12 @@ class _FileFields(TypedDict, total=False):
               help="Verify and show a file from --export; this works without smeg-node.")  # fmt: skip
 @with_settings
 def history(settings: CliSettings, mesh: str | None, target: Path | None, source: Path | None) -> int:
-    """List who was admitted, changed, evicted or made an admin.
+    """Show the audit log: joins, evictions and changes by admins.
 
-    Each line says when the change happened, and who signed it. Changes of tags, rules, given names and the IPv4
-    network are listed, too, and so are evictions of devices. Only the latest entries of each kind are kept for a node.
-    The exit status is 3 if an entry that an admin has listed is missing, or if a signature in FILE is wrong.
+    Each line has the time of a change, and who signed it. The log covers members, devices, admins, tags, access rules,
+    DNS records and the IPv4 network. Only a node's latest entries of each kind are kept.
+
+    The exit status is 3 if an entry that an admin has listed is missing, or if a signature in FILE is invalid.
     """
     more: _FileFields = {}
     if source is not None:

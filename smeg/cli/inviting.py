@@ -46,23 +46,23 @@ _CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --us
     type=Duration(LIFETIME),
     default=f"{TOKEN_HOURS}h",
     show_default=True,
-    help="How long the token works, such as 10m or 7d.",
+    help="How long the token is valid, such as 10m or 7d.",
 )
 @click.option("--role", type=one_of(["peer", "client"]), default="peer", show_default=True,
-              help="With client, the new node can never become a peer.")  # fmt: skip
+              help="Peers accept connections and relay for others. With client, the new node never does.")  # fmt: skip
 @click.option(
     "--prefix",
     "prefixes",
     type=prefix,
     multiple=True,
-    help="A network that the new node may share or advertise; can be repeated.",
+    help="A subnet that the new node may share or advertise; can be repeated.",
 )
-@click.option("--exit", "exit_", is_flag=True, help="Let the new node be an exit to the internet.")
-@click.option("--tag", "tags", type=tag, multiple=True, help="A tag for the new node, which rules can name.")
+@click.option("--exit", "exit_", is_flag=True, help="Allow the new node to be an exit node.")
+@click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for the new node; can be repeated.")
 @click.option("--ephemeral", is_flag=True,
-              help="For machines that come and go: they leave when stopped, and are hidden when dead.")  # fmt: skip
+              help="For short-lived machines: they leave when stopped, and are hidden while offline.")  # fmt: skip
 @click.option("--via", multiple=True, metavar="HOST[:PORT]",
-              help="A name or address at which any peer may let the new node in; can be repeated.")  # fmt: skip
+              help="A DNS name or address to join through, whichever peer answers there; can be repeated.")  # fmt: skip
 @output_option("Write the token to a new file that only you can read.")
 @with_settings
 def invite(
@@ -80,10 +80,12 @@ def invite(
     via: tuple[str, ...],
     output: Path | None,
 ) -> None:
-    """Create a token or short code for another node to join.
+    """Create a token or short code for another machine to join.
 
-    On the other machine, run `smeg-cli up CODE` or `smeg-cli up FILE`. Anyone with the token can join, so keep it
-    secret.
+    Run this on an admin. On the new machine, run `smeg-cli up CODE`, or `smeg-cli up FILE` with the token in FILE.
+    Anyone with the token can join, so keep it secret.
+
+    `smeg-cli list-tokens` lists the tokens, and `smeg-cli cancel-token ID` cancels one.
     """
     rights: Admitting = {"mesh": mesh, "role": role, "prefixes": list(prefixes), "exit": exit_, "tags": list(tags)}
     if ephemeral:
@@ -126,10 +128,10 @@ def _show_code(settings: CliSettings, rights: Admitting, qr: bool) -> None:
 @click.option("--all", "everything", is_flag=True, help="Show expired, cancelled and used tokens, too.")
 @with_settings
 def list_tokens(settings: CliSettings, mesh: str, everything: bool) -> None:
-    """List the tokens with which nodes can still join MESH.
+    """List the join tokens of MESH that are still valid.
 
-    Run this on the admin that created the tokens, because other nodes know only the tokens that have been used. The
-    token behind a short code is listed for an hour, because clocks may differ; the code itself works for ten minutes.
+    Run this on the admin that created them: other nodes know only tokens that have been used. A short code is valid for
+    ten minutes, but is listed for an hour.
     """
     settings.show(tokens_of(settings.ask, mesh, everything), _show_tokens)
 
@@ -152,7 +154,7 @@ def _show_tokens(result: Tokens) -> None:
 @click.argument("token", type=TOKEN_ID, metavar="ID")
 @with_settings
 def cancel_token(settings: CliSettings, mesh: str, token: str) -> None:
-    """Cancel the token with this ID, as `list-tokens` shows it.
+    """Cancel a join token, by its ID from `list-tokens`.
 
     Nobody can join with the token any more. Nodes that have already joined stay members.
     """

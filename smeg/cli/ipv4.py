@@ -19,9 +19,9 @@ from smeg.steps.ipv4 import disable_ipv4, enable_ipv4
 )
 @with_settings
 def ipv4(settings: CliSettings, mesh: str, switch: str, net: str | None) -> None:
-    """Give all members IPv4 addresses, for programs that know only IPv4.
+    """Turn IPv4 addresses on or off for all members.
 
-    After `off`, members have IPv4 addresses only while one of them shares an IPv4 network.
+    After `off`, members have IPv4 addresses only while one of them shares an IPv4 subnet.
     """
     if net and switch == "off":
         raise click.UsageError("--range can only be used with `on`")

@@ -17,8 +17,8 @@ COMMANDS = {
     "Get started": (
         Listed("up", "up", "Start smeg-node, create or join a mesh, and test it."),
         Listed("down", "down", "Disconnect this machine from its meshes until `up`."),
-        Listed("add", "adding", "Install smegmesh on other machines over ssh, and join them."),
-        Listed("invite", "inviting", "Create a token or short code for another node to join."),
+        Listed("add", "adding", "Install smegmesh on other machines over ssh, and add them to the mesh."),
+        Listed("invite", "inviting", "Create a token or short code for another machine to join."),
         Listed("web", "web", "Print a link that opens the web UI on any member or device."),
         Listed("service", "service", "Start, restart or stop smeg-node as a system service."),
     ),
@@ -27,11 +27,11 @@ COMMANDS = {
         Listed("join-mesh", "joining", "Join a mesh with a short code, or the token in FILE."),
         Listed("leave-mesh", "meshes", "Leave MESH and remove its interface from this node."),
         Listed("list-meshes", "meshes", "List the meshes that this node is in."),
-        Listed("members", "members", "List the members of MESH and their state."),
-        Listed("ip", "details", "Print the address of this machine, or of NAME."),
+        Listed("members", "members", "List the members of MESH: online or offline, direct or relayed."),
+        Listed("ip", "details", "Print the IP address of this machine, or of NAME."),
         Listed("show", "details", "Show the details of a member, a device or a DNS record."),
         Listed("evict", "evicting", "Remove NODE from MESH permanently, on all members."),
-        Listed("forget", "evicting", "Remove dead members, without ending their tokens."),
+        Listed("forget", "evicting", "Remove offline members, without banning them."),
         Listed("rotate-key", "rekeying", "Replace this node's WireGuard key in MESH."),
     ),
     "Networks": (
@@ -39,35 +39,35 @@ COMMANDS = {
         Listed("unshare", "sharing", "Stop sharing NETWORK."),
         Listed("shares", "sharing", "List the subnets that members share."),
         Listed("name", "given_names", "Manage DNS records and split DNS."),
-        Listed("ipv4", "ipv4", "Give all members IPv4 addresses, for programs that know only IPv4."),
+        Listed("ipv4", "ipv4", "Turn IPv4 addresses on or off for all members."),
         Listed("exit", "exits", "Use another member as an exit node, or be one for others."),
     ),
-    "Watch": (
+    "Monitoring": (
         Listed("status", "status", "Show whether smeg-node and its meshes are healthy."),
         Listed("watch", "watching", "Show events as they happen, until you press Ctrl-C."),
         Listed("get-graph", "graphs", "Draw the meshes, their members, routes and services."),
         Listed("query-mesh", "queries", "Query the members with a JMESPath expression."),
-        Listed("metrics", "status", "Print the metrics of smeg-node in the format of Prometheus."),
+        Listed("metrics", "status", "Print the metrics of smeg-node in Prometheus format."),
         Listed("targets", "fleets", "Print the members of MESH as targets for Prometheus."),
         Listed("inventory", "fleets", "Print the members of MESH as an inventory for Ansible."),
     ),
-    "Find problems": (
+    "Troubleshooting": (
         Listed("doctor", "doctor", "Check this host for problems that affect a mesh."),
-        Listed("ping", "connectivity", "Ping a member or address, and show the path to it."),
+        Listed("ping", "connectivity", "Ping a machine, and show whether the path is direct or relayed."),
         Listed("why", "routes", "Explain how packets reach a member or an address."),
         Listed("routes", "routes", "List the routes that members advertise, and which are used."),
-        Listed("plan", "routes", "Show the interface of MESH and pending changes to it."),
+        Listed("plan", "routes", "Show the WireGuard interface of MESH, and pending changes."),
         Listed("converge", "connectivity", "Check whether other members have this node's changes."),
-        Listed("report", "bug_report", "Write what a bug report needs into FILE."),
+        Listed("report", "bug_report", "Collect diagnostics for a bug report in FILE."),
     ),
-    "Describe this node to others": (
-        Listed("rename", "names", "Give this node another name in all its meshes."),
+    "Names and services": (
+        Listed("rename", "names", "Rename this machine in all its meshes."),
         Listed("put-alias", "names", "Give this node a second name in MESH."),
         Listed("put-description", "names", "Describe this node in one line for other members."),
         Listed("set-service", "names", "Announce a service on this node, such as http."),
         Listed("delete-service", "names", "Withdraw a service that this node has announced."),
     ),
-    "Rules": (
+    "Access rules (ACL)": (
         Listed("rules", "rules", "Manage the access rules (ACL) of a mesh."),
         Listed("grant", "granting", "Give a member tags or permissions, such as being an exit node."),
         Listed("revoke", "granting", "Revoke tags or permissions of a member."),
@@ -75,9 +75,9 @@ COMMANDS = {
     "Admins": (
         Listed("admin", "admins", "List, add or remove admins, who can invite and evict."),
         Listed("root", "root_key", "Move the root key, which appoints admins, to a safe place."),
-        Listed("list-tokens", "inviting", "List the tokens with which nodes can still join MESH."),
-        Listed("cancel-token", "inviting", "Cancel the token with this ID, as `list-tokens` shows it."),
-        Listed("history", "history", "List who was admitted, changed, evicted or made an admin."),
+        Listed("list-tokens", "inviting", "List the join tokens of MESH that are still valid."),
+        Listed("cancel-token", "inviting", "Cancel a join token, by its ID from `list-tokens`."),
+        Listed("history", "history", "Show the audit log: joins, evictions and changes by admins."),
     ),
     "Devices without smeg-node": (
         Listed("device", "devices", "Add, change or remove phones and computers with the WireGuard app."),
@@ -90,7 +90,7 @@ COMMANDS = {
         Listed("upgrade", "upgrading", "Upgrade other members to this machine's version, over ssh."),
         Listed("backup", "backups", "Save the keys and meshes of this node in an encrypted file."),
         Listed("restore", "backups", "Restore the keys and meshes from a backup."),
-        Listed("accept-loss", "meshes", "Go on without the documents that the database has lost."),
+        Listed("accept-loss", "meshes", "Continue without the data that a damaged database has lost."),
     ),
     "Shell": (
         Listed("completion", "shells", "Print a script for tab completion in SHELL."),
@@ -99,26 +99,26 @@ COMMANDS = {
 }
 
 EVERYDAY = {
-    "up [CODE]": "Connect this machine; at first, create or join a mesh.",
+    "up [CODE]": "Connect this machine; create or join a mesh if needed.",
     "down": "Disconnect this machine until `up`.",
     "status": "Show the state of this machine, and its problems.",
-    "members": "List the machines, and whether they are online.",
-    "ip [NAME]": "Print the address of this machine, or of NAME.",
-    "show NAME": "Show all about a machine.",
+    "members": "List the machines: online or offline, direct or relayed.",
+    "ip [NAME]": "Print the IP address of this machine, or of NAME.",
+    "show NAME": "Show a machine's addresses, path and other details.",
     "ping NAME": "Test the connection to a machine.",
-    "doctor": "Find out why something does not work.",
-    "web": "Print a link to the web page.",
-    "add HOST": "Install smegmesh on a machine over ssh, and let it join.",
-    "invite --code": "Print a code with which another machine can join.",
-    "device add NAME": "Add a phone, a Mac or Windows, with the WireGuard app.",
+    "doctor": "Check this machine's firewall, DNS, MTU and more.",
+    "web": "Print a link to the web UI.",
+    "add HOST": "Install smegmesh on HOST over ssh, and add it.",
+    "invite [--code]": "Create a join token, or with --code a short code.",
+    "cancel-token ID": "Cancel a join token; `list-tokens` shows the IDs.",
+    "device add NAME": "Add a phone, Mac or Windows PC (undo: `device remove`).",
     "evict NAME": "Remove a machine from the mesh permanently.",
-    "rename NAME": "Give this machine another name.",
-    "grant NAME --tag T": "Give a machine a tag.",
-    "rules edit": "Say who may reach whom.",
-    "share NETWORK": "Let the others reach a network through this machine.",
-    "exit list": "List the machines that offer a way to the internet.",
-    "exit use [NAME]": "Reach the internet through an exit, until `exit off`.",
-    "exit offer": "Let the others reach the internet through this machine.",
+    "rename NAME": "Rename this machine.",
+    "grant NAME --tag T": "Tag a machine, for use in access rules.",
+    "rules edit": "Edit the access rules (ACL): who may reach which ports.",
+    "share NETWORK": "Be a subnet router for a LAN, such as 192.168.1.0/24.",
+    "exit use [NAME]": "Use an exit node from `exit list`, until `exit off`.",
+    "exit offer": "Be an exit node for the other machines.",
 }
 """The commands of `--help`, which has to fit a terminal with 24 lines of 80 characters."""
 _MORE = """
@@ -157,7 +157,7 @@ def _show_whole_help(context: click.Context, parameter: click.Parameter, is_give
 def main() -> None:
     """Create, join and inspect WireGuard meshes, through smeg-node on this machine.
 
-    Give a MESH or NODE by its name, its id, or a unique start of its id. Leave MESH out if there is only one.
+    Give a MESH or NODE by its name, its id, or a unique prefix of its id. Leave MESH out if there is only one.
 
     Exit status: 0 success, 1 failure, 2 wrong usage, 3 a problem was found (for example by status or doctor).
     """

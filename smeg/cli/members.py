@@ -46,10 +46,12 @@ _ROOMY_WIDTH = 72
 @click.option("--wide", is_flag=True, help="Show all columns, also on a terminal.")
 @with_settings
 def members(settings: CliSettings, mesh: str, states: tuple[str, ...], wide: bool) -> None:
-    """List the members of MESH and their state.
+    """List the members of MESH: online or offline, direct or relayed.
 
-    The list shows the states as this node sees them. Other members may see different states. A terminal gets one short
-    line for each member and device, and a pipe gets all columns.
+    PATH is `direct`, `relay NAME` (through that peer), `tcp` (WireGuard over TCP, where UDP is blocked) or `none`.
+    States and paths are as this node sees them.
+
+    A terminal gets one short line for each member and device, and a pipe gets all columns.
     """
     is_short = sys.stdout.isatty() and not wide
     settings.show(_members_in(settings, mesh, states), _show_overview if is_short else show_members)

@@ -65,10 +65,10 @@ def _show_left(mesh: str, result: LeftMesh) -> None:
 @mesh_argument
 @with_settings
 def accept_loss(settings: CliSettings, mesh: str) -> None:
-    """Go on without the documents that the database has lost.
+    """Continue without the data that a damaged database has lost.
 
-    This node then refuses all older tokens, and evicted machines can return. Apply lost rules again first, or all ports
-    open.
+    This node then refuses all older tokens, and evicted machines can return. Apply lost access rules again first, or
+    all ports will be open.
     """
     settings.show(settings.ask(ACCEPT_LOSS({"mesh": mesh})), _show_accepted)
 

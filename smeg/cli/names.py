@@ -27,13 +27,13 @@ _PROTOCOL = one_of(["tcp", "udp"])
 @click.argument("name")
 @with_settings
 def rename(settings: CliSettings, name: str) -> None:
-    """Give this node another name in all its meshes.
+    """Rename this machine in all its meshes.
 
-    Its addresses and its rights stay, and the old name stops working. A name that a member or a device has is refused.
+    To rename another machine, run the command there. Addresses and permissions stay, and the old DNS name stops
+    resolving. The new name must be free.
 
-    The name is saved in the state folder, and the configuration file is left alone. The new name overrides `name` in
-    that file, or the host name, also after a restart or a reload. If you change `name` in the file later, the node
-    takes the name from the file again.
+    The new name persists, and overrides the host name and `name` in the configuration file, until you change `name`
+    there.
     """
     settings.show(settings.ask(RENAME({"name": name})), _show_renamed)
 
@@ -90,15 +90,17 @@ def put_description(settings: CliSettings, mesh: str, text: str) -> None:
 @click.argument("name")
 @click.option("--port", type=Whole(1, 65535), required=True, help="The port of the service.")
 @click.option("--protocol", type=_PROTOCOL, default="tcp", show_default=True, help="The protocol of the service.")
-@click.option("--text", "texts", multiple=True, metavar="KEY=VALUE", help="An attribute for DNS; can be repeated.")
+@click.option(
+    "--text", "texts", multiple=True, metavar="KEY=VALUE", help="An attribute for the TXT record; can be repeated."
+)
 @with_settings
 def set_service(
     settings: CliSettings, mesh: str, name: str, port: int, protocol: ServiceProtocol, texts: tuple[str, ...]
 ) -> None:
     """Announce a service on this node, such as http.
 
-    Other members find the service in DNS as _NAME._tcp.ALIAS.MESH.smeg. A service that is already announced is
-    replaced. A node can announce 16 services with 16 attributes each, and 1536 bytes in all.
+    Other members find the service in DNS as _NAME._tcp.ALIAS.MESH.smeg. Announcing it again replaces it. A node can
+    announce 16 services with 16 attributes each, and 1536 bytes in all.
     """
     service: OwnService = {"name": name.lower(), "port": port, "protocol": protocol, "text": list(texts)}
     message = f"announced {name.lower()} on {protocol} port {port} to {mesh}"

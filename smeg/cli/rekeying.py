@@ -33,7 +33,7 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
     """Replace this node's WireGuard key in MESH.
 
     The address is derived from the key, so this node gets a new address. Names resolve to the new address, and the old
-    address keeps working for a while. An admin has to be online. The command ends when members answer at the new
+    address keeps working for a while. An admin has to be online. The command waits until members answer at the new
     address.
     """
     deadline = time.monotonic() + settings.timeout_or(_TIMEOUT)

@@ -26,8 +26,8 @@ _printing = Lock()
 mesh_option = click.option("--mesh", type=MESH, metavar="MESH", help="The mesh, if this node is in several.")
 package_option = click.option(
     "--package", "packages", type=FILE, metavar="FILE", multiple=True,
-    help="A tar file from `make release`, to send instead of this machine's installation. Repeat the option for "
-         "each processor architecture.",
+    help="A tar file from `make release`, to send instead of this machine's installation. Repeat the option for each "
+        "CPU architecture.",
 )  # fmt: skip
 port_option = click.option(
     "-p", "--port", type=click.IntRange(1, MAX_PORT), metavar="PORT",

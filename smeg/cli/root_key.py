@@ -82,7 +82,7 @@ def forget(settings: CliSettings, mesh: str) -> None:
 @passphrase_option
 @with_settings
 def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
-    """Bring the root key in FILE to this node.
+    """Import the root key from FILE.
 
     The node must be in the mesh. When you are done, run `smeg-cli root forget`.
     """

@@ -59,7 +59,7 @@ def _chain(names: list[str] | None) -> str:
               help="Show only what would change if NODE failed; can be repeated.")  # fmt: skip
 @with_settings
 def plan(settings: CliSettings, mesh: str, without: tuple[str, ...]) -> None:
-    """Show the interface of MESH and pending changes to it."""
+    """Show the WireGuard interface of MESH, and pending changes."""
     settings.show(settings.ask(PLAN({"mesh": mesh, "without": list(without)})), show_changes if without else show_plan)
 
 
@@ -96,9 +96,10 @@ def show_changes(result: InterfacePlan) -> None:
 def why(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:
     """Explain how packets reach a member or an address.
 
-    The command lists each hop and why it was chosen, and asks the kernel whether the packets take that way. With --port
-    or SOURCE, it shows instead which rule of the mesh lets SOURCE (by default this node) reach DESTINATION. If SOURCE
-    is this node, it also tries to connect to a TCP port. The exit status is 0 whatever the answer is.
+    The command lists each hop and why it was chosen, and checks that against the kernel's routes.
+
+    With --port or SOURCE, it shows instead which access rule lets SOURCE (by default this node) reach DESTINATION. If
+    SOURCE is this node, it also tries to connect to a TCP port. The exit status is 0 whatever the answer is.
     """
     if source is None and port is None:
         settings.show(settings.ask(WHY({"destination": destination})), show_path)

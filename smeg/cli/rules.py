@@ -55,14 +55,22 @@ _trial_option = click.option(
     "trial",
     type=Duration(LONGEST_TRIAL_SECONDS),
     metavar="TIME",
-    help="Restore the previous rules after TIME, such as 60s, unless you run `smeg-cli rules confirm`.",
+    help="Roll back after TIME, such as 60s, unless you run `smeg-cli rules confirm`.",
 )
 
 
 @click.group()
 @shared_options
 def rules() -> None:
-    """Manage the access rules (ACL) of a mesh. Without rules, everybody reaches everything."""
+    """Manage the access rules (ACL) of a mesh.
+
+    Without rules, all traffic is allowed. With rules, everything that no rule allows is denied. For example, this file
+    allows only ssh between all machines:
+
+        allow: [{from: all, to: all, ports: 22}]
+
+    On an admin, run `smeg-cli rules apply FILE` or `smeg-cli rules edit`. `smeg-cli manual acls` explains the syntax.
+    """
 
 
 @rules.command()
@@ -70,7 +78,7 @@ def rules() -> None:
 @click.argument("file", type=click.Path(allow_dash=True))
 @with_settings
 def check(settings: CliSettings, mesh: str, file: str) -> int:
-    """Find mistakes in the rules in FILE, with their lines. Nothing is changed."""
+    """Validate the rules in FILE, without applying them."""
     result = settings.ask(RULES_CHECK({"mesh": mesh, "text": _read_rules(file)}))
     settings.show(result, lambda _: _show_mistakes(file, result))
     if result["mistakes"]:
@@ -88,7 +96,7 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
 @click.argument("file", type=click.Path(allow_dash=True))
 @with_settings
 def diff(settings: CliSettings, mesh: str, file: str) -> int:
-    """Show what the rules in FILE would change, and for whom. Nothing is changed."""
+    """Preview who would lose and gain access with the rules in FILE."""
     result = settings.ask(RULES_CHECK({"mesh": mesh, "text": _read_rules(file)}))
     settings.show(result, lambda _: _show_difference(file, result))
     return UNHEALTHY if result["mistakes"] else 0
@@ -104,8 +112,8 @@ def diff(settings: CliSettings, mesh: str, file: str) -> int:
 def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool) -> int:
     """Apply the rules in FILE to all members. Run this on an admin.
 
-    The command first shows what changes for whom, and names the members that cannot enforce rules. The exit status is 3
-    if FILE has mistakes, or if this host cannot load the rules.
+    `smeg-cli rules --help` has an example of FILE. The command first shows who loses and gains access, and names the
+    members that cannot enforce rules. The exit status is 3 if FILE has errors, or if this host cannot load the rules.
     """
     status = _apply(settings, file, {"mesh": mesh, "text": _read_rules(file), "replace": replace, "trial": trial}, yes)
     return UNHEALTHY if status is None else status
@@ -200,7 +208,7 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
 @mesh_argument
 @with_settings
 def confirm(settings: CliSettings, mesh: str) -> None:
-    """Keep the rules that `apply --confirm` has put on trial."""
+    """Keep the rules from `apply --confirm`, and cancel the rollback."""
     show_done(settings, settings.ask(RULES_CONFIRM({"mesh": mesh})), "the rules stay")
 
 
@@ -208,7 +216,7 @@ def confirm(settings: CliSettings, mesh: str) -> None:
 @mesh_argument
 @with_settings
 def undo(settings: CliSettings, mesh: str) -> int:
-    """End a trial at once, and roll back to the previous rules."""
+    """Roll back the rules from `apply --confirm` now."""
     result = settings.ask(RULES_UNDO({"mesh": mesh}))
     return _show_when_loaded(settings, mesh, result, lambda *_: report("done", "the former rules are back"))
 
@@ -217,19 +225,17 @@ def undo(settings: CliSettings, mesh: str) -> int:
 @mesh_argument
 @with_settings
 def remove(settings: CliSettings, mesh: str) -> None:
-    """Remove all rules, so that everybody reaches everything again."""
+    """Remove all rules, which allows all traffic again."""
     answer = settings.ask(RULES_REMOVE({"mesh": mesh}))
     show_done(settings, answer, NO_RULES)
 
 
 @rules.command()
 @mesh_argument
-@click.option(
-    "--lost", is_flag=True, help="Print the rules that were lost because two admins made changes at the same time."
-)
+@click.option("--lost", is_flag=True, help="Print the rules that another admin's concurrent change has overwritten.")
 @with_settings
 def show(settings: CliSettings, mesh: str, lost: bool) -> None:
-    """Print the rules, in the form that `apply` reads."""
+    """Print the rules as YAML, which `apply` can read."""
     result = settings.ask(RULES({"mesh": mesh}))
     if lost:
         settings.show({"lost": result.get("lost", [])}, lambda _: _show_lost(result.get("lost", [])))

@@ -22,7 +22,7 @@ _INSTALL_COMMAND = f"{sys.executable} -m pip install fastapi uvicorn"
 
 
 @click.command()
-@click.option("--api", is_flag=True, help="Start smeg-api, too: the web page and the REST API.")
+@click.option("--api", is_flag=True, help="Start smeg-api, too: the web UI and the REST API.")
 @with_settings
 def install(settings: CliSettings, api: bool) -> None:
     """Start smeg-node now and at every boot.
@@ -56,8 +56,7 @@ def restart(settings: CliSettings) -> None:
 def allow(settings: CliSettings, user: str) -> None:
     """Give USER read-only access to the meshes without sudo.
 
-    The user is added to the group smegmesh. The users in this group can run `status`, `members` and other commands that
-    only show something. They cannot change anything.
+    The user is added to the group smegmesh. Its users can run `status`, `members` and the other read-only commands.
     """
     require_root("add a user to a group")
     changed = not is_listed(user, VIEWERS)

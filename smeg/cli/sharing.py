@@ -23,14 +23,13 @@ from smeg.steps.sharing import SharedNetwork, share_network
 @click.command()
 @click.argument("net", type=network, metavar="NETWORK")
 @click.option("--as", "also_as", type=network, metavar="RANGE",
-              help="A second range of addresses for the machines in NETWORK, in case another site uses "
-                   "NETWORK too.")  # fmt: skip
-@click.option("--site", type=name, help="A name for the location of the network. Default: the name of this node.")
+              help="Also map NETWORK to this subnet (1:1 NAT), in case it overlaps with another site's.")  # fmt: skip
+@click.option("--site", type=name, help="A name for the subnet's location. Default: the name of this node.")
 @click.option("--translate/--no-translate", default=True,
-              help="With --no-translate, machines in NETWORK see the members' addresses, and need a route "
-                   "back to the mesh.")  # fmt: skip
+              help="Source NAT (masquerading), on by default. Without it, machines in NETWORK need a route back to "
+                   "the mesh.")  # fmt: skip
 @click.option("--both-ways", is_flag=True,
-              help="Let machines in NETWORK begin connections to members and to other shared networks.")  # fmt: skip
+              help="Site-to-site: machines in NETWORK may connect to members and other shared subnets.")  # fmt: skip
 @click.option("--yes", is_flag=True, help="Do not ask, even if this looks like the wrong machine.")
 @with_settings
 def share(
@@ -38,14 +37,15 @@ def share(
 ) -> int:
     """Be a subnet router for NETWORK, such as 192.168.1.0/24.
 
-    The machines in NETWORK need no change. They can begin connections to members only with --both-ways. The network
-    stays shared after a reboot. If two machines in one network share it with the same --site, each takes over when the
-    other fails.
+    Run this on a machine in NETWORK. The other machines there need no change. Unless this machine is an admin, first
+    run `smeg-cli grant NODE --prefix NETWORK` on an admin. The setting persists across reboots, until `smeg-cli unshare
+    NETWORK`.
 
-    The command warns if only this machine's default route leads to NETWORK, or if it takes addresses from another
-    member's share. At a terminal, it then asks before it changes anything.
+    For failover, share NETWORK from two machines with the same --site.
 
-    The exit status is 3 if the setting is saved, but the members do not reach the network yet.
+    The command warns if only the default route leads to NETWORK, or if NETWORK overlaps another member's shared subnet.
+    On a terminal, it then asks first. The exit status is 3 if the setting is saved, but members cannot reach the subnet
+    yet.
     """
     may_ask = not yes and settings.machine_format is None and all(os.isatty(descriptor) for descriptor in (0, 1, 2))
     result = share_network(settings.ask, net, site, translate, also_as or "", both_ways, partial(_warn, may_ask))

@@ -39,8 +39,8 @@ _ADDRESSES = {"ipv4": "ipv4", "ipv6": "address"}
 def status(settings: CliSettings, mesh: str | None) -> int:
     """Show whether smeg-node and its meshes are healthy.
 
-    The command also shows this machine's addresses, how many members are online, the exit in use, and what this machine
-    shares. Each problem ends with its code, which `smeg-cli manual problems` explains.
+    The command also shows this machine's addresses, how many members are online, the exit node in use, and the subnets
+    that it shares. Each problem ends with its code, which `smeg-cli manual problems` explains.
 
     The exit status is 3 if there is a problem. Notes do not count as problems.
     """
@@ -169,7 +169,7 @@ def _dns_text(names: DnsStatus) -> str:
 @click.command()
 @with_settings
 def metrics(settings: CliSettings) -> None:
-    """Print the metrics of smeg-node in the format of Prometheus.
+    """Print the metrics of smeg-node in Prometheus format.
 
     `smeg-cli manual metrics` explains each metric.
     """
@@ -181,7 +181,7 @@ def metrics(settings: CliSettings) -> None:
 def reload(settings: CliSettings) -> None:
     """Apply a changed configuration without dropping tunnels.
 
-    The command lists what changed, and which settings need a restart of smeg-node. If the file has a mistake, nothing
+    The command lists what changed, and which settings need a restart of smeg-node. If the file has an error, nothing
     changes.
     """
     settings.show(settings.ask(RELOAD({})), _show_reloaded)

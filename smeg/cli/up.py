@@ -75,10 +75,11 @@ def _endpoint(text: str) -> str:
     "--name", type=name_type, metavar="NAME", help="The name of this machine in its meshes. Default: its host name."
 )
 @click.option("--role", type=one_of(["auto", "peer", "client"]),
-              help="The role of this machine. Default: auto, a peer if others can reach it.")  # fmt: skip
+              help="A peer accepts connections and relays for others; a client only connects out. Default: auto, "
+                   "which is peer if others can reach this machine.")  # fmt: skip
 @click.option("--public-endpoint", type=_endpoint, metavar="HOST[:PORT]",
-              help="Where others reach this machine, if a cloud or a router translates its address.")  # fmt: skip
-@click.option("--no-invite", is_flag=True, help="Make no code for the next machine. This is for scripts.")
+              help="This machine's public address, if it is behind 1:1 NAT or port forwarding.")  # fmt: skip
+@click.option("--no-invite", is_flag=True, help="Do not print a join code for the next machine.")
 @click.option("--no-ping", is_flag=True, help="Do not test whether other members answer.")
 @with_settings
 def up(
@@ -97,8 +98,8 @@ def up(
     standard input). Without either, the command creates a mesh, unless this node is already in one, or has a token in
     tokenFile or SMEG_TOKEN. With --timeout, it keeps trying for that long while no member answers.
 
-    You can run the command again at any time: it starts what is not running, and reports whether other members answer.
-    After `down`, it connects the machine again.
+    It is safe to run again: it starts what is not running, and reports whether other members answer. After `down`, it
+    connects the machine again.
     """
     if invitation is not None and mesh is not None:
         raise click.UsageError("--mesh creates a new mesh, and cannot be used with an invitation to an existing one")

@@ -36,7 +36,7 @@ from smeg.steps.remote.upgrading import GOES_BACK, Outcome, Upgrader
 @remote.mesh_option
 @remote.package_option
 @click.option("--from-source", is_flag=True,
-              help="Build the sources on each member, even if its installation has its own Python.")  # fmt: skip
+              help="Build from source on each member, even if its installation has its own Python.")  # fmt: skip
 @with_settings
 def upgrade(
     settings: CliSettings,
@@ -53,7 +53,7 @@ def upgrade(
     """Upgrade other members to this machine's version, over ssh.
 
     The members are upgraded one at a time, and their tunnels keep running. At the first new problem the command stops,
-    and that member goes back to its former version.
+    and rolls that member back.
 
     The exit status is 3 if ssh did not reach a member, or if a MEMBER that you have named was skipped.
     """

@@ -33,7 +33,7 @@ _COLOURS = {
               help="Start with the last N events.")  # fmt: skip
 @click.option("--count", type=Whole(1), metavar="N", help="Stop after N events.")
 @click.option(
-    "--every", type=seconds, default="0.5", show_default=True, metavar="TIME", help="How often to ask for new events."
+    "--every", type=seconds, default="0.5", show_default=True, metavar="TIME", help="How often to poll for new events."
 )
 @with_settings
 def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None, every: float) -> None:

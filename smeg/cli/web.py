@@ -148,7 +148,7 @@ def remove(settings: CliSettings, name: str) -> None:
 @_api_options
 @with_settings
 def off(settings: CliSettings) -> None:
-    """Stop serving the web UI in meshes, and end all links and sign-ins.
+    """Stop serving the web UI in meshes, and revoke all links and sign-ins.
 
     The web UI stays at localhost, and the API token keeps working.
     """
