@@ -23,6 +23,7 @@ from smeg.commands.details import SHOW, Details, Showing
 from smeg.commands.values import InAnyMesh, InMesh, Nothing
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
+from smeg.rules.lockout import Incoming
 from smeg.rules.reading import INTERNET
 
 
@@ -142,8 +143,13 @@ def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
 
 
 @answers(rules.RULES_CHECK)
-def _check_rules(query: Query, arguments: rules.RulesText) -> rules.CheckedRules:
-    return query.board.rules(arguments["mesh"], query.wall).check(arguments["text"])
+def _check_rules(query: Query, arguments: rules.CheckingRules) -> rules.CheckedRules:
+    client, server, port = arguments.get("client"), arguments.get("server"), arguments.get("port")
+    try:
+        connection = Incoming.between(client, server, port) if client and server and port else None
+    except ValueError as error:
+        raise LocalError("bad-argument", str(error), "give `client` and `server` as IP addresses") from None
+    return query.board.rules(arguments["mesh"], query.wall).check(arguments["text"], connection)
 
 
 @answers(rules.ALLOWED)

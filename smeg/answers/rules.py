@@ -21,6 +21,7 @@ from smeg.rules.access import Access, indexes
 from smeg.rules.based_on import objection_to_base
 from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind, as_network, in_words, known_entities
+from smeg.rules.lockout import Incoming, ends
 from smeg.rules.name_lookup import Remarks
 from smeg.rules.older_members import FIXED_IN, wrongly_allowed
 from smeg.rules.reading import read
@@ -130,7 +131,7 @@ class RulesReport:
             "problem": problem,
         }
 
-    def check(self, text: str) -> CheckedRules:
+    def check(self, text: str, connection: Incoming | None = None) -> CheckedRules:
         """The mistakes in other rules, and the access that members would gain or lose by them."""
         former = map(node_id, self._view.gone.nodes())
         checked = check_proposal(text, self._entities, self._meshes, rules_of(self._current), former)
@@ -139,6 +140,7 @@ class RulesReport:
         changes = [] if checked.mistakes else differences(enforced, signed, self._entities)
         allows = signed.rules is not None and bool(signed.rules.allow)
         outdated = None if checked.mistakes else objection_to_base(self._standing, read(text).rules.version)
+        own = None if checked.mistakes else self._view.own
         return {
             "outdated": outdated,
             "mistakes": _remarks(checked.mistakes),
@@ -150,6 +152,7 @@ class RulesReport:
                 for each in changes
             ],
             "unable": [row for row in self._enforcement_rows(signed) if row["state"] == "cannot"],
+            "ends_connection": bool(connection and own and ends(connection, own, enforced, signed, self._entities)),
         }
 
     def why(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> Allowed:

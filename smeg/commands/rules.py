@@ -66,6 +66,15 @@ class RulesText(InMesh):
     """The rules in YAML."""
 
 
+class CheckingRules(RulesText):
+    client: NotRequired[Annotated[str, Value(high=64, example="10.77.0.1")] | None]
+    """The source address of an open TCP connection to this node. See `ends_connection` in the answer."""
+    server: NotRequired[Annotated[str, Value(high=64, example="10.77.0.2")] | None]
+    """The destination address of that connection."""
+    port: NotRequired[Annotated[int, Value(low=1, high=65535, example=22)] | None]
+    """The destination port of that connection."""
+
+
 class RulesMistake(TypedDict):
     line: int
     message: str
@@ -86,10 +95,12 @@ class CheckedRules(TypedDict):
     changes: list[RulesChange]
     unable: list[EnforcingMember]
     """Members that cannot enforce rules."""
+    ends_connection: bool
+    """Whether the rules would end the connection that `client`, `server` and `port` describe."""
 
 
 RULES_CHECK = Command(
-    "rules-check", RulesText, CheckedRules,
+    "rules-check", CheckingRules, CheckedRules,
     "Find mistakes in new rules, and the access that members would gain or lose by them. Nothing is changed.",
     by="control", who="viewers", needs=("members",), http=Http("POST /meshes/{mesh}/rules/check", "check_rules"),
 )  # fmt: skip

@@ -1,0 +1,54 @@
+"""Says whether new rules would end an open TCP connection to this node, such as the ssh login that applies them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from ipaddress import IPv6Address, ip_address, ip_network
+
+from msgspec import Struct
+
+from smeg.documents.keys import NodeKey
+from smeg.rules.entities import Entity, Kind, Network
+from smeg.rules.services import Service
+from smeg.rules.signed_rules import SignedRules
+from smeg.rules.verdicts import Judge
+
+
+class Incoming(Struct, frozen=True):
+    """A TCP connection to this node."""
+
+    client: Network
+    server: Network
+    port: int
+
+    @staticmethod
+    def between(client: str, server: str, port: int) -> Incoming:
+        """Takes the addresses as sockets report them. Raises `ValueError`."""
+        return Incoming(_host(client), _host(server), port)
+
+
+def ends(
+    connection: Incoming, own: NodeKey, before: SignedRules, after: SignedRules, entities: Sequence[Entity]
+) -> bool:
+    """A connection that is open although the present rules refuse it does not pass the filter, so it stays."""
+    return not _refuses(before, connection, own, entities) and _refuses(after, connection, own, entities)
+
+
+def _refuses(signed: SignedRules, connection: Incoming, own: NodeKey, entities: Sequence[Entity]) -> bool:
+    judge = Judge(signed.access(entities), ())
+    source = next(iter(judge.at(connection.client, is_source=True)), None)
+    destination = next(iter(judge.at(connection.server, is_source=False)), None)
+    if source is None or destination is None:
+        return False
+    one, other = source.entity, destination.entity
+    if own not in other.via or other.kind not in (Kind.MEMBER, Kind.NETWORK):
+        return False
+    # This host's address in a shared subnet is also reached from the LAN and the internet, without the mesh.
+    if other.kind is Kind.NETWORK and (one.kind is Kind.OUTSIDE or (one.kind is Kind.NETWORK and own in one.via)):
+        return False
+    return not judge.verdict(source, destination, (Service("tcp", connection.port, connection.port),)).allowed
+
+
+def _host(text: str) -> Network:
+    address = ip_address(text.partition("%")[0])
+    return ip_network((address.ipv4_mapped if isinstance(address, IPv6Address) else None) or address)
