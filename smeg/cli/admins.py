@@ -82,4 +82,8 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> Non
     removed = name_and_id(result.get("removed"), result.get("node") or result.get("key"))
     show_done(settings, result, f"{removed} is no longer an admin of {mesh}")
     if left_out := result.get("left_out"):
-        report("warning", f"it had signed too many documents, so the {left_out} least needed ones are void now")
+        report(
+            "warning",
+            f"it had signed more documents than a removal can keep valid, so the {left_out} least important are now "
+            "invalid",
+        )

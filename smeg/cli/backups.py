@@ -115,7 +115,7 @@ def _show_restored(result: Mapping[str, Any]) -> None:
     meshes = ", ".join(result["meshes"]) or "none"
     report("done", f"restored to {result['folder']}; meshes: {meshes}")
     if result["set_aside"]:
-        report("note", f"the former keys and meshes are in {result['set_aside']}")
+        report("note", f"the previous keys and meshes are in {result['set_aside']}")
         lost = "rules, tags, DNS records, token cancellations and evictions"
         report("warning", f"{lost} from after the backup are lost, unless another member has them")
     report("hint", "start smeg-node with `smeg-cli up`")
@@ -211,7 +211,7 @@ def read_passphrase(passphrase_file: str | None, confirm: bool) -> Secret:
                 data = file.read(_MAX_PASSPHRASE_BYTES + 1)
     except OSError as error:
         message = f"cannot read a passphrase from {passphrase_file}: {error.strerror}"
-        raise LocalError("passphrase-unreadable", message, "give the file that contains it") from None
+        raise LocalError("passphrase-unreadable", message, "check the path after --passphrase-file") from None
     line = decode(data).rstrip("\r\n")
     if not line or len(data) > _MAX_PASSPHRASE_BYTES:
         message = f"the passphrase in {passphrase_file} is {'too long' if line else 'empty'}"

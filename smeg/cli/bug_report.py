@@ -27,5 +27,5 @@ def report(settings: CliSettings, file: Path, config_file: Path | None) -> None:
     """
     with new_file(file, PRIVATE) as write:
         write(bug_report(settings.ask, config_file, node_service().log_command(LAST_LINES)))
-    message = f"{file} is written; it has names and addresses, so read it before you pass it on"
+    message = f"wrote {file}; it contains names and addresses, so review it before you share it"
     show_done(settings, {"file": str(file), "changed": True}, message)

@@ -95,7 +95,7 @@ def _show_valid(name: str, changed: Mapping[str, str], notes: Iterable[str]) -> 
         click.echo(f"{key}: {value}")
     for note in notes:
         report("note", note)
-    report("done", f"{name} is valid" + ("" if changed else ", and changes no default"))
+    report("done", f"{name} is valid" + ("" if changed else ", and uses only defaults"))
 
 
 def _show_translation(result: CheckedConfiguration) -> None:

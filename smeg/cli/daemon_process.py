@@ -68,7 +68,7 @@ def restart_daemon(settings: CliSettings) -> None:
     try:
         check_startable()
     except LocalError as error:
-        hint = f"{error.problem.hint}; until then smeg-node is not restarted"
+        hint = f"{error.problem.hint}; smeg-node was not restarted"
         raise LocalError(error.problem.code, error.problem.message, hint) from None
     manager = node_service()
     manager.restart()

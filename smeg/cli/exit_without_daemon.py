@@ -25,9 +25,11 @@ from smeg.steps.configuring import configured
 
 def warn_if_blocked() -> None:
     if is_blocked():
-        report("note", "without smeg-node, traffic to the internet may be blocked, because this host uses an exit")
+        report(
+            "note", "this host uses an exit node, so without smeg-node internet traffic may be blocked (kill switch)"
+        )
         command = "`smeg-cli down --direct`" if is_down() else "`smeg-cli exit off`"
-        report("hint", f"to let it leave directly, run {command}")
+        report("hint", f"to lift the kill switch, run {command}")
 
 
 def stop_using_exit(config_file: Path | None) -> bool:

@@ -49,13 +49,13 @@ def _show_exits(result: ExitList) -> None:
     if lines:
         show_table(("EXIT", "MESH", "STATE", "USE", "REMARK"), sorted(lines), ("MESH",))
     else:
-        report("note", "no other member is an exit; `smeg-cli exit offer` makes a machine an exit")
+        report("note", "no other member is an exit node; to set one up, run `smeg-cli exit offer` on that machine")
     if result["offers"]:
-        report("note", "this machine is set to be an exit for the others")
+        report("note", "this machine is set to be an exit node")
     if result["paused_until"]:
-        report("note", f"this host uses no exit until {local_time(result['paused_until'])}")
+        report("note", f"this host uses no exit node until {local_time(result['paused_until'])}")
     elif result["exits"] and not result["uses"]:
-        report("hint", "this host uses no exit; `smeg-cli exit use NAME` chooses one")
+        report("hint", "this host uses no exit node; `smeg-cli exit use NAME` chooses one")
 
 
 @exit_.command()
@@ -87,15 +87,15 @@ def _show_used(result: UsedExits) -> None:
         report("done", f"traffic to the internet goes through {names}")
     else:
         report_error(Problem(**result["problem"]))
-        meanwhile = "" if result["or_direct"] else ", and no internet traffic leaves directly"
+        meanwhile = "" if result["or_direct"] else ", and the kill switch blocks direct internet traffic"
         report("note", f"this host stays set to use {names}{meanwhile}")
     for note in result["notes"]:
         report("warning", note["message"])
         report("hint", note["hint"])
     if result["or_direct"]:
-        report("note", "while there is no exit, traffic leaves directly")
+        report("note", "the kill switch is off: while no exit node is reachable, traffic leaves directly")
     if result["local_names"]:
-        report("note", "the DNS server of the local network sees the names that this host asks it for")
+        report("note", "queries to the LAN's DNS server bypass the exit node, so that server sees them")
     report("hint", f"to undo this, run `{_STOP_USING}`")
 
 
@@ -136,7 +136,7 @@ def _pause(settings: CliSettings, seconds: int) -> None:
         message = "smeg-node is not running, so nothing would end the pause"
         hint = "start it with `smeg-cli up`; or run `smeg-cli exit off`, and later `smeg-cli exit use`"
         raise LocalError(error.problem.code, message, hint) from error
-    message = f"internet traffic leaves this host directly for {duration_text(seconds)}, and then takes the exit again"
+    message = f"internet traffic leaves this host directly for {duration_text(seconds)}, then uses the exit node again"
     show_done(settings, {"off": True, "paused_until": until, "changed": True}, message)
 
 
@@ -151,12 +151,12 @@ def offer(settings: CliSettings, stop: bool) -> None:
     """
     if stop:
         result = settings.ask(EXIT_OFFER({"offer": False}))
-        show_done(settings, {"offers": False, **result}, "this host is no longer an exit")
+        show_done(settings, {"offers": False, **result}, "this host is no longer an exit node")
         return
     changed = offer_exit(settings.ask)
     settings.show({"offers": True, "undo": _STOP_OFFERING, "changed": changed}, lambda _: _show_offered())
 
 
 def _show_offered() -> None:
-    report("done", "this host is an exit to the internet")
-    report("hint", f"run `smeg-cli exit use` on the machines that are to use it; to undo this, run `{_STOP_OFFERING}`")
+    report("done", "this host is an exit node")
+    report("hint", f"run `smeg-cli exit use` on each machine that should use it; to undo this, run `{_STOP_OFFERING}`")

@@ -28,7 +28,7 @@ def needs_up(settings: CliSettings, own: AsksDaemon, name: str | None) -> bool:
         if error.problem.code != "daemon-not-running" or settings.socket is not None:
             raise
         if os.geteuid() != 0:
-            hint = "run this command with sudo, and it starts smeg-node"
+            hint = "run this command with sudo to start smeg-node"
             raise LocalError(error.problem.code, error.problem.message, hint) from None
     else:
         if eviction_message(settings):
@@ -42,7 +42,7 @@ def bring_up(settings: CliSettings, name: str | None) -> None:
     """Start smeg-node, and create a mesh unless the daemon turns out to have a mesh. Raises `LocalError`."""
     service = start_daemon(settings, {})
     if service["started"]:
-        report("step", "smeg-node was not running on this machine, and is started now")
+        report("step", "started smeg-node on this machine")
     if not service["at_boot"]:
         report("note", "smeg-node will not start at boot on this machine: run `smeg-cli up` after every boot")
     if settings.ask(LIST_MESHES({})).get("meshes"):

@@ -38,7 +38,7 @@ def inventory(settings: CliSettings, mesh: str, as_script: bool) -> None:
 @click.option("--port", type=click.IntRange(1, 65535), metavar="PORT", help="The port to scrape on every member.")
 @click.option("--service", metavar="NAME", help="Scrape the members that announce this service, at its port.")
 @click.option("--tag", "tags", metavar="TAG", multiple=True, help="Only members with this tag; can be repeated.")
-@output_option("Write to this file, and replace it in one step, as file_sd of Prometheus needs it.")
+@output_option("Replace this file atomically, for Prometheus's file_sd.")
 @partial(with_settings, formats=MACHINES)
 def targets(
     settings: CliSettings, mesh: str, port: int | None, service: str | None, tags: tuple[str, ...], output: Path | None
@@ -53,7 +53,7 @@ def targets(
     if output is None:
         settings.write(groups)
     elif output.exists() and not output.is_file():
-        raise click.UsageError(f"--output replaces a regular file, and {output} is none")
+        raise click.UsageError(f"--output needs a regular file, and {output} is not one")
     else:
         # JSON is also YAML, so the file may have either extension.
         write_file(output.resolve(), orjson.dumps(groups, option=orjson.OPT_INDENT_2) + b"\n", PUBLIC)

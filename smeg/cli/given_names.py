@@ -103,7 +103,9 @@ def _show_given(result: ChangedName, mesh: str, outcome: str, warnings: list[str
         report("warning", warning)
     if result["domain"]:
         command = f"smeg-cli name accept {mesh} {result['domain']}"
-        report("hint", f"this is outside the mesh's zone, so each host has to agree once: `{command}`")
+        report(
+            "hint", f"this is outside the mesh's DNS zone, so run `{command}` once on each host that should resolve it"
+        )
 
 
 @names.command()
@@ -135,7 +137,7 @@ def _show_names(result: NameList) -> None:
     if result["accepted"]:
         report("note", f"this host accepts names in {', '.join(result['accepted'])}")
     if older := result["older_members"]:
-        report("note", f"the older version of smegmesh on {first_few(older)} does not know these names")
+        report("note", f"the older version of smegmesh on {first_few(older)} does not support these DNS records")
     for warning in result.get("warnings", ()):
         report("warning", warning)
     _show_notes(result)
@@ -150,7 +152,7 @@ def _show_notes(result: NameList) -> None:
         report("note", note["message"])
         report("hint", note["hint"])
     if any(row["state"] == "not-served" for row in result["names"]):
-        report("note", "the programs of this host find none of these names: it has neither dnsAddress nor hostsFile")
+        report("note", "none of these names resolves on this host: neither dnsAddress nor hostsFile is set")
         report("hint", "`smeg-cli manual dns` explains both settings")
 
 
@@ -181,7 +183,7 @@ def _show_accepted(domain: str, listed: NameList) -> None:
     if listed["applied"]:
         report("done", f"this host accepts the names that {listed['mesh']['name']} has in {domain}")
     else:
-        report("problem", f"{domain} is saved as accepted, but the programs of this host do not get its names yet")
+        report("problem", f"{domain} is saved as accepted, but its names do not resolve on this host yet")
         report("hint", "`smeg-cli status` shows the problems of this host")
     for warning in _doubts(domain, listed):
         report("warning", f"{warning}; to undo this, run `smeg-cli name decline {domain}`")
@@ -194,7 +196,7 @@ def _doubts(domain: str, listed: NameList) -> Iterator[str]:
     if "." not in domain and domain not in _PRIVATE_TOP_LEVEL:
         yield f"{domain} is a top-level domain, so the admins of {mesh} can redirect every name that ends in .{domain}"
     elif not any(_has_names_in(row, domain) for row in listed["names"]):
-        yield f"this node knows no name in {domain} that an admin of {mesh} has given"
+        yield f"this node knows no DNS record of {mesh} in {domain}"
 
 
 def _has_names_in(row: NameRow, domain: str) -> bool:

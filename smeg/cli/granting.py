@@ -64,7 +64,7 @@ def revoke(
     `smeg-cli evict`.
     """
     if not (prefixes or exit_ or tags):
-        raise click.UsageError("say what to take back: --prefix, --exit or --tag")
+        raise click.UsageError("say what to revoke: --prefix, --exit or --tag")
     node = confirmed_node(settings, mesh, node, "Revoke this from {}", devices=True)
     result = settings.ask(
         GRANT(
@@ -84,4 +84,4 @@ def _show_rights(result: RightsOfNode, with_tags: bool) -> None:
         report("done", f"the tags of {found}: {', '.join(result['tags']) or 'none'}")
     if result.get("device"):
         return
-    report("done", f"{found} may be a {result.get('role')}, may advertise {prefixes}, and {can} be an exit")
+    report("done", f"{found} may be a {result.get('role')}, may advertise {prefixes}, and {can} be an exit node")

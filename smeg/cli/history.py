@@ -100,11 +100,11 @@ def _show_history(result: History, more: _FileFields) -> None:
     if more.get("invalid"):
         report("problem", f"{more['invalid']} documents are not valid, or do not belong to the mesh")
     if result["missing"]:
-        report("problem", f"{result['missing']} entries are missing that an admin has listed")
+        report("problem", f"{result['missing']} entries that an admin has listed are missing")
     elif result["listed"]:
-        report("complete", f"nothing is missing of what admins had listed by {local_time(result['listed'])}")
+        report("complete", f"this node has every entry that admins had listed by {local_time(result['listed'])}")
     else:
-        reason = "no admin has listed the entries yet, so nobody can say whether some are missing"
+        reason = "no admin has listed the entries yet, so completeness cannot be checked"
         report("hint", f"{reason}; admins list new ones every ten minutes")
     if "file" in more:
         report("done", f"the signed documents are in {more['file']}")

@@ -29,7 +29,7 @@ def ipv4(settings: CliSettings, mesh: str, switch: str, net: str | None) -> None
         result = enable_ipv4(settings.ask, mesh, net or "")
         summary = "all members get IPv4 addresses" + (f" in {result['range']}" if result["range"] else "")
     elif (result := disable_ipv4(settings.ask, mesh))["range"]:
-        summary = "members have IPv4 addresses only while somebody needs them"
+        summary = "members have IPv4 addresses only while a member needs them, as for a shared IPv4 subnet"
     else:
         summary = "this node no longer asks for IPv4"
     show_done(settings, {"ipv4": switch, **result}, summary)

@@ -131,11 +131,13 @@ def _read_token(source: str | None) -> str:
     token = bare_token(decode(data))
     hint = "give only the text that `smeg-cli invite` printed"
     if len(token) > MAX_TOKEN:
-        raise LocalError("token-unreadable", "this is too long to be a token", hint)
+        raise LocalError("token-unreadable", "the input is too long to be a token", hint)
     if not token:
-        raise LocalError("token-unreadable", "this contains no token", "give the text that `smeg-cli invite` printed")
+        raise LocalError(
+            "token-unreadable", "the input contains no token", "give the text that `smeg-cli invite` printed"
+        )
     if not (token.isascii() and token.isprintable()):
-        raise LocalError("token-unreadable", "this contains characters that are never in a token", hint)
+        raise LocalError("token-unreadable", "the input contains characters that are not valid in a token", hint)
     return token
 
 

@@ -72,7 +72,7 @@ def keep_token(invitation: str | Code, arguments: JoiningMesh) -> bool:
         if not path.exists():
             write_file(path, orjson.dumps(arguments), PRIVATE_FILE)
     except (OSError, LocalError) as error:
-        report("warning", f"the token of this code cannot be kept, so another attempt needs a new code: {error}")
+        report("warning", f"cannot save the token of this code, so another attempt needs a new code: {error}")
         return False
     return True
 

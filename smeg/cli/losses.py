@@ -34,5 +34,5 @@ def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool
         report("warning", str(loss.get("message")))
         report("hint", str(loss.get("hint")))
     if losses and not yes and sys.stdin.isatty():
-        report("hint", f"press Ctrl-C within {PAUSE:g} seconds to stop this")
+        report("hint", f"press Ctrl-C within {PAUSE:g} seconds to cancel")
         time.sleep(PAUSE)

@@ -75,15 +75,15 @@ def accept_loss(settings: CliSettings, mesh: str) -> None:
 
 def _show_accepted(result: AcceptedLoss) -> None:
     if not result["changed"]:
-        report("done", "this node lacks no documents, so nothing was changed")
+        report("done", "no documents are missing, so nothing was changed")
         return
-    report("done", f"this node goes on without the lost documents ({result['lost']})")
+    report("done", f"this node continues without the lost documents ({result['lost']})")
     report("note", "it refuses all tokens that were created until now; other members may still accept them")
     report("warning", "evicted machines can return: check `smeg-cli members`, and evict them again")
     if result["has_rules"]:
         report("hint", "check the access rules with `smeg-cli rules show`")
     else:
-        report("warning", "this node has no access rules, so everybody reaches everything until `smeg-cli rules apply`")
+        report("warning", "this node has no access rules, so all traffic is allowed until `smeg-cli rules apply`")
 
 
 def show_membership(result: MadeMesh) -> None:

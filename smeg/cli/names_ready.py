@@ -65,11 +65,11 @@ def await_given_name(settings: AsksDaemon, mesh: str, name: str) -> list[str]:
             if state != "unchecked" and not is_undecided:
                 break
         if state == "active" and name in settings.ask(STATUS({})).get("long_names", ()):
-            return [f"use {name} on this host; `smeg-cli status` says why the short name does not lead there"]
+            return [f"use {name} on this host; `smeg-cli status` says why the short name does not resolve to it"]
     except SmegError as error:
-        return [f"cannot check whether this host finds {name}: {error.problem.message}"]
+        return [f"cannot check whether this host resolves {name}: {error.problem.message}"]
     if state == "unchecked":
-        return [f"it is not known yet whether this host finds {name}; `smeg-cli name list` will show that"]
+        return [f"it is not known yet whether this host resolves {name}; check with `smeg-cli name list`"]
     if is_undecided:
         return [f"there is no short name for {name} yet"]
     code = {"needs-dns": NAMES_NEED_DNS.code, "not-found": NAMES_NOT_FOUND.code}.get(state)

@@ -27,4 +27,4 @@ def print_qr_code(text: str) -> None:
     lines = ["".join(_BLOCKS[upper][lower] for upper, lower in zip(*pair, strict=True)) for pair in pairs]
     click.echo("\n".join(f"{_WHITE_ON_BLACK}{line}{_RESET}" if uses_colour() else line for line in lines))
     if sys.stdout.isatty() and (len(rows) > window.columns or len(lines) > window.lines):
-        report("note", f"the code needs {len(rows)} columns and {len(lines)} lines: enlarge the window, or zoom out")
+        report("note", f"the QR code needs {len(rows)} columns and {len(lines)} lines: enlarge the window, or zoom out")

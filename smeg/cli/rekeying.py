@@ -40,7 +40,7 @@ def rotate_key(settings: CliSettings, mesh: str, overlap: int, end_old: bool) ->
     if end_old:
         ended = settings.ask(ROTATE_KEY({"mesh": mesh, "end_old": True}))
         _await_end(settings, mesh, ended, deadline)
-        show_done(settings, ended, f"{ended.get('former')} has ended in {ended.get('mesh')}")
+        show_done(settings, ended, f"the old address {ended.get('former')} no longer works in {ended.get('mesh')}")
         return 0
     # With the new key the mesh starts again, and has to find out anew which members are offline.
     members = dict(list(_members_not_offline(settings, mesh).items())[:MAX_PINGED])
@@ -63,7 +63,7 @@ def _await_new_address(settings: CliSettings, answer: Rotated, deadline: float) 
             if row.get("address") == answer.get("address"):
                 return row
     message = f"{answer.get('signer')} has not signed the new key yet"
-    raise LocalError("not-signed", message, "the key changes as soon as it has; run this again to wait for it")
+    raise LocalError("not-signed", message, "the key changes once it is signed; run this again to wait for it")
 
 
 def _await_end(settings: CliSettings, mesh: str, answer: Rotated, deadline: float) -> None:
@@ -72,8 +72,10 @@ def _await_end(settings: CliSettings, mesh: str, answer: Rotated, deadline: floa
         rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
         if not any(row.get("self") is True and "former_address" in row for row in rows):
             return
-    message = f"{answer.get('signer')} has not signed the end of the old key yet"
-    raise LocalError("not-signed", message, "it ends as soon as it has; run this again to wait for it")
+    message = f"{answer.get('signer')} has not signed the revocation of the old key yet"
+    raise LocalError(
+        "not-signed", message, "the old key stops working once that is signed; run this again to wait for it"
+    )
 
 
 def _members_not_offline(settings: CliSettings, mesh: str) -> dict[str, str]:

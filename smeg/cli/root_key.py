@@ -42,7 +42,7 @@ def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: s
     with new_file(file, PRIVATE) as write:
         admins = settings.ask(ADMIN_LIST({"mesh": mesh}))
         if admins.get("root") is not True:
-            hint = "run this where the mesh was created"
+            hint = "run this on the machine that created the mesh"
             raise LocalError("no-root-key", f"the root key of {mesh} is not on this node", hint)
         secret = read_passphrase(passphrase_file, confirm=True)
         with state_archive(settings, None) as (archive, _):

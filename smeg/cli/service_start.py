@@ -76,7 +76,7 @@ def serve_api(settings: CliSettings) -> dict[str, str]:
         )
     manager = api_service()
     if manager is None:
-        raise LocalError("needs-systemd", "this machine does not use systemd", "run `smeg-api` itself instead")
+        raise LocalError("needs-systemd", "this machine does not use systemd", "run `smeg-api` directly instead")
     if make_api_user():
         # The daemon looks up the group of smeg-api only when it starts.
         restart_daemon(settings)

@@ -37,9 +37,10 @@ def share(
 ) -> int:
     """Be a subnet router for NETWORK, such as 192.168.1.0/24.
 
-    Run this on a machine in NETWORK. The other machines there need no change. Unless this machine is an admin, first
-    run `smeg-cli grant NODE --prefix NETWORK` on an admin. The setting persists across reboots, until `smeg-cli unshare
-    NETWORK`.
+    Run this on a machine in NETWORK. The other machines there need no change. The setting persists across reboots,
+    until `smeg-cli unshare`. Unless this machine is an admin, first run this on an admin:
+
+    smeg-cli grant NODE --prefix NETWORK
 
     For failover, share NETWORK from two machines with the same --site.
 
@@ -60,7 +61,7 @@ def _warn(may_ask: bool, warnings: Sequence[Problem], is_new: bool) -> None:
         if warning.hint:
             report("hint", warning.hint)
     if may_ask and is_new and any(each.code != SITE_COMES_LATER for each in warnings):
-        click.confirm("Share it all the same?", abort=True, err=True)
+        click.confirm("Share it anyway?", abort=True, err=True)
 
 
 def _show_shared(result: SharedNetwork, undo: str) -> None:
@@ -72,18 +73,20 @@ def _show_shared(result: SharedNetwork, undo: str) -> None:
         report("warning", str(warning["message"]))
         report("hint", str(warning["hint"]))
     if not result["shares"]:
-        report("note", "the setting is saved, but the members cannot reach the network yet")
+        report("note", "the setting is saved, but the members cannot reach the subnet yet")
     for row in result["shares"]:
         if result["warnings"]:
-            also = f", with the range {row['range']}" if row["range"] else ""
+            also = f", mapped to {row['range']}" if row["range"] else ""
             report("done", f"this machine shares {row['network']} in {row['mesh']}{also}")
             continue
         report("done", f"the members of {row['mesh']} reach {row['network']} through this machine")
         if row["range"]:
-            report("note", f"where {row['network']} is also a network of their own, they use {row['range']} instead")
+            report(
+                "note", f"members whose own LAN overlaps {row['network']} use the mapped subnet {row['range']} instead"
+            )
     for route in result["router_routes"]:
         needed = f"{route['to']} via {route['via'] or 'this machine'}"
-        report("note", f"to reach {route['mesh']}, the network needs a route in its router: {needed}")
+        report("note", f"to reach {route['mesh']}, the subnet's router needs a static route: {needed}")
     if result["router_routes"]:
         report("note", "if this machine is that router, no route is needed")
     report("hint", f"to undo this, run `{undo}`")
@@ -119,7 +122,7 @@ def _show_shares(result: ShareList) -> None:
         if row.get("both_ways"):
             report("note", f"{row['network']} at {row['name']} is shared both ways in {row['mesh']}")
         if row.get("declined"):
-            report("note", f"this node declines {row['network']} in {row['mesh']}, because of importRoutes")
+            report("note", f"this node ignores {row['network']} in {row['mesh']}, because of importRoutes")
     for each in result.get("withheld", []):
         offer = f"{each['network']} in {each['mesh']}"
         report("note", f"{each['name']} does not offer {offer} at the moment: {each['reason']}")

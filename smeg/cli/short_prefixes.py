@@ -26,7 +26,7 @@ def confirmed_node(
         found = (daemon or settings).ask(IDENTIFY({"mesh": mesh, "node": text, "devices": devices}))["by_prefix"]
     except LocalError as error:
         if error.problem.code == "unknown-command":
-            question = f"smeg-node is too old to say whether {text!r} is a name or the beginning of an id."
+            question = f"smeg-node is too old to say whether {text!r} is a name or an id prefix."
             click.confirm(clean(f"{question} {action.format('that member')}?"), abort=True, err=True)
         elif error.problem.code not in ("unknown-node", "ambiguous-node", "bad-argument"):
             raise

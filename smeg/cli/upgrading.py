@@ -80,12 +80,12 @@ def upgrade(
     if not rows:
         report("note", "the mesh has no other member")
     if "unreachable" in states:
-        report("hint", "a member's sshd, firewall and rules must allow ssh through the mesh")
+        report("hint", "a member's sshd, firewall and access rules must allow ssh through the mesh")
         report("hint", f"give another login with --user, --port and -i, or in ~/.ssh/config for NAME.{logins.zone}")
         if not remote.has_terminal():
             report("hint", "ssh can ask about a new host key, or for a password, only at a terminal")
     if states & {"upgraded", "planned"}:
-        report("note", "a running wireguard-go keeps the tunnels up, and is renewed only at the next stop of smeg-node")
+        report("note", "a running wireguard-go keeps the tunnels up, and is upgraded only when smeg-node next stops")
     if settings.machine_format is not None:
         settings.write({"mesh": listed["mesh"], "members": rows, "changed": "upgraded" in states})
     if "failed" in states:

@@ -71,7 +71,7 @@ def web(settings: CliSettings, mesh: str | None) -> None:
     """
     if (subcommand := click.get_current_context().invoked_subcommand) is not None:
         if mesh is not None:
-            raise click.UsageError(f"`web {subcommand}` is about all meshes, and takes no --mesh")
+            raise click.UsageError(f"`web {subcommand}` applies to all meshes, and takes no --mesh")
         return
     # The daemon is asked first, so that no service starts for an unknown mesh, or on a machine that is down.
     mesh = settings.ask(CONVERGE({"mesh": _only_mesh(settings) if mesh is None else mesh}))["mesh"]["id"]
@@ -101,12 +101,18 @@ def _show_link(answer: WebLink) -> None:
     click.echo(answer["link"])
     mesh, port = answer["mesh"]["name"], urlsplit(answer["link"]).port or 80
     report("done", f"open this link on a member or device of {mesh}; it works once, for {answer['seconds'] // 60} min")
-    report("note", "the page is plain HTTP in the tunnels, so a device's peer and spare can take over its rights there")
+    report(
+        "note",
+        "the web UI is plain HTTP inside the tunnels, so a device's peer or spare peer can hijack that device's "
+        "session",
+    )
     if answer["closed_for"]:
-        report("warning", f"the rules close port {port} of this machine for {first_few(answer['closed_for'])}")
+        report("warning", f"the access rules block port {port} of this machine for {first_few(answer['closed_for'])}")
         report("hint", "allow the port with `smeg-cli rules edit`")
     if answer["unchecked"]:
-        report("note", f"the rules may close port {port} for {answer['unchecked']} machines that were not checked")
+        report(
+            "note", f"the access rules may block port {port} for {answer['unchecked']} machines that were not checked"
+        )
 
 
 @web.command("list")
@@ -124,7 +130,7 @@ def _show_state(state: WebState) -> None:
     else:
         report("note", "no browser is signed in; `smeg-cli web` prints a link")
     pages = " and ".join(state["pages"])
-    report("note", f"the page is served at {pages}" if pages else "the page is not served in any mesh")
+    report("note", f"the web UI is served at {pages}" if pages else "the web UI is not served in any mesh")
 
 
 @web.command()
@@ -140,7 +146,9 @@ def remove(settings: CliSettings, name: str) -> None:
     show_done(settings, answer, f"signed out: {_names(answer['ended'])}")
     # A smeg-api of release 6 does not send this field.
     if unchecked := answer.get("unchecked"):
-        report("warning", f"smeg-node did not say whether these sign-ins are of the same machine: {_names(unchecked)}")
+        report(
+            "warning", f"smeg-node did not say whether these sign-ins belong to the same machine: {_names(unchecked)}"
+        )
         report("hint", "see `smeg-cli web list`, and remove them by their ids")
 
 
@@ -154,7 +162,7 @@ def off(settings: CliSettings) -> None:
     """
     answer: EndedSignIns = _api(settings).request("DELETE", "/web")
     signed_out = f"; signed out: {_names(answer['ended'])}" if answer["ended"] else ""
-    show_done(settings, answer, f"the page is not served in any mesh{signed_out}")
+    show_done(settings, answer, f"the web UI is not served in any mesh{signed_out}")
 
 
 def _names(rows: list[SignInRow]) -> str:

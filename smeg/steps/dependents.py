@@ -23,10 +23,12 @@ def dependents(listed: MemberList) -> Iterator[str]:
     if alone := [row["name"] for row in devices if not row["spare"]]:
         yield f"devices reach {mesh} only through this machine: {first_few(alone)}"
     if with_spare := [row["name"] for row in devices if row["spare"]]:
-        yield f"devices in {mesh} have to switch to their other file: {first_few(with_spare)}"
+        yield f"devices in {mesh} have to switch to their spare tunnel: {first_few(with_spare)}"
     shared_by_others = {network for row in others for network in row["shares"]}
     if networks := set(own["shares"]) - shared_by_others:
-        yield f"{mesh} reaches networks only through this machine: {first_few(networks)}"
+        yield f"{mesh} reaches subnets only through this machine: {first_few(networks)}"
     if own["exit"]:
         users = "members that have chosen it" if any(row["exit"] for row in others) else "its users"
-        yield f"this machine is an exit of {mesh}, and {users} lose the internet unless they have set --or-direct"
+        yield (
+            f"this machine is an exit node of {mesh}, and {users} lose internet access unless they have set --or-direct"
+        )

@@ -17,7 +17,7 @@ _DEFAULT = "auto"
 
 def read_options(given: FileChoices, before: ChosenOptions) -> FileOptions:
     """An option that is not `given` stays as it was `before`. Raises `LocalError`."""
-    with _explaining("networks", "write shared networks such as 192.168.2.0/24, or `ranges`"):
+    with _explaining("networks", "write shared subnets such as 192.168.2.0/24, or `ranges`"):
         words = _words(given.get("networks", before["networks"]), MAX_NETWORKS)
         networks = tuple(word if word == RANGES else str(ip_network(word)) for word in words)
     with _explaining("endpoint", "write a host name or an address, such as home.example.org:443 or [2001:db8::1]:443"):
@@ -32,9 +32,9 @@ def read_options(given: FileChoices, before: ChosenOptions) -> FileOptions:
 def _words(texts: Iterable[str], limit: int) -> list[str]:
     words = [word for word in dict.fromkeys(" ".join(texts).lower().replace(",", " ").split()) if word != _DEFAULT]
     if len(words) > limit:
-        raise ValueError(f"a file has room for {limit} values")
+        raise ValueError(f"at most {limit} values are allowed")
     if any("%" in word for word in words):
-        raise ValueError("an address in a file cannot name an interface")
+        raise ValueError("the address cannot have a zone (%interface)")
     return words
 
 

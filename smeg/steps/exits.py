@@ -25,7 +25,7 @@ from smeg.steps.polling import poll_for
 
 CHECK_FOR = 20.0
 """Seconds that `exit use` waits for the exit to answer."""
-_NOT_IN_TIME = Problem("exit-no-answer", "the test of the exit did not end in time", "allow more time with --timeout")
+_NOT_IN_TIME = Problem("exit-no-answer", "the test of the exit node timed out", "allow more time with --timeout")
 
 
 class UsedExits(Changed):
@@ -50,12 +50,12 @@ def use_exit(
     chosen = _matching_exits(known, node)
     ipv6_only = " and ".join(str(row["name"]) for row in chosen if not row.get("ipv4"))
     if ipv6_only and not or_direct:
-        hint = "run `smeg-cli exit offer` there; or use --or-direct, and IPv4 leaves directly"
+        hint = "run `smeg-cli exit offer` there; or add --or-direct to let IPv4 bypass the exit node"
         raise LocalError("exit-ipv6-only", f"{ipv6_only} would carry only IPv6", hint)
     if local_names:
         _refuse_older_daemon(known, "--local-names")
     if known.get("offers"):
-        hint = "name an exit that does not lead back here, or run `smeg-cli exit offer --stop` first"
+        hint = "choose an exit node that does not route through this host, or run `smeg-cli exit offer --stop` first"
         refuse_loop(known, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
     choice: ChoosingExit = {"use": True, "node": "", "or_direct": or_direct, "local_names": local_names}
     saved = ask(EXIT_USE({**choice, "node": chosen[0]["node"], "name": chosen[0]["name"]} if node else choice))
@@ -92,7 +92,7 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
 def _refuse_older_daemon(known: ExitList, option: str) -> None:
     """A daemon of release 3 would ignore the option. `known` is its answer to `exits`. Raises `LocalError`."""
     if "paused_until" not in known:
-        message = f"the smeg-node that runs is too old for {option}"
+        message = f"the running smeg-node is too old for {option}"
         raise LocalError("daemon-outdated", message, "run `smeg-cli service restart`")
 
 
@@ -100,8 +100,8 @@ def _matching_exits(known: ExitList, node: str | None) -> list[ExitRow]:
     """The rows of the exit that `node` names, or all rows if it is None. Raises `LocalError` if there is none."""
     rows = known["exits"]
     if not rows:
-        hint = "run `smeg-cli exit offer` on the machine that is to be the exit"
-        raise LocalError("no-exit", "no member offers to be an exit", hint)
+        hint = "run `smeg-cli exit offer` on the machine that should be the exit node"
+        raise LocalError("no-exit", "no member offers to be an exit node", hint)
     if node is None:
         return rows
     meant = _exits_called(known, node)
@@ -109,8 +109,8 @@ def _matching_exits(known: ExitList, node: str | None) -> list[ExitRow]:
     if len({row["node"] for row in found}) == 1:
         return found
     names = ", ".join(sorted({f"{row['name']} ({str(row['node'])[:ID_SHOWN]})" for row in rows}))
-    message = f"several exits are called {node}" if found else f"{node} is not an exit"
-    raise LocalError("no-exit", message, f"the exits are {names}")
+    message = f"several exit nodes are called {node}" if found else f"{node} is not an exit node"
+    raise LocalError("no-exit", message, f"the exit nodes are {names}")
 
 
 def _exits_called(known: ExitList, text: str) -> list[str]:
@@ -124,7 +124,7 @@ def pause_exit(ask: Ask, seconds: int) -> ExitList:
     known = ask(EXITS({}))
     _refuse_older_daemon(known, "--for")
     if not known["uses"] and not known["paused_until"]:
-        message = "this host uses no exit, so its traffic leaves directly already"
+        message = "this host uses no exit node, so there is nothing to pause"
         raise LocalError("no-exit-used", message, "to use one, run `smeg-cli exit use`")
     ask(EXIT_PAUSE({"use": False, "for": seconds}))
     return ask(EXITS({}))
@@ -145,7 +145,7 @@ def offer_exit(ask: Ask) -> bool:
     if len(refused) == len(meshes):
         command = f"smeg-cli grant {refused[0]['name']} {node[:ID_SHOWN]} --exit"
         hint = f"run `{command}` on an admin's machine, then run this again"
-        raise LocalError("exit-not-allowed", "this node may not be an exit yet", hint)
+        raise LocalError("exit-not-allowed", "this node may not be an exit node yet", hint)
     has_granted = any(not mesh["may_offer"] and mesh not in refused for mesh in meshes)
     return ask(EXIT_OFFER({"offer": True})).get("changed", True) or has_granted
 
@@ -162,4 +162,4 @@ def refuse_withheld(known: ExitList, node: str | None) -> None:
     if others and not any(map(is_named, known["exits"])):
         name, reason = others[0]["name"], others[0]["reason"]
         hint = f"run `smeg-cli status` on {name}, and this command again when that is fixed"
-        raise LocalError("no-exit", f"{name} does not offer its exit at the moment: {reason}", hint)
+        raise LocalError("no-exit", f"{name} is not available as an exit node: {reason}", hint)

@@ -89,9 +89,7 @@ def draw(text: str, kind: str, nodes: int) -> bytes:
         )
     except subprocess.TimeoutExpired:
         hint = "draw fewer meshes, or write --format dot and draw that with another layout"
-        raise LocalError(
-            "graphviz-failed", f"Graphviz was not finished after {_GRAPHVIZ_TIMEOUT_SECONDS:g} s", hint
-        ) from None
+        raise LocalError("graphviz-failed", f"Graphviz timed out after {_GRAPHVIZ_TIMEOUT_SECONDS:g} s", hint) from None
     if done.returncode != 0 or not done.stdout:
         reason = done.stderr.decode(errors="replace").strip()[:500] or f"exit status {done.returncode}"
         raise LocalError("graphviz-failed", f"Graphviz failed: {reason}", "write --format dot and draw that yourself")

@@ -54,15 +54,15 @@ def _same_network(network: Network, site: str, rows: Collection[ShareRow], is_el
     hint = "" if is_elsewhere else _remedy(holders[0])
     if network.version == 6 or first == site:
         if is_elsewhere:
-            message = f"members of {mesh} may then send their packets for {network} here instead of to {names}"
+            message = f"members of {mesh} may then route {network} through this machine instead of {names}"
             yield Problem("displaces-share", message)
     elif site < first:
-        message = f"this takes {network} from {names}: the members of {mesh} then send these packets here"
+        message = f"this takes {network} from {names}: the members of {mesh} then route it through this machine"
         yield Problem("displaces-share", message, hint)
     else:
         message = f"for the other members of {mesh}, {network} keeps leading to {names}"
         if is_elsewhere:
-            message += ", but this machine then loses its way there"
+            message += ", but this machine then loses its route to it"
         yield Problem(SITE_COMES_LATER, message, hint)
 
 
@@ -77,7 +77,9 @@ def _part_of_wider(network: Network, rows: Collection[ShareRow]) -> Iterator[Pro
     if around and is_new:
         wider = max(around, key=lambda each: each.prefixlen)
         names, mesh = _names(around[wider]), around[wider][0]["mesh"]
-        message = f"this takes {network} out of {wider} of {names}: the members of {mesh} then send these packets here"
+        message = (
+            f"this takes {network} out of {wider} of {names}: the members of {mesh} then route it through this machine"
+        )
         yield Problem("displaces-share", message)
 
 
@@ -87,4 +89,4 @@ def _names(rows: Collection[ShareRow]) -> str:
 
 def _remedy(holder: ShareRow) -> str:
     same_site = f"if both machines are in one network, add `--site {holder['site']}`"
-    return f"{same_site}; otherwise each site is reached by its range, which `smeg-cli shares` shows"
+    return f"{same_site}; otherwise each site is reached by its mapped subnet, which `smeg-cli shares` shows"

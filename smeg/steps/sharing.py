@@ -73,7 +73,7 @@ def share_network(
         raise LocalError("no-mesh", "this node is not in a mesh", "join one with `smeg-cli up CODE`")
     if both_ways and "ipv4_network" not in meshes[0]:
         hint = "run `smeg-cli service restart`, so that the new version runs"
-        raise LocalError("daemon-too-old", "the running smeg-node does not know --both-ways", hint)
+        raise LocalError("daemon-too-old", "the running smeg-node is too old for --both-ways", hint)
     meshes = [row for row in meshes if row.get("exported", True)]
     if not meshes:
         hint = "change that key in the configuration, and run `smeg-cli reload`"
@@ -140,7 +140,7 @@ def _why_unpublished(ask: Ask, net: str, withheld: Sequence[WithheldShare]) -> l
     if found := [each for each in ask(STATUS({})).get("problems", []) if net in str(each["message"])]:
         return found
     reasons = [f"{net} is not offered in {row['mesh']}: {row['reason']}" for row in withheld]
-    hint = "see `smeg-cli status`; the node offers the network by itself as soon as it can"
+    hint = "see `smeg-cli status`; the subnet is advertised automatically once that is fixed"
     return [problem_row(Problem("not-published", each, hint)) for each in reasons or [f"{net} is not published yet"]]
 
 

@@ -51,9 +51,9 @@ def try_port(ask: Ask, connection: Connection, verdict: Allowed) -> TriedPort:
         return answer
     notes = [*answer.get("notes", ())]
     if (number := _single_tcp_port(port)) is None:
-        notes.append("nothing was sent, because only a single TCP port can be tried")
+        notes.append("nothing was sent, because only a single TCP port can be tested")
     elif not is_beside_daemon(ask(LIST_MESHES({}))["meshes"]):
-        notes.append("nothing was sent, because smeg-cli sees no interface of the meshes")
+        notes.append("nothing was sent, because smeg-cli sees no mesh interface")
     else:
         with ThreadPoolExecutor() as pool:
             answer["tried"] = list(pool.map(lambda address: _attempt(address, number), trace["addresses"]))
@@ -110,7 +110,7 @@ def _hint(verdict: Allowed, attempts: Sequence[Attempt], is_member: bool) -> str
     if results == {"answers", "refused"}:
         is_by_ipv6 = any(":" in each["address"] for each in attempts if each["result"] == "answers")
         family, other = (6, "0.0.0.0") if is_by_ipv6 else (4, "::")
-        return f"the service answers only by IPv{family}; for both addresses, let it listen on `{other}` as well"
+        return f"the service answers only over IPv{family}; for both addresses, let it listen on `{other}` as well"
     if results == {"refused"}:
         return (
             f"nothing listens on that port at {there}, or a firewall rejects the connection; run `ss -ltn` there: "
@@ -119,7 +119,10 @@ def _hint(verdict: Allowed, attempts: Sequence[Attempt], is_member: bool) -> str
     if "failed" in results and is_member:
         return f"a firewall on {there} or on this host may reject the connection; allow the port for the mesh there"
     if results & {"answers", "refused"}:
-        return f"{there} is reached at one address, so a firewall there or on this host may drop the other packets"
+        return (
+            f"{there} responds at only one of its addresses; a firewall there or on this host may drop packets for "
+            "the other"
+        )
     if is_member and any(":" in each["address"] and echoes(each["address"], _ECHO_SECONDS) for each in attempts):
         return (
             f"{there} answers pings, so a firewall there or on this host probably drops the packets for this port; "

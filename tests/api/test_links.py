@@ -107,7 +107,7 @@ def test_a_browser_signs_in_once_with_a_link_and_stays_until_it_is_removed(home,
     done = home.server.cli("web")
     link = done.stdout.strip()
     assert link.startswith(f"{home.page}#link=")
-    assert "peer and spare" in done.stderr
+    assert "peer or spare peer" in done.stderr
     assert "rules" not in done.stderr
     home.wait_for_page()
     with browser_on(home.phone.host, chromium, tmp_path) as browser:

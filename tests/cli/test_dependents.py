@@ -28,10 +28,10 @@ def device(**fields):
         ({}, [member("pc", role="client", via=[{"node": "web"}, OWN])], [], None),
         ({}, [member("pc", role="client", via=[OWN], state="pruned")], [], None),
         ({}, [], [device()], "only through this machine: phone"),
-        ({}, [], [device(spare="web")], "their other file: phone"),
+        ({}, [], [device(spare="web")], "their spare tunnel: phone"),
         ({"shares": [OFFICE]}, [member("web", shares=[OFFICE])], [], None),
         ({"shares": [OFFICE]}, [member("web", shares=[OFFICE], state="pruned")], [], OFFICE),
-        ({"exit": True}, [], [], "is an exit of home"),
+        ({"exit": True}, [], [], "is an exit node of home"),
     ],
 )
 def test_each_dependence_gets_one_sentence(own, others, devices, expected) -> None:

@@ -55,7 +55,7 @@ def test_an_exit_that_does_not_answer_is_reported_and_stays_set(
     assert (done.exit_code, len(changes(daemon))) == (3, 1)
     assert "error: nothing is answered" in done.stderr
     assert "done:" not in done.stderr
-    assert ("no internet traffic leaves directly" in done.stderr) == (not or_direct)
+    assert ("the kill switch blocks" in done.stderr) == (not or_direct)
 
 
 def test_rules_that_forbid_the_internet_end_the_wait(daemon: CannedDaemon) -> None:

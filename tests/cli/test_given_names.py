@@ -29,5 +29,5 @@ def test_accepting_a_public_top_level_domain_or_a_domain_without_names_gets_a_wa
         said("add", "wiki.example.com", "one")
         assert "every name that ends in .com" in said("accept", "com")
         for domain in ("exmaple.com", "a.wiki.example.com"):
-            assert f"no name in {domain}" in said("accept", domain)
+            assert f"no DNS record of home in {domain}" in said("accept", domain)
         assert not [each for each in ("lan", "office.lan", "Example.com.") if "name decline" in said("accept", each)]

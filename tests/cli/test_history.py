@@ -20,7 +20,7 @@ ENTRY = {
 
 @pytest.mark.parametrize(
     ("missing", "listed", "status", "message"),
-    [(0, 0, 0, "no admin has listed"), (0, 1766500300, 0, "nothing is missing"), (2, 1766500300, 3, "2 entries are")],
+    [(0, 0, 0, "no admin has listed"), (0, 1766500300, 0, "has every entry"), (2, 1766500300, 3, "2 entries that")],
 )
 def test_history_shows_signers_and_missing_entries(
     daemon: CannedDaemon, missing: int, listed: int, status: int, message: str

@@ -49,7 +49,7 @@ def test_an_old_key_has_ended_once_an_admin_has_signed_that(daemon: CannedDaemon
     daemon.answers["members"] = {"members": [own, {"self": False, "former_address": "fd00::9"}]}
     done = run(daemon, "rotate-key", "paris", "--end-old")
     assert done.exit_code == 0
-    assert "fd00::2 has ended in paris" in done.stderr
+    assert "fd00::2 no longer works in paris" in done.stderr
     daemon.answers["members"] = {"members": [{**own, "former_address": "fd00::2"}]}
     late = run(daemon, "--timeout", "1s", "rotate-key", "paris", "--end-old")
     assert late.exit_code == 1

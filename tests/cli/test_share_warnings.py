@@ -98,4 +98,4 @@ def test_a_person_is_asked_first(daemon: CannedDaemon, typed: str, options: tupl
         output = read_terminal(terminal)
         os.close(terminal)
         assert (command.wait(LONG) == 0, bool(asked(daemon, "share"))) == (is_shared, is_shared), output
-    assert ("all the same?" in output) == bool(typed)
+    assert ("anyway?" in output) == bool(typed)

@@ -169,7 +169,7 @@ def test_a_share_that_no_mesh_would_get_is_refused(daemon: CannedDaemon) -> None
 )
 def test_both_ways_prints_the_route_that_the_router_needs(daemon: CannedDaemon, net: str, route: str) -> None:
     answer(daemon, True, {**row("a", "paris"), "network": net, "both_ways": True})
-    assert "does not know --both-ways" in run(daemon, "share", net, "--both-ways").stderr
+    assert "too old for --both-ways" in run(daemon, "share", net, "--both-ways").stderr
     daemon.answers["shares"]["meshes"][0] |= {"ipv4_network": "10.9.0.0/16", "prefix": "fd09::/64"}
     result = run(daemon, "share", net, "--both-ways")
     assert result.exit_code == 0

@@ -27,7 +27,7 @@ def run(script: str) -> subprocess.CompletedProcess[str]:
         ("smeg-cli --json config check /dev/null >/dev/full", 1, FULL),
         ("smeg-cli --json no-such-command >/dev/full", 2, "error: No such command"),
         ("smeg-cli no-such-command 2>/dev/full", 2, ""),
-        ("smeg-cli join-mesh - <&-", 1, "error: this contains no token"),
+        ("smeg-cli join-mesh - <&-", 1, "error: the input contains no token"),
         ("smeg-node --help >/dev/full", 1, FULL),
         ("smeg-scenario list >/dev/full", 1, FULL),
         ("smeg-node --check --config /dev/null >&- 2>&-", 0, ""),

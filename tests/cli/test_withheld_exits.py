@@ -19,7 +19,7 @@ def test_the_reason_is_shown_and_nothing_changes(
     daemon.answers["exits"] = {"exits": working, "withheld": [PARIS]}
     result = run(daemon, "exit", "use", *named)
     assert result.exit_code == 1
-    assert "paris does not offer its exit at the moment: nft is missing" in result.stderr
+    assert "paris is not available as an exit node: nft is missing" in result.stderr
     assert [command.name for command in daemon.asked] == ["exits"]
 
 

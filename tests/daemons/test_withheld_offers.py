@@ -90,7 +90,7 @@ def test_offers_are_withheld_with_their_reason_until_the_host_can_be_set_up(offi
         assert (done.returncode, "done:" in done.stderr) == (1, False), done.stderr
     wait_for_value("the offers", office.offers, (0, 2), 10)
     assert "offer-withheld" in [note["code"] for note in away.call("status")["notes"]]
-    assert "gate does not offer its exit at the moment" in away.cli("exit", "use", check=False).stderr
+    assert "gate is not available as an exit node" in away.cli("exit", "use", check=False).stderr
     office.broken.unlink()
     wait_for_value("the offers", office.offers, (2, 0), 30)
     wait_for("the desktop is reached", lambda: away.pings(DESKTOP), 10)

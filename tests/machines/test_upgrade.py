@@ -86,9 +86,9 @@ def trio(shared_bed: Bed) -> list[Machine]:
 @pytest.mark.parametrize(
     ("fault", "said"),
     [
-        pytest.param(ENDS_AT_ONCE, "it runs its former version", id="ends"),
-        pytest.param(HAS_A_PROBLEM, "a fault of this version\nit runs its former version", id="problem"),
-        pytest.param(CUTS_THE_MESH_OFF, "goes back by itself", id="cut-off"),
+        pytest.param(ENDS_AT_ONCE, "it runs its previous version", id="ends"),
+        pytest.param(HAS_A_PROBLEM, "a fault of this version\nit runs its previous version", id="problem"),
+        pytest.param(CUTS_THE_MESH_OFF, "rolls back automatically", id="cut-off"),
     ],
 )
 def test_a_broken_version_goes_back_and_the_others_are_not_touched(trio: list[Machine], fault: str, said: str) -> None:

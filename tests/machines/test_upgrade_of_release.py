@@ -65,7 +65,7 @@ def test_a_member_of_release_5_goes_back_by_itself_from_a_broken_version_and_the
 
     web.write(FAULT, CUTS_THE_MESH_OFF)
     (failed,) = answer_to(laptop, upgrade, status=1)["members"]
-    assert "goes back by itself" in failed["detail"]
+    assert "rolls back automatically" in failed["detail"]
     wait_for_value("the version of web", lambda: running_version(web), "1.4.0", 180)
     wait_until_all_reach_each_other(laptop, web)
     wait_for_value("the state of web", lambda: members(laptop)["web"]["state"], "alive", 60)

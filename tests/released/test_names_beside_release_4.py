@@ -23,7 +23,7 @@ def test_release_4_keeps_working_and_is_listed(world: World, tmp_path_factory: p
     until("both have the same documents", lambda: admin.cli("converge").returncode == 0)
     old.wait_until_it_pings(admin.members("home")["admin"]["address"])
     assert old.call("status")["problems"] == []
-    assert "on old does not know these names" in admin.cli("name", "list").stderr
+    assert "on old does not support these DNS records" in admin.cli("name", "list").stderr
 
     side_by_side(old.stop, admin.stop)
     upgraded = Node(old.host, world.wireguard())

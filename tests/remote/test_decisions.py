@@ -42,7 +42,7 @@ def test_only_an_address_that_follows_from_the_key_is_dialled() -> None:
     for address in (overlay_address(mesh, key), overlay_address(mesh, key, collision=1)):
         assert address_of(mesh, {**member, "address": str(address)}) == address
     for other in (str(overlay_address(mesh, bytes(32))), "203.0.113.9", "-v"):
-        with pytest.raises(LocalError, match="does not follow from its key"):
+        with pytest.raises(LocalError, match="does not match its key"):
             address_of(mesh, {**member, "address": other})
 
 
@@ -136,8 +136,8 @@ def test_the_plan_for_a_machine(builds: Builds, found: Survey, state: str, detai
 @pytest.mark.parametrize(
     ("found", "reason"),
     [
-        (survey(replace(OLD, state_format="2")), "another format of the state"),
-        (survey(replace(OLD, processor="aarch64")), "its processor is aarch64"),
+        (survey(replace(OLD, state_format="2")), "different state format"),
+        (survey(replace(OLD, processor="aarch64")), "its CPU architecture is aarch64"),
         (survey(NEW, pending="yes"), "not confirmed"),
         (survey(missing="glibc is too old"), "glibc is too old"),
     ],
@@ -148,7 +148,7 @@ def test_an_upgrade_is_refused(builds: Builds, found: Survey, reason: str) -> No
 
 
 def test_a_dead_member_is_not_dialled() -> None:
-    assert why_not_dialled({"self": False, "ephemeral": False, "state": "pruned"}) == "it is dead"
+    assert why_not_dialled({"self": False, "ephemeral": False, "state": "pruned"}) == "it is offline"
 
 
 def test_members_are_dialled_right_after_this_machine_was_upgraded() -> None:

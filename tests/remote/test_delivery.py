@@ -49,7 +49,7 @@ def prepare(connection, monkeypatch, tmp_path):
 
 @pytest.mark.parametrize(
     ("processor", "advice"),
-    [("aarch64", "`make release PROCESSOR=aarch64`"), ("armv7l", "`make release` is no alternative")],
+    [("aarch64", "`make release PROCESSOR=aarch64`"), ("armv7l", "`make release` cannot help")],
 )
 def test_a_refusal_has_the_reasons_of_the_machine_and_says_whether_a_release_helps(prepare, processor, advice):
     with pytest.raises(LocalError, match="no Python; the index is silent") as raised:
@@ -85,7 +85,7 @@ def test_compiling_is_announced_and_each_step_is_shown_while_it_lasts(prepare, t
 
 def test_only_compiling_gets_the_long_deadline_and_a_build_ends_at_its_deadline(prepare, monkeypatch):
     monkeypatch.setattr(delivery, "_BUILD_MINUTES", 0.003)
-    with pytest.raises(LocalError, match=r"has not ended within 0\.003 minutes"):
+    with pytest.raises(LocalError, match=r"timed out after 0\.003 minutes"):
         prepare(build="sleep 20").deliver()
     monkeypatch.setattr(delivery, "_BUILD_MINUTES", 0.00001)
     compiling = prepare(check="echo compiles=yes", build="sleep 0.05")

@@ -108,14 +108,14 @@ def upgrade(monkeypatch, tmp_path):
 @pytest.mark.parametrize(("place", "reporter"), [("there", "it"), ("here", "this machine")])
 def test_a_new_problem_on_either_machine_undoes_the_upgrade(upgrade, place, reporter):
     world = World({(place, "upgrade"): FAULT})
-    with pytest.raises(LocalError, match=f"{reporter} reports: {FAULT.message}\nit runs its former version"):
+    with pytest.raises(LocalError, match=f"{reporter} reports: {FAULT.message}\nit runs its previous version"):
         upgrade(world)
     assert world.steps[-2:] == ["upgrade", "go-back"]
 
 
 def test_a_problem_of_this_machine_does_not_excuse_the_same_problem_on_the_member(upgrade):
     world = World({("here", "start"): FAULT, ("there", "upgrade"): FAULT})
-    with pytest.raises(LocalError, match="it runs its former version"):
+    with pytest.raises(LocalError, match="it runs its previous version"):
         upgrade(world)
 
 

@@ -44,7 +44,7 @@ class Builds:
             first = self._by_processor.setdefault(manifest.processor, Build(manifest, file))
             if first.path != file:
                 message = f"{first.path} and {file} are both for {manifest.processor}"
-                raise LocalError("bad-package", message, "give one file for each processor")
+                raise LocalError("bad-package", message, "give one file for each CPU architecture")
         folder, own, sources = own_folder(), own_manifest(), own_sources()
         if folder is not None and own is not None and own.self_contained:
             self._by_processor.setdefault(own.processor, Build(own, folder))
@@ -64,7 +64,9 @@ class Builds:
         if unfit_for_release:
             message = f"{'; '.join(unfit_for_release)}; {message}"
         elif self._by_processor and not self.only_sources:
-            message = f"its processor is {processor}, and smegmesh here is for {' and '.join(self._by_processor)}"
+            message = (
+                f"its CPU architecture is {processor}, and smegmesh here is for {' and '.join(self._by_processor)}"
+            )
         hint = (
             f"run `sudo make install` in the repository on this machine; {release_advice(processor, unfit_for_release)}"
         )
@@ -93,9 +95,9 @@ class Builds:
 def release_advice(processor: str, unfit_for_release: Sequence[str]) -> str:
     """Says how a machine gets a build that needs neither its Python nor its package index, or why it cannot."""
     if processor not in PROCESSORS:
-        return f"`make release` is no alternative, because it builds only for {' and '.join(PROCESSORS)}"
+        return f"`make release` cannot help, because it builds only for {' and '.join(PROCESSORS)}"
     if unfit_for_release:
-        return f"`make release` is no alternative: {'; '.join(unfit_for_release)}"
+        return f"`make release` cannot help: {'; '.join(unfit_for_release)}"
     return f"or build a tar file with `make release PROCESSOR={processor}`, and give that file with --package"
 
 

@@ -211,7 +211,9 @@ class RemoteMachine:
             raise LocalError("remote-failed", f"cannot unpack smegmesh in /var/tmp: {output.reason}")
         # Root runs and deletes what is in this folder.
         if not _UPLOAD.fullmatch(folder := output.text.strip()):
-            raise LocalError("remote-failed", f"that machine names no folder for the upload, but {short_repr(folder)}")
+            raise LocalError(
+                "remote-failed", f"expected the upload folder from that machine, but got {short_repr(folder)}"
+            )
         return folder
 
     def delete(self, upload: str) -> None:
@@ -235,7 +237,7 @@ class RemoteMachine:
         seconds = minutes * 60
         output = self._run_steps(["sh", "-c", _BUILD, "sh", upload, str(seconds)], seconds + COMMAND_SECONDS, progress)
         if output.status == _TIMED_OUT:
-            raise LocalError("build-failed", f"building smegmesh has not ended within {minutes} minutes")
+            raise LocalError("build-failed", f"building smegmesh timed out after {minutes} minutes")
         if output.status:
             raise _script_error("build-failed", "building smegmesh has failed", output)
 

@@ -41,7 +41,7 @@ def address_of(mesh: str, member: MemberRow) -> IPv6Address:
             address = overlay_address(mesh, b64decode(member["wireguard"]), collision)
             if str(address) == member["address"]:
                 return address
-    raise LocalError("bad-reply", f"smeg-node names an address for {member['name']} that does not follow from its key")
+    raise LocalError("bad-reply", f"smeg-node reports an address for {member['name']} that does not match its key")
 
 
 def why_silent(own: OwnNode, mesh: str, node: str) -> str | None:

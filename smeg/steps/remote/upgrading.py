@@ -27,7 +27,7 @@ from smeg.steps.remote.machine import AskPassword, Progress, RemoteMachine, Remo
 from smeg.steps.remote.members import why_silent
 from smeg.steps.remote.own_node import OwnNode
 
-GOES_BACK = "a member whose upgrade is not confirmed goes back by itself within two minutes"
+GOES_BACK = "a member whose upgrade is not confirmed rolls back automatically within two minutes"
 _STEADY_SECONDS = 5.0
 """How long the new version has to work. The other members notice a silent daemon within this time."""
 _CHECK_SECONDS = 45.0
@@ -48,7 +48,7 @@ def why_not_dialled(member: MemberRow) -> str | None:
         return "it is ephemeral"
     # All states are unknown just after this daemon has restarted, but the tunnels work.
     if member["state"] not in ("alive", "unknown"):
-        return "it is dead" if member["state"] == "pruned" else f"its state is {member['state']}"
+        return "it is offline" if member["state"] == "pruned" else f"its state is {member['state']}"
     return None
 
 
@@ -68,9 +68,9 @@ def plan(survey: Survey, builds: Builds) -> Outcome:
     if old.order > new.order:
         return Outcome("skipped", f"its version {old.full_version} is newer than {new.full_version}")
     if not survey.has_systemd:
-        return Outcome("skipped", "it has no systemd, so it could not go back by itself")
+        return Outcome("skipped", "it has no systemd, so it could not roll back automatically")
     if old.state_format != new.state_format:
-        message = f"{new.full_version} has another format of the state than {old.full_version}, so it could not go back"
+        message = f"{new.full_version} has a different state format than {old.full_version}, so it could not roll back"
         raise LocalError("other-state-format", message, "make a backup on that machine, and run the installer there")
     if build.is_sources and old.self_contained and not builds.only_sources:
         message = "its installation has its own Python, and this machine has no such build for it"
@@ -119,7 +119,7 @@ class Upgrader:
         old, status = survey.manifest, machine.status()
         assert old is not None
         if status.node != node:
-            message = f"the smeg-node of the machine that ssh has reached is another node, {status.node}"
+            message = f"ssh has reached a different node, {status.node}"
             raise LocalError("other-node", message, "upgrade this member by hand")
         # The wireguard-go of Debian 12 has a small socket buffer. A copy at full speed overflows it, and the member
         # loses packets of all its tunnels. A self-contained installation brings a newer wireguard-go.
@@ -128,7 +128,7 @@ class Upgrader:
         if self.dry_run:
             return outcome
         overlooked = self._switch(machine, node, delivery, progress)
-        remarks = (f"; it reports a problem that its former version did not look for: {each}" for each in overlooked)
+        remarks = (f"; it reports a problem that its previous version did not check for: {each}" for each in overlooked)
         return Outcome("upgraded", outcome.detail + "".join(remarks))
 
     def _switch(self, machine: RemoteMachine, node: str, delivery: Delivery, progress: Progress) -> list[Problem]:
@@ -190,5 +190,5 @@ def _go_back(machine: RemoteMachine, old: Manifest) -> str:
     except LocalError as error:
         return f"its state is not known ({error.problem.message}); {GOES_BACK}"
     if machine.survey.manifest != old:
-        return f"it has not gone back to {old.full_version}"
-    return f"it runs its former version, {old.full_version}"
+        return f"it has not rolled back to {old.full_version}"
+    return f"it runs its previous version, {old.full_version}"
