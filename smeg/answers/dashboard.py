@@ -6,6 +6,7 @@ The dashboard never asks an actor, so no stuck actor can delay an answer. Each m
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from ipaddress import IPv6Network
 from typing import cast
 
@@ -13,6 +14,7 @@ from smeg import __version__
 from smeg import messages as m
 from smeg.answers.absent_members import absent_members
 from smeg.answers.cut_off import cut_off, with_dialled_endpoints
+from smeg.answers.dns_names import DnsNames
 from smeg.answers.exits import exit_status
 from smeg.answers.forecast import forecast
 from smeg.answers.given_names import NamesReport, Services
@@ -182,14 +184,17 @@ class Dashboard:
         return [self.find(text)] if text else self.meshes.values()
 
     def list_meshes(self) -> MeshList:
-        return {"meshes": [mesh_row(view, self.node) for view in self.meshes.values()]}
+        return {"meshes": [mesh_row(view, self.node, self.dns_names()) for view in self.meshes.values()]}
+
+    def dns_names(self) -> DnsNames:
+        return DnsNames(self.meshes.values(), self.zone, self._name_services)
 
     def members(self, text: str, states: Collection[MemberState] = (), wall: int = 0, now: float = 0.0) -> MemberList:
         """All members, or those in one of these states. Raises `LocalError`."""
-        view = self.find(text)
-        devices = static_client_rows(view, self.node, wall, self.zone)
+        view, names = self.find(text), self.dns_names()
+        devices = static_client_rows(view, self.node, wall, self.zone, names)
         statics = [row for row in devices if not states or row["state"] in states]
-        members = member_rows(view, self.node, states or STATES, now, wall)
+        members = member_rows(view, self.node, states or STATES, now, wall, names=names)
         for row in members:
             if not row["tags"]:
                 # As in the releases. `MEMBERS` adds it again for the command line and the API.
@@ -204,7 +209,13 @@ class Dashboard:
 
     def why(self, destination: str, wall: int, now: float = 0.0) -> Trace:
         """The steps by which a packet gets to an address or a member. Raises `LocalError`."""
-        return Tracer(self.route_reports(wall), now).why(self.lookup(wall).without_given_name(destination))
+        lookup = self.lookup(wall)
+        trace = Tracer(self.route_reports(wall), now).why(lookup.without_given_name(destination))
+        with suppress(LocalError):
+            # Other destinations than members and devices have no name.
+            if name := self.dns_names().at(lookup.host(trace["destination"]).address):
+                trace["dns_name"] = name["dns_name"]
+        return trace
 
     def lookup(self, wall: int, mesh: str = "") -> Lookup:
         """Finds names in one mesh, or in all meshes. Raises `LocalError`."""
@@ -259,7 +270,7 @@ class Dashboard:
             "uptime": round(now - self._started, 1),
             "problems": list(map(problem_row, problems)),
             "notes": list(map(problem_row, notes)),
-            "meshes": [mesh_row(view, self.node) for view in views],
+            "meshes": [mesh_row(view, self.node, self.dns_names()) for view in views],
             "actors": [
                 ActorRow(name=each.name, state=each.state, restarts=each.restarts, last_error=each.last_error)
                 for each in self._supervised.actors

@@ -42,9 +42,10 @@ def _of_host(board: Dashboard, host: Host, now: float, wall: int) -> Details:
     answer: Details = {**_empty(view), "address": address}
     key = view.table.at(host.address)
     if key is None:
-        (device,) = (row for row in static_client_rows(view, board.node, wall, board.zone) if row["address"] == address)
+        devices = static_client_rows(view, board.node, wall, board.zone, board.dns_names())
+        (device,) = (row for row in devices if row["address"] == address)
         return {**answer, "ipv4": device["ipv4"], "device": device}
-    (member,) = member_rows(view, board.node, (view.state_of(key),), now, wall, only=key)
+    (member,) = member_rows(view, board.node, (view.state_of(key),), now, wall, only=key, names=board.dns_names())
     report, given = board.names(view), view.facts.settings.given_names.by_key.values()
     names = [report.row(each)["name"] for each in given if each.target == key and not each.is_forwarded]
     return {**answer, "ipv4": member.get("ipv4"), "member": member, "names": names}

@@ -7,6 +7,7 @@ from ipaddress import IPv4Address
 from typing import Literal
 
 from smeg.answers.device_files import DeviceFiles
+from smeg.answers.dns_names import NO_NAMES, DnsNames
 from smeg.answers.exits import offers_exit
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.path_reports import PathReport
@@ -14,7 +15,7 @@ from smeg.answers.shares import ipv6_shares
 from smeg.commands.members import DeviceRow, MemberRow, MemberState, Offers, OtherAddresses, Presence, Traffic
 from smeg.commands.meshes import MeshRow
 from smeg.commands.node import OwnOffer
-from smeg.commands.values import NodeName
+from smeg.commands.values import DnsName, NodeName
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, wireguard_text
@@ -35,7 +36,7 @@ from smeg.model.versions import version_of
 _PRESENCE: Mapping[MemberState, Presence] = {"alive": "online", "daemon-down": "online", "pruned": "offline"}
 
 
-def mesh_row(view: MeshView, own: NodeKey) -> MeshRow:
+def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRow:
     """A mesh, and this node's part in it."""
     member, leader = view.table.get(own), view.leader
     ipv4 = view.facts.shown_ipv4(own) if member is not None else None
@@ -46,6 +47,7 @@ def mesh_row(view: MeshView, own: NodeKey) -> MeshRow:
         "backend": view.backend,
         "wireguard_version": view.wireguard_version or None,
         "port": view.listen_port,
+        **(names.at(member.address) if member is not None else DnsName()),
         "address": view.address,
         "ipv4": str(ipv4) if ipv4 is not None else None,
         "role": member.role.value if member is not None else "",
@@ -76,7 +78,13 @@ def own_offers(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -
 
 
 def member_rows(
-    view: MeshView, own: NodeKey, states: Collection[str], now: float, wall: int, only: NodeKey | None = None
+    view: MeshView,
+    own: NodeKey,
+    states: Collection[str],
+    now: float,
+    wall: int,
+    only: NodeKey | None = None,
+    names: DnsNames = NO_NAMES,
 ) -> list[MemberRow]:
     """The members in one of these states. `only` limits the list to one member."""
     paths = PathReport(view, own, now, wall)
@@ -89,6 +97,7 @@ def member_rows(
             "node": node_id(key),
             "name": member.record.name,
             **member.record.profile.json(),
+            **names.at(member.address),
             "address": str(member.address),
             "role": member.role.value,
             "role_reason": _role_reason(view, member, own),
@@ -120,7 +129,9 @@ def member_rows(
     return [row(member, state) for member, state in listed if state in states]
 
 
-def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> list[DeviceRow]:
+def static_client_rows(
+    view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNames = NO_NAMES
+) -> list[DeviceRow]:
     """The static clients, which run no daemon."""
     facts = view.facts.at(wall)
     if not facts.devices:
@@ -131,6 +142,7 @@ def static_client_rows(view: MeshView, own: NodeKey, wall: int, zone: str) -> li
             "name": client.name,
             "display_name": client.display_name,
             "options": client.file_options.fields(),
+            **names.at(address),
             "address": str(address),
             "ipv4": str(ipv4[address]) if address in ipv4 else None,
             "ipv4_problem": "" if address in ipv4 else why_without_ipv4(facts.network, client),

@@ -31,6 +31,7 @@ from smeg.model.mesh_facts import MeshFacts
 from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, names_of, unknown_node
 from smeg.model.path_state import PathState
 from smeg.model.settings.rules_value import summary
+from smeg.names.index import MeshNames
 from smeg.paths.relays import Relays
 
 V = TypeVar("V")
@@ -97,6 +98,8 @@ class MeshView(Struct):
     last_contact: m.FirstContact | None = None
     wireguard_version: str = ""
     is_overloaded: bool = False
+    labels: MeshNames = field(default_factory=MeshNames)
+    """`DnsNames` updates this index when an answer needs it."""
 
     def update(self, message: Message, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
         """Store a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970, `now` in monotonic

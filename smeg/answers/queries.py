@@ -95,7 +95,8 @@ def _show(query: Query, arguments: Showing) -> Details:
 @answers(devices.LIST_DEVICES)
 def _list_devices(query: Query, arguments: InMesh) -> devices.DeviceList:
     board, view = query.board, query.board.find(arguments["mesh"])
-    return {"mesh": view.reference, "devices": static_client_rows(view, board.node, query.wall, board.zone)}
+    rows = static_client_rows(view, board.node, query.wall, board.zone, board.dns_names())
+    return {"mesh": view.reference, "devices": rows}
 
 
 @answers(devices.DEVICE_TEMPLATE)

@@ -72,7 +72,7 @@ def show_details(found: Details) -> None:
     given, row, problem = found["given_name"], found["member"] or found["device"], found["problem"]
     fields = {
         **(_name_fields(given) if given else {}),
-        **({"name": row["name"], "state": presence_text(row)} if row else {}),
+        **({"name": row["name"], "dns name": row.get("dns_name"), "state": presence_text(row)} if row else {}),
         "mesh": found["mesh"]["name"],
         "ipv4": found["ipv4"],
         "ipv6": found["address"],

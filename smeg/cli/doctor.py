@@ -11,7 +11,7 @@ from smeg.cli.parameters import config_option
 from smeg.cli.program import UNHEALTHY, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo_in_text
-from smeg.cli.tables import clean, coloured
+from smeg.cli.tables import clean, coloured, print_message
 from smeg.steps.doctor import Checkup, checkup
 
 _COLOURS = {"good": "green", "warning": "yellow", "wrong": "red", "unknown": "blue"}
@@ -37,10 +37,10 @@ def _show_checks(result: Checkup) -> None:
     for row in result["checks"]:
         state = coloured(f"{row['state']:7}", _COLOURS[row["state"]])
         lines = [clean(line) for line in row["message"].split("\n")]
-        click.echo(f"{state}  {row['check'].ljust(width)}  {lines[0]}")
+        print_message(lines[0], f"{state}  {row['check'].ljust(width)}  ")
         for line in lines[1:]:
-            click.echo(f"{' ' * (width + 11)}{line}")
+            print_message(line, " " * (width + 11))
         if row["hint"] and row["state"] != "good":
-            click.echo(f"{' ' * (width + 11)}{coloured('fix', 'cyan')}: {clean(with_sudo_in_text(row['hint']))}")
+            print_message(clean(with_sudo_in_text(row["hint"])), f"{' ' * (width + 11)}{coloured('fix', 'cyan')}: ")
     counts = Counter(row["state"] for row in result["checks"])
     click.echo("\n" + ", ".join(f"{counts[state]} {state}" for state in _COLOURS if counts[state]))

@@ -22,6 +22,7 @@ from smeg.cli.tables import (
     clean,
     local_time,
     names_of,
+    print_message,
     relay_names,
     rough_duration,
     short_id,
@@ -131,7 +132,7 @@ def show_members(result: MemberList) -> None:
     else:
         click.echo("no members", err=True)
     if remarks := [clean(remark) for remark in _remarks(rows)]:
-        click.echo("\n" + "\n".join(remarks))
+        print_message("\n" + "\n".join(remarks))
     if statics := result.get("statics", []):
         click.echo()
         show_whole_rows(statics, _STATIC_CLIENT_COLUMNS)

@@ -2,13 +2,25 @@
 
 from __future__ import annotations
 
+import sys
+
 import click
 
 from smeg.cli.members import path_fields
 from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, MeshArgument, mesh_argument
 from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
-from smeg.cli.tables import Cell, ago, cell_text, clean, labelled_fields, print_labelled, show_fields, show_rows
+from smeg.cli.tables import (
+    Cell,
+    ago,
+    cell_text,
+    clean,
+    labelled_fields,
+    print_labelled,
+    print_message,
+    show_fields,
+    show_rows,
+)
 from smeg.commands.routes import PLAN, ROUTES, WHY, InterfacePlan, PeerRow, RouteList, RouteRow, Trace
 from smeg.commands.rules import ALLOWED, Allowed, Connection
 from smeg.steps.trying_port import TriedPort, try_port
@@ -120,7 +132,9 @@ def show_path_briefly(result: Trace) -> None:
 
 def _show_destination(result: Trace) -> None:
     name = f" ({cell_text(result, 'name')})" if result.get("name") else ""
-    click.echo(f"to {clean(cell_text(result, 'destination') + name)}")
+    address = cell_text(result, "destination")
+    leads_with_name = "dns_name" in result and sys.stdout.isatty()
+    print_message(clean(f"{result['dns_name']} ({address})" if leads_with_name else address + name), "to ")
 
 
 def show_path(result: Trace) -> None:
@@ -131,11 +145,11 @@ def show_path(result: Trace) -> None:
         click.echo("this is the node itself")
     for number, step in enumerate(steps, 1):
         mesh = f"  in {cell_text(step, 'mesh')}" if step.get("mesh") else ""
-        click.echo(f"{number}  {clean(cell_text(step, 'from') + ' > ' + cell_text(step, 'to') + mesh)}")
-        click.echo(f"   {clean(cell_text(step, 'rule'))}")
+        print_message(clean(f"{cell_text(step, 'from')} > {cell_text(step, 'to')}{mesh}"), f"{number}  ")
+        print_message(clean(cell_text(step, "rule")), "   ")
     if result.get("reached") is not True:
         label = "not through the mesh" if steps and not steps[0].get("mesh") else "not reached"
-        click.echo(f"{label}: {clean(cell_text(result, 'problem'))}")
+        print_message(clean(cell_text(result, "problem")), f"{label}: ")
     if result.get("hint"):
         print_labelled("hint", cell_text(result, "hint"), "cyan")
     for note in result.get("notes", []):

@@ -7,12 +7,10 @@ from __future__ import annotations
 
 import sys
 
-import click
-
 from smeg.cli.losses import warn_of_losses
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
-from smeg.cli.tables import clean
+from smeg.cli.tables import clean, confirm
 from smeg.commands.meshes import LEAVE_MESH, LIST_MESHES, MeshRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import ID_SHOWN
@@ -46,7 +44,7 @@ def _warn(settings: CliSettings, mesh: MeshRow, wanted: Token) -> None:
     ))  # fmt: skip
     if is_silent and sys.stdin.isatty() and sys.stderr.isatty():
         warn_of_losses(settings, mesh["id"], None, yes=True)
-        if click.confirm(clean(f"Leave the old mesh {name} ({short_id}) first?"), err=True):
+        if confirm(f"Leave the old mesh {name} ({short_id}) first?"):
             keys = settings.ask(LEAVE_MESH({"mesh": mesh["id"]})).get("keys")
             report("done", clean(f"left the old mesh {name}" + (f"; its keys are kept in {keys}" if keys else "")))
             return

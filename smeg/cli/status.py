@@ -30,7 +30,7 @@ from smeg.commands.node import METRICS, RELOAD, STATUS, DnsStatus, ExitStatus, G
 from smeg.errors import LocalError
 
 _EXIT = "::/0"
-_ADDRESSES = {"ipv4": "ipv4", "ipv6": "address"}
+_ADDRESSES = {"dns": "dns_name", "ipv4": "ipv4", "ipv6": "address"}
 
 
 @click.command()

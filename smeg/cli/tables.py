@@ -19,6 +19,7 @@ from typing import Any, TextIO
 import click
 
 from smeg.cli.sudo import with_sudo_in_text
+from smeg.cli.wrapping import width_on_terminal, wrapped
 from smeg.commands.declaration import R
 from smeg.commands.values import ID_SHOWN
 from smeg.decoding import without_shaping
@@ -66,13 +67,24 @@ def coloured(text: str, colour: str, err: bool = False) -> str:
     return click.style(text, fg=colour) if uses_colour(sys.stderr if err else sys.stdout) else text
 
 
+def print_message(text: str, lead: str = "", err: bool = False) -> None:
+    """Print text for people after `lead`, wrapped on a terminal. Only data and tables are printed in other ways."""
+    click.echo(wrapped(text, sys.stderr if err else sys.stdout, lead), err=err)
+
+
+def confirm(question: str, *, abort: bool = False, default: bool = False) -> bool:
+    """Ask a question on standard error. With `abort`, the answer no raises `click.Abort`."""
+    prompt = wrapped(f"{clean(question)} {'[Y/n]' if default else '[y/N]'}:", sys.stderr)
+    return click.confirm(prompt, default=default, abort=abort, prompt_suffix=" ", show_default=False, err=True)
+
+
 def print_labelled(label: str, text: str, colour: str, err: bool = False) -> None:
     """Print `label: text`. Further lines of the text are aligned below the first one. Commands in backticks get
     `sudo` if this user needs it."""
     first, *others = with_sudo_in_text(text).split("\n")
-    click.echo(f"{coloured(label, colour, err)}: {clean(first)}", err=err)
+    print_message(clean(first), f"{coloured(label, colour, err)}: ", err)
     for line in others:
-        click.echo(f"{' ' * len(label)}: {clean(line)}", err=err)
+        print_message(clean(line), f"{' ' * len(label)}: ", err)
 
 
 def uses_colour(stream: TextIO | None = None) -> bool:
@@ -197,11 +209,7 @@ def terminal_width() -> int:
 
 def _length(text: str) -> int:
     """The width of a text. On a terminal, some characters are twice as wide as others, and some have no width."""
-    if text.isascii() or not sys.stdout.isatty():
-        return len(text)
-    from rich.cells import cell_len
-
-    return cell_len(text)
+    return len(text) if text.isascii() or not sys.stdout.isatty() else width_on_terminal(text)
 
 
 def _widths(columns: Sequence[str], cells: list[list[str]]) -> list[int]:
@@ -238,7 +246,7 @@ def show_fields(fields: Iterable[tuple[str, str]]) -> None:
     width = max((len(label) for label, _ in lines), default=0)
     for label, value in lines:
         shown = coloured(value, _STATE_COLOURS[value]) if value in _STATE_COLOURS else value
-        click.echo(f"{label.ljust(width)} {shown}".rstrip())
+        print_message(shown.rstrip(), f"{label.ljust(width)} " if shown.strip() else label)
 
 
 def _fitting_columns(

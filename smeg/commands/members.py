@@ -3,7 +3,7 @@
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, InMesh, MeshName, NodeName, NodeText, Value
+from smeg.commands.values import Changed, DnsName, InMesh, MeshName, NodeName, NodeText, Value
 from smeg.limits import LIFETIME, MAX_OVERLAP
 
 MemberState = Literal["alive", "daemon-down", "pruned", "quarantined", "unknown"]
@@ -91,7 +91,7 @@ class Offers(TypedDict):
     """The networks that the member shares now."""
 
 
-class MemberRow(NodeName, Card, Traffic, PathFields, Offers, OtherAddresses):
+class MemberRow(NodeName, DnsName, Card, Traffic, PathFields, Offers, OtherAddresses):
     address: str
     """The member's IPv6 address in the mesh."""
     tags: list[str]
@@ -147,7 +147,7 @@ class ChosenOptions(TypedDict):
     """The value of `device add --dns`. It is empty if the option was not given."""
 
 
-class DeviceRow(Traffic):
+class DeviceRow(DnsName, Traffic):
     name: str
     display_name: str
     """The name as it was typed, such as `Jürgens-Handy`."""

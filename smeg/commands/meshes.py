@@ -3,10 +3,10 @@
 from typing import NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, InMesh, MeshName, NodeName, NodeText, Nothing, ProblemRow
+from smeg.commands.values import Changed, DnsName, InMesh, MeshName, NodeName, NodeText, Nothing, ProblemRow
 
 
-class MeshRow(MeshName):
+class MeshRow(MeshName, DnsName):
     interface: str
     backend: str
     wireguard_version: NotRequired[str | None]

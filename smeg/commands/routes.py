@@ -4,7 +4,7 @@ from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import PathFields
-from smeg.commands.values import InAnyMesh, InMesh, MeshName, NodeText, Value
+from smeg.commands.values import DnsName, InAnyMesh, InMesh, MeshName, NodeText, Value
 
 
 class RouteRow(TypedDict):
@@ -101,7 +101,7 @@ class AttemptRow(TypedDict):
     """The seconds since the attempt."""
 
 
-class Trace(PathFields):
+class Trace(DnsName, PathFields):
     destination: str
     name: str
     reached: bool

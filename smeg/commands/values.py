@@ -59,6 +59,12 @@ class NodeName(TypedDict):
     name: str
 
 
+class DnsName(TypedDict):
+    dns_name: NotRequired[str]
+    """The machine's DNS name, such as web.home.smeg. It is missing unless the daemon has checked that this host
+    resolves the names of the mesh, and the name leads to this machine alone."""
+
+
 class ProblemRow(TypedDict):
     code: str
     """The kind of the problem. Programs should compare this code, because the message can change."""
