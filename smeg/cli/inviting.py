@@ -82,8 +82,9 @@ def invite(
 ) -> None:
     """Create a token or short code for another machine to join.
 
-    Run this on an admin. On the new machine, run `smeg-cli up CODE`, or `smeg-cli up FILE` with the token in FILE.
-    Anyone with the token can join, so keep it secret.
+    Run this on an admin. Anyone with the token can join, so keep it secret.
+
+    On the new machine, run `smeg-cli up CODE` or `smeg-cli up TOKEN_FILE`.
 
     `smeg-cli list-tokens` lists the tokens, and `smeg-cli cancel-token ID` cancels one.
     """

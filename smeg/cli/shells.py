@@ -97,7 +97,7 @@ def _pages() -> dict[str, Traversable]:
 def manual(context: click.Context, settings: CliSettings, page: str | None) -> None:
     """Show the manual, or a PAGE of the documentation, such as dns.
 
-    In a pipe or a file, the manual is a page for man: `smeg-cli manual | man -l -`.
+    In a pipe, the output is a man page: `smeg-cli manual | man -l -`.
     """
     root = context.find_root().command
     assert isinstance(root, click.Group)

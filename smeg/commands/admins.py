@@ -12,9 +12,9 @@ from smeg.limits import LIFETIME
 class AdminRow(NodeName):
     key: str
     since: int
-    """When the admin's certificate began, in seconds since 1970."""
+    """When the admin's certificate became valid, in seconds since 1970."""
     expires: int
-    """When the admin's certificate ends, in seconds since 1970."""
+    """When the admin's certificate expires, in seconds since 1970."""
     self: bool
     """Whether the admin is this node."""
 
@@ -55,9 +55,9 @@ ADMIN_ADD = Command(
 
 class RemovingAdmin(InMesh):
     node: NodeText
-    """The name or id of a member, or the beginning of an admin's key."""
+    """The name or id of a member, or a prefix of an admin's key."""
     undo: NotRequired[Annotated[int, Value("duration", 0, LIFETIME)] | None]
-    """Also undo what the admin has signed within this time before now."""
+    """Also undo what the admin has signed in this period, counted back from now."""
 
 
 class RemovedAdmin(Changed):
@@ -71,7 +71,7 @@ class RemovedAdmin(Changed):
 
 
 ADMIN_REMOVE = Command(
-    "admin-remove", RemovingAdmin, RemovedAdmin, "Take the rights of an admin away. The node stays a member.",
+    "admin-remove", RemovingAdmin, RemovedAdmin, "Revoke the permissions of an admin. The node stays a member.",
     by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/admins/{node}", "remove_admin"),
 )  # fmt: skip
 
@@ -93,7 +93,7 @@ ROOT_FORGET = Command(
     by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/root-key", "forget_root"),
 )  # fmt: skip
 ROOT_EXPORTED = Command(
-    "root-exported", InMesh, Changed, "Note that there is a copy of the root key.", by="node", effect="changes"
+    "root-exported", InMesh, Changed, "Record that the root key has been exported.", by="node", effect="changes"
 )
 
 
@@ -101,9 +101,9 @@ class NamingRights(OneMember):
     prefixes: NotRequired[Prefixes]
     """The networks that the member may advertise from now on, or may no longer advertise."""
     exit: NotRequired[bool]
-    """Whether to give, or take back, the right to be an exit."""
+    """Whether to grant or revoke the permission to be an exit node."""
     tags: NotRequired[Tags]
-    """Tags to give, or to take back."""
+    """Tags to add or remove."""
 
 
 class Granting(NamingRights):
@@ -124,7 +124,7 @@ class RightsOfNode(NodeName, MemberRights, Changed):
 
 
 GRANT = Command(
-    "grant", ChangingRights, RightsOfNode, "Give a member rights or tags, or with `revoke` take them back.",
+    "grant", ChangingRights, RightsOfNode, "Grant permissions or tags to a member, or with `revoke` remove them.",
     by="mesh", effect="changes", needs=("documents",),
 )  # fmt: skip
 
@@ -162,6 +162,7 @@ class History(TypedDict):
 
 HISTORY = Command(
     "history", ReadingHistory, History,
-    "The admissions, changes, evictions, new admins and settings of a mesh, each with its time and its signer.",
+    "The audit log: the admissions, changes, evictions, new admins and settings of a mesh, each with its time and "
+    "its signer.",
     by="membership", http=Http("GET /meshes/{mesh}/history"),
 )  # fmt: skip

@@ -10,26 +10,26 @@ from smeg.commands.values import InAnyMesh, MeshName, ProblemRow, Value
 
 class Showing(InAnyMesh):
     name: NotRequired[Annotated[str, Value(low=1, high=256, example="web")] | None]
-    """The name, id or address of a member or a device, or a name that an admin has given. The default is this node."""
+    """The name, id or address of a member or a device, or a DNS record. The default is this node."""
 
 
 class Details(TypedDict):
     mesh: MeshName
     address: str | None
-    """The IPv6 address to which the name leads, if there is one."""
+    """The IPv6 address to which the name resolves, if there is one."""
     ipv4: str | None
-    """The IPv4 address to which the name leads, if there is one."""
+    """The IPv4 address to which the name resolves, if there is one."""
     member: MemberRow | None
     device: DeviceRow | None
     given_name: NameRow | None
-    """Set if an admin has given the name. If the name leads to a member, `member` is set as well."""
+    """Set if the name is a DNS record. If it points to a member, `member` is set as well."""
     names: list[str]
-    """All given names that lead to the member."""
+    """All DNS records that point to the member."""
     problem: ProblemRow | None
-    """Why a given name leads to no address."""
+    """Why a DNS record resolves to no address."""
 
 
 SHOW = Command(
-    "show", Showing, Details, "All that this node knows about a member, a device or a given name.",
+    "show", Showing, Details, "All that this node knows about a member, a device or a DNS record.",
     by="control", who="viewers", needs=("members",), http=Http("GET /show"),
 )  # fmt: skip

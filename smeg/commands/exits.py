@@ -20,71 +20,71 @@ class Advertiser(NodeName):
 class ExitRow(Advertiser):
     used: bool
     ipv4: bool
-    """Whether the exit carries IPv4 as well as IPv6."""
+    """Whether the exit node carries IPv4 as well as IPv6."""
     uses: list[str]
-    """The ids of the other exits to which this exit may pass traffic on."""
+    """The ids of the other exit nodes to which this one may forward traffic."""
 
 
 class WithheldExit(Advertiser):
     reason: str
-    """The reason that the member gives for not being an exit at the moment."""
+    """The reason that the member gives for not being an exit node at the moment."""
     uses: list[str]
-    """The ids of the exits to which the member would pass traffic on."""
+    """The ids of the exit nodes to which the member would forward traffic."""
 
 
 class MeshOfExit(MeshName):
     may_offer: bool
-    """Whether this node may be an exit in the mesh."""
+    """Whether this node may be an exit node in the mesh."""
 
 
 class ExitList(TypedDict):
     uses: bool
-    """Whether this node is set to use an exit."""
+    """Whether this node is set to use an exit node."""
     offers: bool
-    """Whether this node is set to be an exit."""
+    """Whether this node is set to be an exit node."""
     uses_exits: list[str]
-    """The ids of the exits that this node may use."""
+    """The ids of the exit nodes that this node may use."""
     paused_until: int | None
-    """When this node uses its exit again after `exit off --for`, in seconds since 1970."""
+    """When this node uses its exit node again after `exit off --for`, in seconds since 1970."""
     or_direct: bool
-    """Whether traffic leaves directly while no exit is reachable."""
+    """Whether the kill switch is off, so that traffic leaves directly while no exit node is reachable."""
     local_names: bool
-    """Whether queries to the local network's DNS server bypass the exit."""
+    """Whether queries to the local network's DNS server bypass the exit node."""
     exits: list[ExitRow]
     withheld: list[WithheldExit]
-    """The members that are set to be an exit, but cannot carry traffic at the moment."""
+    """The members that are set to be an exit node, but cannot carry traffic at the moment."""
     meshes: list[MeshOfExit]
 
 
 EXITS = Command(
-    "exits", Nothing, ExitList, "The members that offer to be an exit, and what this node is set to do.",
+    "exits", Nothing, ExitList, "The members that offer to be an exit node, and what this node is set to do.",
     by="control", who="viewers", needs=("members",), http=Http("GET /exits"),
 )  # fmt: skip
 
 
 class ExitOptions(TypedDict):
     or_direct: NotRequired[bool]
-    """Let traffic leave directly while no exit is reachable, instead of blocking it."""
+    """Turn the kill switch off, so that traffic leaves directly while no exit node is reachable."""
     local_names: NotRequired[bool]
-    """Let queries to the local network's DNS server bypass the exit."""
+    """Let queries to the local network's DNS server bypass the exit node."""
 
 
 class ChoosingExit(ExitOptions):
     use: bool
     node: NotRequired[str]
-    """The id of the only exit to use. If it is empty, all exits share the traffic."""
+    """The id of the only exit node to use. If it is empty, traffic is load-balanced across all."""
     name: NotRequired[str]
     """The name of that exit, to compare it with the key `exitUse`."""
 
 
 EXIT_USE = Command(
-    "exit", ChoosingExit, Changed, "Send the internet traffic of this host through an exit, or directly.",
+    "exit", ChoosingExit, Changed, "Send the internet traffic of this host through an exit node, or directly.",
     by="host", effect="changes",
 )  # fmt: skip
 
 Pausing = TypedDict("Pausing", {"use": Literal[False], "for": Pause})
 EXIT_PAUSE = Command(
-    "exit", Pausing, Changed, "Begin a pause in which traffic leaves directly.",
+    "exit", Pausing, Changed, "Pause the use of the exit node, so that traffic leaves directly.",
     by="host", effect="makes", given=("for",),
 )  # fmt: skip
 
@@ -94,7 +94,7 @@ class OfferingExit(TypedDict):
 
 
 EXIT_OFFER = Command(
-    "exit", OfferingExit, Changed, "Be an exit for the other members, or stop being an exit.",
+    "exit", OfferingExit, Changed, "Be an exit node for the other members, or stop being one.",
     by="host", effect="changes", given=("offer",), timeout_seconds=OFFER_SECONDS,
 )  # fmt: skip
 
@@ -109,4 +109,4 @@ class ExitTest(TypedDict):
     """True if the problem will not go away by waiting."""
 
 
-EXIT_CHECK = Command("exit-check", Nothing, ExitTest, "Test whether the exit in use works.", by="control")
+EXIT_CHECK = Command("exit-check", Nothing, ExitTest, "Test whether the exit node in use works.", by="control")

@@ -17,15 +17,16 @@ class Admitting(InMesh):
     role: NotRequired[RoleName]
     """With `client`, the new node can never be a peer. Default: `peer`."""
     prefixes: NotRequired[Prefixes]
-    """The networks that the new node may share or advertise."""
+    """The subnets that the new node may share or advertise."""
     exit: NotRequired[bool]
-    """Whether the new node may be an exit."""
+    """Whether the new node may be an exit node."""
     tags: NotRequired[Tags]
-    """The tags of the new node, which rules can name."""
+    """The ACL tags of the new node."""
     ephemeral: NotRequired[bool]
-    """Whether the new node leaves when its daemon is stopped, and is hidden when it has been dead for ten minutes."""
+    """Whether the new node leaves when its daemon is stopped, and is hidden when it has been offline for ten
+    minutes."""
     via: NotRequired[Annotated[list[str], Value(example=["mesh.example.org"])]]
-    """Up to four names or addresses, with or without a port, at which any peer may let the new node in."""
+    """Up to four names or addresses, with or without a port, at which any peer may admit the new node."""
 
 
 class Inviting(Admitting):
@@ -39,7 +40,7 @@ class NewToken(Changed):
     token: str
     """The token. Keep it secret, because anyone who has it can join."""
     id: NotRequired[str]
-    """The id that `list-tokens` shows. It is no secret."""
+    """The id that `list-tokens` shows. It is not secret."""
 
 
 INVITE = Command(

@@ -38,7 +38,7 @@ class NameList(TypedDict):
     mesh: MeshName
     names: list[NameRow]
     accepted: list[str]
-    """The domains outside the mesh's zone in which this host lets the mesh give names."""
+    """The domains outside the mesh's zone in which this host accepts the mesh's DNS records."""
     applied: bool
     """Whether the accepted domains are already in force in the hosts file and in systemd-resolved."""
     undecided: list[str]
@@ -51,7 +51,7 @@ class NameList(TypedDict):
 
 
 LIST_NAMES = Command(
-    "list-names", InMesh, NameList, "The names that admins have given, and whether this host uses them.",
+    "list-names", InMesh, NameList, "The DNS records, and whether this host uses them.",
     by="control", who="viewers", needs=("members",), http=Http("GET /meshes/{mesh}/names"),
 )  # fmt: skip
 
@@ -67,12 +67,12 @@ class OneDomain(TypedDict):
 
 class NameTarget(InMesh):
     target: Annotated[str, Value("name", example="web")]
-    """A member, or the IPv4 address of a machine in a shared network. A DNS server may end in `:PORT`."""
+    """A member, or the IPv4 address of a machine in a shared subnet. A DNS server may end in `:PORT`."""
     site: NotRequired[Annotated[str, Value("label", example="office")] | None]
     """The site of the target machine. It is needed if several sites have the same address. For a DNS server that is
     a member, it is the site whose addresses are in the answers."""
     replace: NotRequired[bool]
-    """Change the target of a name that exists."""
+    """Change the target of an existing record."""
 
 
 class NewName(OneName, NameTarget):
@@ -90,7 +90,7 @@ class ChangedName(Changed):
     domain: str | None
     """The domain that each host has to accept. It is null for a name in the mesh's own zone."""
     refused: list[str]
-    """For a forwarded domain: the members that the rules do not let reach the port of one of its servers."""
+    """For a forwarded domain: the members that the access rules block from one of its servers."""
     servers: list[str]
     """For a forwarded domain: its one or two servers, each with its port unless that is 53."""
     warnings: list[str]
@@ -99,17 +99,17 @@ class ChangedName(Changed):
 
 ADD_NAME = Command(
     "add-name", NewName, ChangedName,
-    "Let a name lead to a member or a machine. Needs the mesh's admin key on this node.",
+    "Add a DNS record for a member, or an address in a shared subnet. Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("documents",), http=Http("PUT /meshes/{mesh}/names/{name}"),
 )  # fmt: skip
 FORWARD_DOMAIN = Command(
     "forward-domain", NewForward, ChangedName,
-    "Let a DNS server in the mesh answer for a domain. Needs the mesh's admin key on this node.",
+    "Forward a domain to a DNS server in the mesh (split DNS). Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("documents",), http=Http("PUT /meshes/{mesh}/forwarded-domains/{domain}"),
 )  # fmt: skip
 REMOVE_NAME = Command(
     "remove-name", OneName, ChangedName,
-    "Remove a name or a forwarded domain. Needs the mesh's admin key on this node.",
+    "Remove a DNS record or a split DNS domain. Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/names/{name}"),
 )  # fmt: skip
 
@@ -124,7 +124,7 @@ class ChangedDomain(Changed):
 
 ACCEPT_DOMAIN = Command(
     "accept-domain", DomainOfMesh, ChangedDomain,
-    "Let a mesh give names in a domain on this host. For the system's service, only `sudo smeg-cli` can do this.",
+    "Accept a mesh's DNS records in a domain on this host. For the system's service, only `sudo smeg-cli` can do this.",
     by="node", effect="changes", http=Http("PUT /meshes/{mesh}/accepted-domains/{domain}"),
 )  # fmt: skip
 DECLINE_DOMAIN = Command(

@@ -45,16 +45,16 @@ class Rights(TypedDict):
 
 class ExitStatus(TypedDict):
     chosen: list[str]
-    """The names of the exits that this node is set to use."""
+    """The names of the exit nodes that this node is set to use."""
     used: list[str]
-    """The names of the exits to which this node routes its internet traffic now."""
+    """The names of the exit nodes to which this node routes its internet traffic now."""
     paused_until: int | None
-    """When this node uses its exit again after `exit off --for`, in seconds since 1970."""
+    """When this node uses its exit node again after `exit off --for`, in seconds since 1970."""
 
 
 class OwnOffer(TypedDict):
     network: str
-    """A network that this node is set to share. `::/0` means that the node is set to be an exit."""
+    """A network that this node is set to share. `::/0` means that the node is set to be an exit node."""
     active: bool
     """Whether the node advertises the network now."""
 
@@ -75,13 +75,13 @@ class Status(TypedDict):
     long_names: list[str]
     """The names of members that have no short name on this host."""
     exit: ExitStatus | None
-    """Null if this node is not set to use an exit."""
+    """Null if this node is not set to use an exit node."""
     offers: list[OwnOffer]
     names: NotRequired[DnsStatus]
     uplink: NotRequired[Uplink]
     """Whether the targets of `exitProbe` answer."""
     metrics: NotRequired[str]
-    """The endpoint of the metrics page."""
+    """The address at which metrics are served."""
     rights: NotRequired[Rights]
 
 
@@ -186,6 +186,6 @@ class BackedUp(TypedDict):
 
 
 BACKUP_WRITTEN = Command(
-    "backup-written", BackedUp, Changed, "Note that the keys of these meshes are in a backup.",
+    "backup-written", BackedUp, Changed, "Record that the keys of these meshes are in a backup.",
     by="node", effect="changes",
 )  # fmt: skip

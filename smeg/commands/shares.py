@@ -12,14 +12,14 @@ NetworkText = Annotated[str, Value("network", example="192.168.1.0/24")]
 class ShareRow(Advertiser):
     network: str
     range: str
-    """A second set of addresses for the machines in the network. It tells two sites with the same network apart."""
+    """The mapped subnet (1:1 NAT), which tells two sites with the same subnet apart."""
     site: str
     translated: bool
-    """Whether the sharing member translates addresses, so that the network needs no route back to the mesh."""
+    """Whether the subnet router uses source NAT, so that the subnet needs no route back to the mesh."""
     used: bool
     both_ways: bool
-    """Whether machines in the network may begin connections to members. For an IPv6 network, only the member that
-    shares it knows this."""
+    """Whether machines in the network may open connections to members. For an IPv6 network, only the member that shares
+    it knows this."""
     declined: bool
     """Whether `importRoutes` keeps this node from using the network."""
 
@@ -55,7 +55,7 @@ class ShareList(TypedDict):
 
 
 SHARES = Command(
-    "shares", AboutNetworks, ShareList, "The networks that members share.",
+    "shares", AboutNetworks, ShareList, "The subnets that members share.",
     by="control", who="viewers", needs=("members",),
 )  # fmt: skip
 
@@ -73,11 +73,11 @@ class NewShare(OneNetwork):
 
 
 SHARE = Command(
-    "share", NewShare, Changed, "Let all members reach a network through this host.",
+    "share", NewShare, Changed, "Make this host a subnet router for a network.",
     by="host", effect="changes", timeout_seconds=OFFER_SECONDS,
 )  # fmt: skip
 UNSHARE = Command(
-    "unshare", OneNetwork, Changed, "Stop sharing a network.",
+    "unshare", OneNetwork, Changed, "Stop sharing a subnet.",
     by="host", effect="changes", timeout_seconds=OFFER_SECONDS,
 )  # fmt: skip
 

@@ -14,7 +14,7 @@ class WebLink(Changed):
     seconds: int
     """How long the link works."""
     closed_for: list[str]
-    """The members and devices for which the rules close the page's port."""
+    """The members and devices for which the access rules block the web UI's port."""
     unchecked: int
     """The number of members and devices for which the rules were not checked, because the mesh is large."""
 
@@ -28,12 +28,12 @@ class SignInRow(TypedDict):
     created: int
     """When the browser signed in, in seconds since 1970."""
     expires: int
-    """When the sign-in ends, in seconds since 1970."""
+    """When the sign-in expires, in seconds since 1970."""
 
 
 class WebState(TypedDict):
     pages: list[str]
-    """The URLs at which the page is served in meshes now."""
+    """The URLs at which the web UI is served in meshes now."""
     sign_ins: list[SignInRow]
 
 
@@ -41,7 +41,7 @@ class NewSignIn(Changed):
     token: str
     """A secret for the header `Authorization: Bearer`."""
     expires: int
-    """When the token ends, in seconds since 1970."""
+    """When the token expires, in seconds since 1970."""
 
 
 class EndedSignIns(Changed):

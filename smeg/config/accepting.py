@@ -27,7 +27,7 @@ def with_domain(accepted: Mapping[str, str], domain: str, mesh: str | None) -> d
     """The domains after one is accepted for a mesh, or with None for no mesh. Raises `LocalError`."""
     others = {each: its_mesh for each, its_mesh in accepted.items() if each != domain}
     if mesh is not None and len(others) >= MAX_DOMAINS:
-        hint = "give one up with `smeg-cli name decline DOMAIN`"
+        hint = "remove one with `smeg-cli name decline DOMAIN`"
         raise LocalError("too-many-names", f"a host can accept at most {MAX_DOMAINS} domains", hint)
     return others if mesh is None else {**others, domain: mesh}
 

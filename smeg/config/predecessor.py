@@ -39,7 +39,8 @@ RENAMED: Mapping[str, str] = {
 }
 """Keys whose value goes to another key."""
 EXIT_WARNING = (
-    "this makes the node an exit, to which others may send their internet traffic; leave it out if that is not intended"
+    "this makes the node an exit node, to which others may send their internet traffic; leave it out if that is not "
+    "intended"
 )
 _EXTERNAL_DISCOVERY = ("public", "dns")
 """Values of `ipDiscovery` with which the predecessor asked an outside service."""
@@ -110,7 +111,7 @@ def _translate_key(name: str, node: Node) -> tuple[str, str]:
     target = RENAMED.get(name, name)
     key = _KEYS.get(target)
     if key is None:
-        return "", NO_LONGER_USED.get(name, "unknown, also to the predecessor")
+        return "", NO_LONGER_USED.get(name, "not a key of the predecessor either")
     try:
         setting = f"{target}: {value_text(_checked(key, node))}"
     except ValueError as error:

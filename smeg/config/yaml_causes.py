@@ -69,7 +69,7 @@ def _quoting_mistake(before: str, value: str) -> Cause | None:
     if re.match(_QUOTED, value):
         if not re.sub(_QUOTED, "", value, count=1):
             return None
-        return f"{value[:60]} goes on after its closing quote", "one pair of quotes around the whole value"
+        return f"{value[:60]} continues after its closing quote", "one pair of quotes around the whole value"
     if value[:1] in ('"', "'"):
         return f"{value[:60]} has no closing quote", "the same quote at the end"
     if re.match(_RESERVED_IN_LIST, value):
@@ -84,7 +84,7 @@ def _quoting_mistake(before: str, value: str) -> Cause | None:
 
 _NEEDS_QUOTES: Sequence[tuple[str, Callable[[str], object]]] = (
     ("begins with a character that has a special meaning in YAML", lambda value: value[:1] and value[0] in _RESERVED),
-    ("goes on after its closing bracket", lambda value: re.match(f"(?:{_BRACKETED}).", value)),
+    ("continues after its closing bracket", lambda value: re.match(f"(?:{_BRACKETED}).", value)),
     ("contains a colon and a space, which make a key in YAML", lambda value: value[:1] not in "[{" and ": " in value),
     ("ends in a colon, which makes a key in YAML", lambda value: value.endswith(":")),
 )
@@ -97,5 +97,5 @@ def _separator_mistake(value: str) -> Cause | None:
     found = re.fullmatch(_WRONG_SEPARATOR, value)
     if found is None:
         return None
-    signs = {":": "has no space after its colon", "=": "has = instead of a colon", "\uff1a": "has a wide colon"}
+    signs = {":": "has no space after its colon", "=": "has = instead of a colon", "\uff1a": "has a full-width colon"}
     return f"{value[:60]} {signs[found['sign']]}", f"{found['key']}: {found['value']}"
