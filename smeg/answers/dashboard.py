@@ -44,6 +44,7 @@ from smeg.errors import LocalError, Problem
 from smeg.model.route_policy import RoutePolicy
 from smeg.model.shares import reached as reachable_shares
 from smeg.names.outside import OutsideNames
+from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.catalogue import is_explained, problems_and_notes
 from smeg.problems.tunnels import ALONE
 from smeg.replacing import replace
@@ -280,6 +281,8 @@ class Dashboard:
             "exit": exit_status(self.meshes.values(), self.node, self.policy),
             "offers": own_offers(self.meshes.values(), self.node, self.policy),
         }
+        if blocked := [net for each in problems if isinstance(each, BlockedSubnets) for net in each.subnets]:
+            status["blocked_subnets"] = blocked
         if self._dns is not None:
             status["names"] = _dns_status(self._dns)
         if self._uplink is not None:

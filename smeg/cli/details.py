@@ -41,7 +41,9 @@ def ip(settings: CliSettings, name: str | None, only_ipv4: bool, only_ipv6: bool
     """Print the IP address of this machine, or of NAME.
 
     NAME is a member, a device, or a DNS record. The command prints the IPv4 address if there is one, and otherwise the
-    IPv6 address. `smeg-cli show NAME` prints both.
+    IPv6 address.
+
+    `smeg-cli show NAME` prints both.
     """
     if only_ipv4 and only_ipv6:
         raise click.UsageError("give either -4 or -6")

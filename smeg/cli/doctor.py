@@ -23,8 +23,8 @@ _COLOURS = {"good": "green", "warning": "yellow", "wrong": "red", "unknown": "bl
 def doctor(settings: CliSettings, config_file: Path | None) -> int:
     """Check this host for problems that affect a mesh.
 
-    The command checks WireGuard, IPv6, forwarding, ports, the clock, the MTU, the firewall, names and versions, and
-    says how to fix what is wrong. It changes nothing, and works without smeg-node. As root it can check more. The exit
+    The command checks WireGuard, IPv6, forwarding, ports, the clock, the MTU, the firewall, DNS and versions, and says
+    how to fix what is wrong. It changes nothing, and works without smeg-node. As root it can check more. The exit
     status is 3 if something is wrong; warnings do not count.
     """
     result = checkup(settings.ask, config_file)

@@ -32,7 +32,7 @@ class MeshRow(MeshName, DnsName):
     leader_name: str
     epoch: int
     rules_trial_until: int | None
-    """If new rules are on trial: when the former rules come back, in seconds since 1970."""
+    """If new rules are on trial: when they are rolled back, in seconds since 1970."""
     state: str
 
 
@@ -105,12 +105,12 @@ class AcceptedLoss(Changed):
     tokens_since: int | None
     """This node refuses tokens that were created before this time, in seconds since 1970."""
     has_rules: bool
-    """Whether this node has access rules for the mesh now. Without them, everybody reaches everything."""
+    """Whether this node has access rules for the mesh now. Without them, all traffic is allowed."""
 
 
 ACCEPT_LOSS = Command(
     "accept-loss", InMesh, AcceptedLoss,
-    "Go on without the documents that this node's database has lost. This node then refuses all older tokens, and "
+    "Continue without the documents that this node's database has lost. This node then refuses all older tokens, and "
     "evicted machines can return.",
     by="membership", effect="changes", http=Http("POST /meshes/{mesh}/accept-loss"),
 )  # fmt: skip
@@ -127,7 +127,8 @@ class Losses(TypedDict):
 
 PARTING = Command(
     "parting", Parting, Losses,
-    "Whether a mesh would lose its last admin, its root key or a change of rights if a member is evicted or leaves.",
+    "Whether a mesh would lose its last admin, its root key or a change of permissions if a member is evicted or "
+    "leaves.",
     by="mesh",
 )  # fmt: skip
 

@@ -77,6 +77,8 @@ class Status(TypedDict):
     exit: ExitStatus | None
     """Null if this node is not set to use an exit node."""
     offers: list[OwnOffer]
+    blocked_subnets: NotRequired[list[str]]
+    """The subnets that the problem `containers-blocked` is about."""
     names: NotRequired[DnsStatus]
     uplink: NotRequired[Uplink]
     """Whether the targets of `exitProbe` answer."""

@@ -35,7 +35,7 @@ class Nothing(TypedDict):
 
 class InMesh(TypedDict):
     mesh: MeshText
-    """The name of the mesh, its id, or a unique beginning of its id."""
+    """The name of the mesh, its id, or a unique prefix of its id."""
 
 
 class InAnyMesh(TypedDict):

@@ -145,8 +145,10 @@ def _why_unpublished(ask: Ask, net: str, withheld: Sequence[WithheldShare]) -> l
 
 
 def _blocked(ask: Ask, net: str) -> list[ProblemRow]:
-    problems = ask(STATUS({})).get("problems", [])
-    return [each for each in problems if each["code"] == CONTAINERS_BLOCKED.code and f" {net}" in each["message"]]
+    status = ask(STATUS({}))
+    if net not in status.get("blocked_subnets", ()):
+        return []
+    return [each for each in status["problems"] if each["code"] == CONTAINERS_BLOCKED.code]
 
 
 def _router_routes(net: str, meshes: Sequence[MeshOfShare]) -> list[RouterRoute]:

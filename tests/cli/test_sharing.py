@@ -209,8 +209,8 @@ def test_a_phone_gets_routes_to_what_is_shared_outside_the_network_of_the_mesh(d
 @pytest.mark.parametrize(("network", "is_warned"), [(OFFICE, True), ("172.17.0.0/16", False)])
 def test_members_are_not_said_to_reach_blocked_containers(daemon: CannedDaemon, network: str, is_warned: bool) -> None:
     answer(daemon, True, row("a", "paris"))
-    blocked = {"code": "containers-blocked", "message": f"the firewall drops packets in {network}", "hint": "Docker"}
-    daemon.answers["status"] |= {"problems": [blocked]}
+    blocked = {"code": "containers-blocked", "message": "the firewall drops packets", "hint": "Docker"}
+    daemon.answers["status"] |= {"problems": [blocked], "blocked_subnets": [network]}
     result = run(daemon, "share", OFFICE)
     assert result.exit_code == 0
     assert ("the firewall drops" in result.stderr, "members of home reach" in result.stderr) == (

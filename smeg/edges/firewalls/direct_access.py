@@ -23,6 +23,7 @@ from msgspec import Struct
 from smeg.edges.firewalls.firewall_chains import FilterChain, Fingerprint, fingerprint, read_before_routing
 from smeg.errors import LocalError, Problem
 from smeg.model.kernel_routing import Network
+from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.routes import CONTAINERS_BLOCKED
 
 MAX_NAMED = 3
@@ -105,13 +106,15 @@ def _problem(
 ) -> Problem:
     addresses = list(dict.fromkeys(str(each[0] if each.num_addresses == 1 else each) for each in destinations))
     more = f" and {len(addresses) - MAX_NAMED} more" if len(addresses) > MAX_NAMED else ""
-    shared = ", ".join(dict.fromkeys(map(str, networks)))
+    subnets = tuple(dict.fromkeys(map(str, networks)))
+    shared = ", ".join(subnets)
     commands = ", ".join(f"`{each}`" for each in dict.fromkeys(listings))
     message = (
         f"the firewall drops the packets of members for {', '.join(addresses[:MAX_NAMED])}{more} in {shared} before "
         f"routing (see {commands})"
     )
-    return CONTAINERS_BLOCKED.problem(message, interfaces=":".join(dict.fromkeys(interfaces)))
+    problem = CONTAINERS_BLOCKED.problem(message, interfaces=":".join(dict.fromkeys(interfaces)))
+    return BlockedSubnets(problem.code, problem.message, problem.hint, subnets)
 
 
 def _listing(chain: FilterChain) -> str:

@@ -19,6 +19,7 @@ from ipaddress import ip_network
 from smeg.edges.firewalls.direct_access import DirectAccessCheck
 check = DirectAccessCheck()
 check.check({{"{HOME}": [ip_network(sys.argv[1])], "smeg-other": []}})
+assert all(each.subnets == (sys.argv[1],) for each in check.problems)
 print(*check.problems, *check.unreadable)
 """
 DROP = f"-d CONTAINER ! -i {OFFICE} -j DROP"

@@ -1,0 +1,14 @@
+"""A problem that also says, as data, which subnets it is about."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from smeg.errors import Problem
+
+
+@dataclass(frozen=True, slots=True)
+class BlockedSubnets(Problem):
+    """This host's firewall drops packets for addresses in `subnets`, which the host shares or advertises."""
+
+    subnets: tuple[str, ...] = ()
