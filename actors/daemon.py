@@ -111,7 +111,7 @@ def _gossip(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:
 def _end_with_helper() -> None:
     """The daemon cannot start another root helper. So it ends as in a crash: the tunnels stay for the next daemon."""
     root_helper.wait_for_end()
-    log("error", "the root helper has ended, so the daemon ends, too", {})
+    log("error", "the root helper has exited, so the daemon stops", {})
     os._exit(1)
 
 
@@ -200,7 +200,7 @@ def run(config: Config, read: Callable[[], Config], clean_up: bool, split: Split
     if split.has_helper:
         threading.Thread(target=_end_with_helper, name="root helper", daemon=True).start()
     if split.obstacle is not None:
-        log("warning", "the daemon stays root", {"reason": split.obstacle})
+        log("warning", "the daemon keeps running as root", {"reason": split.obstacle})
     for remark in misspelt_variables(os.environ):
         log("warning", remark, {})
     if clean_up and not any(config.state_dir.glob("meshes/*/mesh.json")):

@@ -190,7 +190,7 @@ class DnsActor(Actor):
             try:
                 self._servers[address] = DnsServer(address, self._port)
                 self._unusable.pop(address, None)
-                self.runtime.log("info", "names are served", at=self._servers[address].endpoint)
+                self.runtime.log("info", "serving DNS", at=self._servers[address].endpoint)
             except LocalError as error:
                 self._retry_at = now + RETRY_INTERVAL
                 self._unusable[address] = error.problem

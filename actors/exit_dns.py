@@ -167,7 +167,7 @@ class ExitDnsActor(Actor):
         yield from self._forwarder.office_silence.problems()
         if self._silence.is_lasting:
             servers = ", ".join(host for host, _ in self._resolvers())
-            askers = "the users of this exit" if self._is_exit else "devices"
+            askers = "the users of this exit node" if self._is_exit else "devices"
             yield EXIT_NO_RESOLVER.problem(f"no DNS server of this host resolves the queries of {askers}: {servers}")
         if self._device_server is not None and self._device_server_silence.is_lasting:
             message = f"the DNS server {Endpoint(*self._device_server)} does not resolve the queries of devices"
@@ -301,7 +301,11 @@ def check_port(interface: str) -> None:
 
 
 def _cannot_listen(interface: str, port: int, error: OSError, is_exit: bool) -> Problem:
-    what = "this exit cannot answer DNS queries" if is_exit else "this peer cannot answer the DNS queries of devices"
+    what = (
+        ("this exit node cannot answer DNS queries")
+        if is_exit
+        else "this peer cannot answer the DNS queries of devices"
+    )
     message = f"{what} at port {port} of {interface}: {error.strerror}"
     if is_exit:
         return EXIT_DNS_UNUSABLE.problem(message, port=port)

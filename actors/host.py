@@ -143,7 +143,7 @@ class HostActor(Actor):
             self._filters.clear()
             self._meshes.settings = replace(self._meshes.settings, answers_containers=False)
             for problem in self._check().exit_problems():
-                self.runtime.log("warning", "the host is not left as it should be", problem=str(problem))
+                self.runtime.log("warning", "the host's settings were not fully restored", problem=str(problem))
         self._is_released = True
 
     def close(self) -> None:
@@ -199,7 +199,7 @@ class HostActor(Actor):
             each for each in unused - self._without_table if not self._keeper.tables.remove_rules(each)
         }
         if meshes.keeps_in and not self._kept_in:
-            self.runtime.log("info", "internet traffic is kept inside the mesh from now on")
+            self.runtime.log("info", "the kill switch is on")
         self._kept_in = meshes.keeps_in
         return self._outcome
 

@@ -75,5 +75,5 @@ class MetricsActor(Actor):
             return [m.MetricsServed("")]
         self._problem = None
         self.address.watch((self._server.descriptor,))
-        self.runtime.log("info", "metrics are served", at=self._server.endpoint)
+        self.runtime.log("info", "serving metrics", at=self._server.endpoint)
         return [m.MetricsServed(self._server.endpoint)]

@@ -339,4 +339,4 @@ class Node(Actor):
         """Nobody supervises the root actor. If it fails, the daemon ends with an error, so that the service manager
         notices."""
         super().fail(failure)
-        self._finished(Problem("node-failed", f"the root of the daemon failed: {failure!r}", "see the log"))
+        self._finished(Problem("node-failed", f"the daemon's root actor failed: {failure!r}", "see the log"))

@@ -11,7 +11,7 @@ EARLIEST = 1_704_067_200
 """In seconds since 1970: the beginning of 2024. smegmesh did not exist yet."""
 TOLERATED_SKEW = 60
 """Seconds by which a clock may be wrong before anybody is told."""
-NTP_ADVICE = "a service such as chrony or systemd-timesyncd keeps it right"
+NTP_ADVICE = "a service such as chrony or systemd-timesyncd keeps it synchronised"
 
 
 def utc_time(seconds: float) -> datetime:

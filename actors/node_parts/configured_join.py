@@ -161,9 +161,9 @@ class ConfiguredJoin:
             return []
         token, source, failure = self._token, self._source, self._failure
         if token is not None and token.mesh in self._stays_out:
-            message = f"this node has left {token.name} or was evicted, so it does not join again by {source}"
+            message = f"this node has left {token.name} or was evicted, so it does not join again with {source}"
             return [STAYS_OUT.problem(message)]
-        message = f"this node has not joined {'a mesh' if token is None else token.name} by {source} yet"
+        message = f"this node has not joined {'a mesh' if token is None else token.name} with {source} yet"
         if failure is None:
             return [NOT_JOINED.problem(message)]
         return [NOT_JOINED.problem(f"{message}: {failure.message}", "failed", advice=failure.hint)]

@@ -55,7 +55,9 @@ class DeviceSupport:
         host = self.host_for(mesh)
         switch = self._factory.config.exit_in_force
         if wants_exit and not switch.use and not (switch.offer and host.may_be_exit):
-            message = "a device reaches the internet through its peer, and this node neither is an exit nor uses one"
+            message = (
+                "a device reaches the internet through its peer, and this node neither is an exit node nor uses one"
+            )
             raise LocalError("device-needs-exit", message, "run `smeg-cli exit offer` or `smeg-cli exit use` first")
         if host.problem is not None:
             raise LocalError(host.problem.code, host.problem.message, host.problem.hint)
@@ -72,4 +74,4 @@ class DeviceSupport:
             for actor in self._actors().values():
                 actor.load_code()
         except LocalError as error:
-            self._not_loaded = DEVICE_DNS_UNUSABLE.caused_by(error.problem, "devices find no names")
+            self._not_loaded = DEVICE_DNS_UNUSABLE.caused_by(error.problem, "devices cannot resolve names")

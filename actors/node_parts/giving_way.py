@@ -59,11 +59,11 @@ class GivingWay:
         absence, meshes = self._twins.absence, self._meshes
         if absence is None:
             if meshes.pause_reason is not None:
-                self._runtime.log("info", "the other daemon no longer answers, so this daemon returns")
+                self._runtime.log("info", "the other daemon no longer answers, so this daemon resumes")
                 meshes.resume()
             return out
         if meshes.pause_reason is None:
-            self._runtime.log("warning", "an earlier daemon has the keys of this node, so this daemon gives way")
+            self._runtime.log("warning", "an earlier daemon has the keys of this node, so this daemon pauses")
             self._has_disconnected = False
             return [*out, *meshes.pause(self._problem(absence), schedule.now)]
         if any(entry.phase is not MeshPhase.PAUSED for entry in meshes.values()):

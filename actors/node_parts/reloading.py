@@ -141,7 +141,7 @@ class ReloadHandler:
         try:
             write_switch(self._factory.config.state_dir, switch)
         except LocalError as error:
-            self._runtime.log("warning", "the setting of the exit is not saved", problem=str(error.problem))
+            self._runtime.log("warning", "the exit node setting was not saved", problem=str(error.problem))
 
     def warn_of_unused(self) -> None:
         """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or

@@ -78,7 +78,7 @@ def _use_exit(config: Config, arguments: ChoosingExit, wall: int) -> tuple[Confi
     is_same_exit = names_exit(config.exit_use, node, arguments.get("name", "")) if node else config.exit_use == ANY_EXIT
     if not is_same_exit or (or_direct, switch.local_names) != (config.exit_or_direct, config.exit_local_names):
         otherwise = "" if config.exit_use == NO_EXIT else f"run `{_command_for_key(config)}`"
-        raise set_by_key("exitUse", "the exit of this host", otherwise)
+        raise set_by_key("exitUse", "the exit node of this host", otherwise)
     return _with(config, exit=replace(config.exit, paused_until=0, turned_off=""))
 
 
@@ -107,7 +107,7 @@ def _offer_exit(config: Config, arguments: OfferingExit, wall: int) -> tuple[Con
     if config.exit_offer is None:
         return _with(config, exit=replace(config.exit, offer=arguments["offer"]))
     if config.exit_offer != arguments["offer"]:
-        raise set_by_key("exitOffer", "whether this host is an exit")
+        raise set_by_key("exitOffer", "whether this host is an exit node")
     return _with(config)
 
 

@@ -24,10 +24,10 @@ from smeg.rules.reading import INTERNET
 
 MAX_PROBES = 8
 """Probes at the same time."""
-_NO_EXIT = Problem(NO_ANSWER, "no exit is reachable", "`smeg-cli status` may show why")
+_NO_EXIT = Problem(NO_ANSWER, "no exit node is reachable", "`smeg-cli status` may show why")
 _NOT_TESTED = Problem(
     "exit-ipv6-only",
-    "the exit was not tested, because it carries only IPv6 and answers no DNS queries",
+    "the exit node was not tested, because it carries only IPv6 and answers no DNS queries",
     "run `smeg-cli exit offer` there",
 )
 
@@ -53,7 +53,7 @@ class ExitChecker:
         elif not with_ipv4:
             done({"works": None, "problem": None, "notes": [problem_row(_NOT_TESTED)]})
         elif not self._probes.acquire(blocking=False):
-            done(_failure(Problem("busy", "too many tests of the exit are running", "try again in a moment")))
+            done(_failure(Problem("busy", "too many tests of the exit node are running", "try again in a moment")))
         else:
             # An exit that carries only IPv6 answers no queries, and might get those of IPv6.
             versions = (4, 6) if len(with_ipv4) == len(used) else (4,)
@@ -73,9 +73,11 @@ class ExitChecker:
         rules, own = self._board.rules(view.id, wall), node_id(self._board.node)
         name = view.display_name(self._board.node)
         if not rules.why(own, INTERNET, "")["allowed"]:
-            message, ports = f"the rules of {view.name} forbid this node the internet", ""
+            message, ports = f"the access rules of {view.name} deny this node internet access", ""
         elif not rules.why(own, INTERNET, "53/udp")["allowed"]:
-            message = f"the rules of {view.name} allow this node no DNS queries to the internet, so no names are found"
+            message = (
+                f"the access rules of {view.name} deny this node DNS queries to the internet, so names do not resolve"
+            )
             ports = ", ports: dns"
         else:
             return None
@@ -91,7 +93,11 @@ class ExitChecker:
         except LocalError as error:
             done(_failure(error.problem))
         except OSError as error:
-            done(_failure(Problem("system", f"the exit cannot be tested: {error.strerror}", "see `smeg-cli doctor`")))
+            done(
+                _failure(
+                    Problem("system", f"the exit node cannot be tested: {error.strerror}", "see `smeg-cli doctor`")
+                )
+            )
         finally:
             self._probes.release()
 

@@ -136,7 +136,7 @@ class OutsideQueries:
 
 def _obstacle(upstream: Upstream, scopes: list[Scope]) -> Problem:
     if scopes:
-        reason = "systemd-resolved demands DNS over TLS, which smeg-node does not speak"
+        reason = "systemd-resolved requires DNS over TLS, which smeg-node does not support"
     elif upstream.error is not None:
         reason = f"it is not known which servers systemd-resolved asks: {upstream.error}"
     else:

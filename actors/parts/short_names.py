@@ -36,7 +36,7 @@ class ShortNameKeeper:
         try:
             self._saved = read_meanings(path)
         except LocalError as error:
-            actor.runtime.log("warning", "the meanings of short names are lost", problem=str(error.problem))
+            actor.runtime.log("warning", "the saved short names are lost", problem=str(error.problem))
         self._meanings = Meanings(self._saved, overrules_resolver)
         self._unsaved: Problem | None = None
         self._last: tuple[tuple[int, int], Decision] | None = None

@@ -48,7 +48,7 @@ class _Watched(Struct):
         if self.waited_seconds >= MAX_WAIT_SECONDS:
             return f"it has waited for more than {MAX_WAIT_SECONDS:g} s"
         if self.last.processor_seconds - self.first.processor_seconds >= MAX_PROCESSOR_SECONDS:
-            return f"it has computed for more than {MAX_PROCESSOR_SECONDS:g} s"
+            return f"it has used the CPU for more than {MAX_PROCESSOR_SECONDS:g} s"
         if self.idle_seconds >= MAX_IDLE_SECONDS:
             return f"it has hardly run for {MAX_IDLE_SECONDS:g} s"
         return ""

@@ -66,14 +66,14 @@ def _rights(facts: Facts, config: Config) -> Iterable[Finding]:
     elif rights["user"] == "root":
         yield Finding("rights", State.GOOD, "smeg-node runs as root")
     else:
-        capabilities = ", ".join(rights["capabilities"]) or "no capabilities for networks"
+        capabilities = ", ".join(rights["capabilities"]) or "no network capabilities"
         helper = ", and has a root helper" if rights["helper"] else ""
         yield Finding("rights", State.GOOD, f"smeg-node runs as the user {rights['user']} with {capabilities}{helper}")
 
 
 def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
     if config.backend == "dry-run":
-        yield Finding("wireguard", State.WARNING, "the backend is dry-run: there is no interface, and so no traffic",
+        yield Finding("wireguard", State.WARNING, "the backend is dry-run, so there is no interface and no traffic",
                       "set `backend: auto` in the configuration")  # fmt: skip
         return
     kernel = facts.module is not None
@@ -85,7 +85,7 @@ def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
     elif config.backend in ("auto", "userspace") and userspace:
         is_fallback = config.backend == "auto"
         detail = "the kernel has no WireGuard, so " if is_fallback else ""
-        yield Finding("wireguard", State.GOOD, f"{detail}smeg-node uses {facts.program}, in user space")
+        yield Finding("wireguard", State.GOOD, f"{detail}smeg-node uses {facts.program} (userspace)")
         yield from _speed(facts)
         if facts.tun and facts.daemon is None and not facts.access_denied:
             yield Finding("wireguard", State.WARNING, f"this user cannot open /dev/net/tun: {facts.tun}",
@@ -165,7 +165,7 @@ def _ports(facts: Facts, config: Config) -> Iterable[Finding]:
                           "open that port in the firewall, or set wireguardPort")  # fmt: skip
         else:
             yield Finding("ports", State.WRONG, f"{label} cannot be used: {error}",
-                          f"find the program that uses it (`ss -lpn sport = :{port}`), or set gossipPort")  # fmt: skip
+                          f"find the process that uses it (`ss -lpn sport = :{port}`), or set gossipPort")  # fmt: skip
 
 
 def _endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
@@ -175,12 +175,12 @@ def _endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
     if config.is_client or config.public_endpoint or (confined and facts.addresses):
         return
     if not facts.addresses:
-        yield Finding("endpoint", State.WRONG, "this host has no address where others could reach it",
+        yield Finding("endpoint", State.WRONG, "this host has no address that other members can reach",
                       "connect it to a network, or set publicEndpoint")  # fmt: skip
     elif not any(map(is_public, facts.addresses)):
         message = f"this node publishes {' and '.join(facts.addresses)}, which only hosts on the same network can reach"
         if config.role == "auto":
-            yield Finding("endpoint", State.GOOD, f"{message}. If other members cannot, it becomes a client")
+            yield Finding("endpoint", State.GOOD, f"{message}. If other members cannot connect, it becomes a client")
             return
         ports = in_words(own_ports(facts, config))
         hint = f"to be reached from elsewhere, forward {ports} and set publicEndpoint; or set `role: client`"
@@ -208,19 +208,17 @@ def _mtu(facts: Facts, config: Config) -> Iterable[Finding]:
         return
     name, mtu = facts.link
     if config.mtu + OVERHEAD > mtu:
-        message = (
-            f"packets of {config.mtu} bytes grow to {config.mtu + OVERHEAD} in the tunnel, too large for {name} ({mtu})"
-        )
+        message = f"the tunnel MTU {config.mtu} needs a link MTU of {config.mtu + OVERHEAD}, but {name} has {mtu}"
         if mtu - OVERHEAD >= MIN_MTU:
             yield Finding("mtu", State.WARNING, message, f"set `mtu: {mtu - OVERHEAD}`")
         else:
-            hint = f"raise the MTU of {name}: IPv6 needs {MIN_MTU} bytes inside the tunnel"
+            hint = f"raise the MTU of {name}: IPv6 needs a tunnel MTU of {MIN_MTU}"
             yield Finding("mtu", State.WRONG, message, hint)
     else:
-        message = f"packets of {config.mtu} bytes fit through {name}, tunnel included"
+        message = f"the tunnel MTU {config.mtu} fits the MTU of {name}"
         larger = min(mtu - OVERHEAD, MAX_MTU)
         if larger >= 2 * config.mtu:
-            message += f"; `mtu: {larger}` makes transfers faster if the whole path carries such packets"
+            message += f"; `mtu: {larger}` raises throughput if the path MTU allows it"
         yield Finding("mtu", State.GOOD, message)
 
 
@@ -249,12 +247,12 @@ def _dns(facts: Facts, config: Config) -> Iterable[Finding]:
     served = " and ".join(facts.daemon.serves) if facts.daemon is not None else ""
     if facts.resolver_error:
         message = (
-            f"smeg-node serves names at {served}, but the resolver of this host does not ask it: {facts.resolver_error}"
+            f"smeg-node serves DNS at {served}, but this host's resolver does not query it: {facts.resolver_error}"
         )
         hint = "`smeg-cli manual dns` explains how to set up systemd-resolved, dnsmasq and unbound"
         yield Finding("dns", State.WARNING, message, hint)
     elif facts.resolver_error is not None:
-        yield Finding("dns", State.GOOD, f"the resolver of this host asks smeg-node at {served} for names in meshes")
+        yield Finding("dns", State.GOOD, f"this host's resolver queries smeg-node at {served} for mesh names")
 
 
 CHECKS: tuple[Check, ...] = (

@@ -29,7 +29,7 @@ def confinement(mesh: str, members: Sequence[MemberRow], config: Config) -> tupl
     else:
         message = (
             f"no peer of {mesh} has a public IPv4 address, so outside the network of {private[0].host} the mesh works "
-            "only over IPv6, and only if the router lets IPv6 connections in"
+            "only over IPv6, and only if the router allows incoming IPv6 connections"
         )
     return message, _hint(private[0], config)
 
@@ -42,7 +42,7 @@ def _is_reached_at_public_address(member: MemberRow) -> bool:
 def _hint(tunnel: Endpoint, config: Config) -> str:
     ports = in_words(inviter_ports(config.gossip_port, tunnel.port))
     return (
-        f"to use the mesh from other networks, have the router forward {ports} to a machine that stays, and run "
+        f"to use the mesh from other networks, have the router forward {ports} to an always-on machine, and run "
         "`smeg-cli up --public-endpoint HOST` there, with the router's public address or name; or add a server that "
         "has a public address"
     )

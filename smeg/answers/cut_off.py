@@ -55,9 +55,11 @@ def cut_off(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> 
         return []
     if all(each.record.client for each in table.values()):
         return [ONLY_CLIENTS.problem(f"all members of {view.name} are clients, so none can connect to another")]
-    moved = f"they know this node at {with_and(lost)}, where it no longer is"
+    moved = f"they only know this node's old address, {with_and(lost)}"
     if not peers:
-        message = f"no member of {view.name} answers, and {moved if lost else 'this node cannot be dialled'}"
+        message = (
+            f"no member of {view.name} answers, and {moved if lost else 'this node accepts no incoming connections'}"
+        )
         return [NO_PEER.problem(message, "moved" if lost else "not_dialled")]
     dialled = sorted((each for each in view.dialled if each.peer in table), key=_most_telling)
     tried = _what_was_tried(view, dialled) or first_few(map(view.display_name, peers))

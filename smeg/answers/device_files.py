@@ -20,7 +20,7 @@ from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.devices.static_clients import StaticClient
 
 _ALL_MESHES = IPv6Network(ALL_MESHES)
-_FROM_EXPORT = "its file is from `export --static`, and may lack names and later networks"
+_FROM_EXPORT = "its file is from `export --static`, and may lack DNS and newer subnets"
 
 
 class DeviceFiles:
@@ -62,9 +62,9 @@ class DeviceFiles:
     def _reasons(self, peer: NodeKey, details: DeviceDetails, file: FileFacts) -> Iterator[str]:
         view, options = self._view, file.options or FileOptions()
         if peer == self._own and file.domain != self._domain and (not options.dns or MESH_DNS in options.dns):
-            yield f"names now end in {self._domain}, and no longer in {file.domain}"
+            yield f"the DNS domain is now {self._domain}, not {file.domain}"
         if not details.exit and (missing := self._missing(peer, file)):
-            yield f"its file does not lead to {', '.join(map(str, missing))}"
+            yield f"its file has no route to {', '.join(map(str, missing))}"
         if not options.endpoint:
             yield from self._moved(peer, file.endpoint)
         if spare := NodeKey(details.spare):

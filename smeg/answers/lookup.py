@@ -75,13 +75,13 @@ class Lookup(Struct, frozen=True):
         if not isinstance(target, Machine):
             if target in view.table:
                 return target
-            message = f"{name} leads to a node that is no longer a member"
+            message = f"{name} points to a node that is no longer a member"
         else:
             own_shares = view.facts.shares.get(view.own, ()) if view.own is not None else ()
             is_here = any(each.site == target.site and target.address in each.network for each in own_shares)
             if address := target.address if is_here else view.facts.sites.address_of(target):
                 return address
-            message = f"{name} leads to {target.address} at {target.site}, which no member shares now"
+            message = f"{name} points to {target.address} at {target.site}, which no member shares now"
         raise LocalError("unknown-node", message, "`smeg-cli name list` shows the names")
 
     def host(self, text: str) -> Host:

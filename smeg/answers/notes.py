@@ -34,7 +34,7 @@ def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, po
     if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views):
         notes.append(_NO_ML_KEM)
     if any(view.is_overloaded for view in views):
-        notes.append(OVERLOADED.problem("this daemon keeps being late with its work, and so notices changes later"))
+        notes.append(OVERLOADED.problem("smeg-node is lagging, so it detects changes late"))
     for view in views:
         notes += _relays_can_read(view)
         notes += _port_busy(view)
@@ -79,17 +79,17 @@ def by_tcp(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
     narrow = [key for key in reasons if reasons[key] is Reason.UDP_TOO_NARROW]
     measured = [key for key in narrow if view.path_states[key].agreement.is_udp_too_narrow]
     if small := _names(view, measured):
-        message = f"only small UDP packets get through between this host and {small}; TCP is used, which is slower"
+        message = f"the path MTU for UDP between this host and {small} is too small; using TCP, which is slower"
         found.append(SMALL_PACKETS.problem(message))
     if tested := _names(view, [key for key in narrow if key not in measured]):
         message = (
             f"large UDP packets from WireGuard's port get no answer from {tested}, although a small packet from "
-            "another port did; TCP is used, which is slower"
+            "another port did; using TCP, which is slower"
         )
         found.append(SMALL_PACKETS.problem(message, "other_port"))
     if blocked := [key for key in reasons if reasons[key] is Reason.NO_ANSWER_BY_UDP]:
         names = _names(view, blocked)
-        message = f"TCP is used, which is slower, because UDP packets got no answer between this host and {names}"
+        message = f"UDP packets got no answer between this host and {names}; using TCP, which is slower"
         if begun := [key for key in blocked if view.path_states[key].own_tcp]:
             found.append(with_finding(UDP_BLOCKED, message, view, best_diagnosed(view, begun)))
         else:
@@ -101,7 +101,10 @@ def _rules_on_trial(view: MeshView) -> list[Problem]:
     if not (seconds := view.rules_trial_until):
         return []
     until = utc_time(seconds)
-    message = f"the rules of {view.name} are on trial: the former ones come back at {until:%Y-%m-%d %H:%M:%S} UTC"
+    message = (
+        f"the access rules of {view.name} are on trial: "
+        f"unless confirmed, they roll back at {until:%Y-%m-%d %H:%M:%S} UTC"
+    )
     return [RULES_ON_TRIAL.problem(message)]
 
 
@@ -126,7 +129,9 @@ def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterat
 def _paused_exit(policy: RoutePolicy) -> Iterator[Problem]:
     if policy.paused_until:
         until = utc_time(policy.paused_until)
-        message = f"the exit is paused: internet traffic leaves this host directly until {until:%Y-%m-%d %H:%M:%S} UTC"
+        message = (
+            f"the exit node is paused: internet traffic leaves this host directly until {until:%Y-%m-%d %H:%M:%S} UTC"
+        )
         yield EXIT_PAUSED.problem(message)
 
 
@@ -138,7 +143,7 @@ def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Probl
 
 
 def _ipv4_direct(view: MeshView) -> Problem:
-    message = f"only IPv6 goes through the exit of {view.name}; IPv4 still leaves this host directly"
+    message = f"only IPv6 goes through the exit node of {view.name}; IPv4 still leaves this host directly"
     return EXIT_IPV6_ONLY.problem(message)
 
 
@@ -151,11 +156,11 @@ def shared_name(view: MeshView, node: NodeKey) -> list[Problem]:
         return []
     first = name_keepers(table, namesakes)
     if first == [node]:
-        outcome = "the name leads to this node, which had it first"
+        outcome = "the name resolves to this node, which had it first"
     elif node in first:
-        outcome = "the name may lead to either"
+        outcome = "the name may resolve to either"
     else:
-        outcome = "the name leads to that one, which had it first"
+        outcome = "the name resolves to that one, which had it first"
     message = f"another member of {view.name} is called {name}, too, and {outcome}"
     return [NAME_SHARED.problem(message)]
 
@@ -167,9 +172,7 @@ def _past_is_kept(view: MeshView) -> list[Problem]:
     if not members.with_older_release or not any(each.grant.ephemeral for each in credentials):
         return []
     older = first_few(member.record.name for member in members.values() if keeps_the_past(member))
-    message = (
-        f"{view.name} keeps the documents of all its former ephemeral members, because of an older release on {older}"
-    )
+    message = f"{view.name} cannot garbage-collect its former ephemeral members, because of an older version on {older}"
     return [PAST_IS_KEPT.problem(message)]
 
 
@@ -206,11 +209,13 @@ def _port_busy(view: MeshView) -> list[Problem]:
     port = view.listen_port
     if not view.busy_port or port is None:
         return []
-    message = f"another program uses UDP port {view.busy_port}, so {view.name} uses port {port}"
+    message = f"another process uses UDP port {view.busy_port}, so {view.name} uses port {port}"
     return [PORT_TAKEN.problem(message, port=port)]
 
 
-_NO_ML_KEM = NO_ML_KEM.problem("the Python package cryptography has no ML-KEM here, so tunnels have no preshared keys")
+_NO_ML_KEM = NO_ML_KEM.problem(
+    "the Python package cryptography has no ML-KEM here, so tunnels have no post-quantum preshared keys"
+)
 _IPV6_EXIT = EXIT_IPV6_ONLY.problem(
-    "this exit carries only IPv6; the IPv4 traffic of members still leaves their own hosts directly", "on_exit"
+    "this exit node carries only IPv6; the IPv4 traffic of members still leaves their own hosts directly", "on_exit"
 )

@@ -102,7 +102,7 @@ class PathReport:
             case Reason.NO_DIRECT_ANSWER:
                 return f"WireGuard gets no direct answer from it{finding(view, member)}"
             case Reason.UDP_TOO_NARROW:
-                return "only small packets get through by UDP"
+                return "the path MTU for UDP is too small"
             case Reason.NO_ANSWER_BY_UDP:
                 return f"UDP packets got no answer{finding(view, member)}"
             case Reason.NEXT_HOP_SILENT:
@@ -258,4 +258,4 @@ def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:
 
 
 def no_relay_reason(view: MeshView) -> str:
-    return f"this node is a client, and no peer of {view.name} answers that could relay"
+    return f"this node is a client, and no peer of {view.name} is reachable as a relay"

@@ -191,7 +191,7 @@ def _how_to_open(facts: Facts, config: Config, port: Port | None, interface: str
             if each.ports.get(port)
         }
     if commands := [command for each in found.values() for command in each]:
-        return _with_commands("let it in with", commands, [name for name, each in found.items() if each])
+        return _with_commands("allow it with", commands, [name for name, each in found.items() if each])
     if facts.firewall_errors:
         return f"run this as root, to see the firewall of this host ({facts.firewall_errors[0]})"
     if port is None:
@@ -224,7 +224,7 @@ def _outgoing_findings(facts: Facts) -> Iterator[Finding]:
                 "firewall",
                 State.WARNING,
                 message,
-                _with_commands("let them out with", firewall.outgoing, [firewall.name]),
+                _with_commands("allow them with", firewall.outgoing, [firewall.name]),
             )
 
 
@@ -232,10 +232,10 @@ def _why_untested(facts: Facts) -> str:
     old = sorted({name for test in facts.tests for name in test.too_old})
     unanswered = sorted({name for test in facts.tests for name in test.unanswered})
     if unanswered:
-        return f"{with_and(unanswered)} did not say whether packets get in"
+        return f"{with_and(unanswered)} did not report whether packets arrive here"
     if old:
-        return f"{with_and(old)} cannot test whether packets get in, until smegmesh is upgraded there"
-    return "no other member could test whether packets get in"
+        return f"{with_and(old)} cannot test this host's ports until smegmesh is upgraded there"
+    return "no other member could test this host's ports"
 
 
 def _with_commands(advice: str, commands: Iterable[str], names: Iterable[str]) -> str:

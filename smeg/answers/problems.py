@@ -63,7 +63,7 @@ def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
         if own in sharing and holder in sharing:
             if sharing - view.pruned - {own}:
                 leads = "this node" if holder == own else "another of them"
-                message = f"in {view.name}, several members of one token have the alias {label}; it leads to {leads}"
+                message = f"in {view.name}, several members of one token have the alias {label}; it resolves to {leads}"
                 problems.append(ALIAS_SHARED.problem(message))
         elif holder != own:
             message = (

@@ -35,7 +35,10 @@ class Sharer(Struct, frozen=True):
         """The words that follow the member's name, about one address."""
         if self.prefix_with(address) == self.network:
             return f"shares {self.network}"
-        return f"shares {self.network}, whose {_moved(address, self.network)} is {address} in the range {self.range}"
+        return (
+            f"shares {self.network}, whose {_moved(address, self.network)} is {address} in the mapped subnet "
+            f"{self.range}"
+        )
 
 
 def sharers_of(views: Iterable[MeshView], address: Address) -> list[Sharer]:
@@ -49,7 +52,10 @@ def range_notes(sharers: Iterable[Sharer], address: Address) -> list[str]:
     notes: dict[Network, str] = {}
     for each in sharers:
         if each.range is not None and address not in each.range:
-            note = f"{_moved(address, each.range)} in the range {each.range} stands for {address} behind {each.name}"
+            note = (
+                f"{_moved(address, each.range)} in the mapped subnet {each.range} translates to {address} behind "
+                f"{each.name}"
+            )
             notes.setdefault(each.range, f"{note}, but {each.name} does not answer" if each.is_dead else note)
     return list(notes.values())
 

@@ -12,11 +12,11 @@ from smeg.problems.names import SHORT_NAME_HIDES, SHORT_NAME_TAKEN, SHORT_NAMES_
 
 NOTE_CODES = ("short-name-taken", "short-name-hides")
 _REASONS = {
-    ShortNameOwner.RESOLVER: "this host's resolver has given {it} another address",
+    ShortNameOwner.RESOLVER: "this host's resolver has another address for {it}",
     ShortNameOwner.HOSTS_FILE: "the hosts file or this host itself has {it} already",
     ShortNameOwner.OTHER_MESH: "another mesh had {it} first",
-    ShortNameOwner.LOCAL_NETWORK: "this host ran a DNS server when it first saw {it}, and such a server may pass "
-    "/etc/hosts on to machines outside the mesh",
+    ShortNameOwner.LOCAL_NETWORK: "this host ran a DNS server when it first saw {it}, and such a server may serve "
+    "/etc/hosts to machines outside the mesh",
     ShortNameOwner.UNDECIDED: "this host's resolver has not said yet whether it knows {it}",
 }
 
@@ -36,7 +36,7 @@ def short_name_notes(decided: ShortNamesDecided | None, own_name: str) -> list[P
     by_owner = {owner: [clash for clash in clashes if clash.owner is owner] for owner in ShortNameOwner}
     notes = [_note(owner, found) for owner, found in by_owner.items() if found]
     if decided is not None and decided.unsaved is not None:
-        effect = "short names may change their meaning at the next start"
+        effect = "short names may resolve differently after a restart"
         notes.append(SHORT_NAMES_UNSAVED.caused_by(decided.unsaved, effect))
     return notes
 
@@ -47,8 +47,8 @@ def unserved_short_names(decided: ShortNamesDecided | None, services: Services) 
     finds_long_names = dns is not None and CheckResult.FOUND in (dns.checks or {}).values()
     if finds_long_names and decided is None and "hosts" not in services:
         yield SHORT_NAMES_UNSERVED.problem(
-            "this host finds no short names of members, because smeg-node gives them only through a hosts file, or "
-            "through a systemd-resolved that it has set up itself"
+            "short names do not resolve on this host: they need a hosts file, or a systemd-resolved that smeg-node "
+            "has configured"
         )
 
 
@@ -60,5 +60,5 @@ def _note(owner: ShortNameOwner, clashes: Collection[ShortNameClash]) -> Problem
     if owner is ShortNameOwner.MEMBER:
         message = f"{subject} still {'lead' if s else 'leads'} to {long}, although this host's resolver knows {it} now"
         return SHORT_NAME_HIDES.problem(message)
-    message = f"{subject} {does} not lead to the member{s}, because {_REASONS[owner].format(it=it)}"
+    message = f"{subject} {does} not resolve to the member{s}, because {_REASONS[owner].format(it=it)}"
     return SHORT_NAME_TAKEN.problem(message, names=long)

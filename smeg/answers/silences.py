@@ -28,7 +28,10 @@ _FINDINGS: Mapping[Cause, tuple[str, str]] = {
         "port",
     ),
     Cause.NOT_ARRIVING: ("UDP packets from this host do not arrive at {name}", "outbound"),
-    Cause.NO_ENDPOINT: ("no endpoint of {name} is known that this host can reach with its IP versions", USUAL),
+    Cause.NO_ENDPOINT: (
+        "{name} has no known endpoint in an address family (IPv4 or IPv6) that this host can use",
+        USUAL,
+    ),
     Cause.LOST_NEAR_RELAY: (
         "this host's packets do not arrive at {name}, and it is not known on which side of the relay they are lost",
         USUAL,
@@ -36,9 +39,9 @@ _FINDINGS: Mapping[Cause, tuple[str, str]] = {
     Cause.ANSWERS_LOST: ("{name} receives this host's packets, but its answers do not arrive here", "inbound"),
     Cause.UNKNOWN_KEY: ("{name} has no tunnel for the WireGuard key of this node", USUAL),
     Cause.CLOCK_BEHIND: ("{name} refuses the handshake, and this host's clock is {seconds} s behind its own", "clock"),
-    Cause.REFUSED: ("the handshake arrives at {name}, but its WireGuard does not accept the handshake", USUAL),
+    Cause.REFUSED: ("the handshake arrives at {name}, but its WireGuard does not accept it", USUAL),
     Cause.ANSWERED: ("{name} has answered a test handshake, so small packets get through in both directions", USUAL),
-    Cause.UNWATCHED: ("without the capability NET_RAW on both hosts it is not known where packets are lost", USUAL),
+    Cause.UNWATCHED: ("locating the packet loss needs the capability NET_RAW on both hosts", USUAL),
     Cause.NO_REPORT: ("{name} has not answered by gossip either, so the cause is not known", USUAL),
 }
 """The words for each cause, and the name of its remedy."""

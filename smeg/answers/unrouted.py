@@ -32,7 +32,7 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
     if isinstance(to, IPv4Address):
         if view := next((view for view in views if to in view.facts.network), None):
             return f"nobody in {view.name} has the address {to}"
-        return f"no member shares a network with {to}; see `smeg-cli shares`"
+        return f"no member shares a subnet that contains {to}; see `smeg-cli shares`"
     if containing := [prefix for prefix in routes.forecast.table.path_vector.prefixes() if to in prefix]:
         return f"{containing[-1]} is advertised, but there is no usable route to it now"
     return f"no member of this node's meshes advertises a prefix that contains {to}"
@@ -59,7 +59,7 @@ def _why_no_exit(routes: RouteReports, to: Address) -> str:
     ]
     if routes.forecast.policy.uses_exit:
         dead = [f"; {pruned_reason(view, key)}" for view, key in exits if key in view.pruned]
-        return f"this node is set to use an exit, but has none for IPv{to.version} now{''.join(dead[:MAX_NAMED])}"
+        return f"this node is set to use an exit node, but has none for IPv{to.version} now{''.join(dead[:MAX_NAMED])}"
     if exits:
-        return f"nobody advertises {to}, and this node does not use an exit; run `smeg-cli exit use` to use one"
+        return f"nobody advertises {to}, and this node does not use an exit node; run `smeg-cli exit use` to use one"
     return ""

@@ -108,7 +108,7 @@ class Tracer:
         if sharer is not None and sharer.prefix_with(to) == network:
             offer = sharer.offer(to)
         elif not network.prefixlen:
-            offer = "is the exit of this node"
+            offer = "is this node's exit node"
         else:
             return found
         if found["reached"]:

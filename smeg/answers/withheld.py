@@ -51,11 +51,11 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
         groups: dict[tuple[NodeKey, str], list[str]] = {}
         for each in _of_concern(view, own, policy):
             if not each.is_last_resort:
-                what = "its exit" if each.prefix == DEFAULT else str(plain(each.prefix))
+                what = "itself as an exit node" if each.prefix == DEFAULT else str(plain(each.prefix))
                 groups.setdefault((each.node, each.reason), []).append(what)
             elif each.node != own:
                 name = view.display_name(each.node)
-                notes.append(EXIT_AVOIDED.problem(f"the exit {name} is avoided: {each.reason}", name=name))
+                notes.append(EXIT_AVOIDED.problem(f"the exit node {name} is avoided: {each.reason}", name=name))
         for (node, reason), offers in groups.items():
             name = "this node" if node == own else view.display_name(node)
             message = f"{name} does not offer {first_few(offers)} in {view.name} at the moment: {reason}"

@@ -65,7 +65,7 @@ def blocked_problem(layout: Layout) -> Problem | None:
     """The problem that devices with `--exit` do not reach the internet."""
     for why, remedy in filter(None, (_why_blocked(layout, mesh) for mesh in layout.meshes if mesh.exit_devices)):
         return DEVICE_EXIT_BLOCKED.problem(
-            f"devices with --exit reach the mesh by this peer, but not the internet: {why}", remedy
+            f"devices with --exit reach the mesh through this peer, but not the internet: {why}", remedy
         )
     return None
 
@@ -74,18 +74,16 @@ def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
     """The reason, and the name of its remedy."""
     way = for_devices(layout, mesh)
     if mesh.foreign_devices and way.exit_interface not in ("", mesh.interface) and not may_lend_exit(layout, mesh):
-        return "this host is only their spare, and uses an exit in another mesh", "spare"
+        return "this host is only their spare peer, and uses an exit node in another mesh", "spare"
     if way.is_direct or way.exit_interface:
         return None
     if 4 in layout.kept_in:
-        return "the exit that this host uses is gone", "gone"
+        return "this host's exit node is unavailable", "gone"
     if layout.settings.exit.paused_until:
-        return "this host's use of an exit is paused", "paused"
-    return "this host neither is an exit nor uses one", USUAL
+        return "this host's use of an exit node is paused", "paused"
+    return "this host neither is an exit node nor uses one", USUAL
 
 
 def no_names(table_error: str) -> Problem:
-    message = (
-        f"this peer cannot answer the DNS queries of devices, because nftables did not accept a table: {table_error}"
-    )
+    message = f"this peer cannot answer the DNS queries of devices, because nftables rejected a table: {table_error}"
     return DEVICE_DNS_UNUSABLE.problem(message, nft_remedy(table_error))

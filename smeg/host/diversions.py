@@ -52,7 +52,7 @@ def vpn_in_the_way(facts: HostFacts, families: Collection[int]) -> Problem | Non
     for family, rules in facts.other_rules.items():
         found = rules.diversion
         if family in families and found and (found.is_tunnel or found.priority < EXIT_RULES.stop):
-            message = f"this host cannot use an exit, because {_described(found, family)}"
+            message = f"this host cannot use an exit node, because {_described(found, family)}"
             return EXIT_DIVERTED.problem(message, interface=found.interface)
     return None
 
@@ -69,7 +69,7 @@ def rule_problems(layout: Layout) -> Iterator[Problem]:
     for family, rules in facts.other_rules.items():
         found, has_shares = rules.diversion, any(each.version == family for each in layout.shared)
         if found and has_shares and found.priority != facts.overtaken.get(family):
-            message = f"this host does not reach shared networks, because {_described(found, family)}"
+            message = f"this host cannot reach shared subnets, because {_described(found, family)}"
             yield SHARES_DIVERTED.problem(message, interface=found.interface)
 
 

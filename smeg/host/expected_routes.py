@@ -79,7 +79,7 @@ def expected_routes(layout: Layout) -> Iterator[Expected]:
                 yield Expected(f"the shared network {network}", Packet(address, USUAL_PORT), Goal.SHARE, network)
     for address in _INTERNET:
         if address.version in layout.kept_in and not any(address in each for each in layout.near):
-            yield Expected(f"the internet by IPv{address.version}", Packet(address, USUAL_PORT), Goal.EXIT)
+            yield Expected(f"the internet over IPv{address.version}", Packet(address, USUAL_PORT), Goal.EXIT)
     if layout.keeps_dns_in and not layout.settings.exit.or_direct:
         for server in facts.resolvers:
             is_on_link_only = server.version == 6 and server.is_link_local

@@ -89,19 +89,19 @@ class Outcome(Struct, frozen=True, dict=True):
         if self.layout.devices and applied.table_error:
             yield no_names(applied.table_error)
         if self.layout.settings.answers_containers and (error := applied.table_error):
-            message = f"containers find no names, because nftables did not accept a table: {error}"
+            message = f"containers cannot resolve names, because nftables rejected a table: {error}"
             yield CONTAINER_DNS_UNUSABLE.problem(message, nft_remedy(error))
 
     def exit_problems(self) -> Iterator[Problem]:
         """The problems for which a command about the use of an exit fails."""
         applied, error = self.applied, self.applied.table_error
         if applied.is_still_kept_in:
-            yield EXIT_STAYS.problem(f"the firewall rules of the exit stay: {error}", nft_remedy(error))
+            yield EXIT_STAYS.problem(f"the kill switch could not be removed: {error}", nft_remedy(error))
         if self.layout.keeps_in and error:
-            message = f"internet traffic can bypass the exit, because nftables did not accept a table: {error}"
+            message = f"internet traffic can bypass the exit node, because nftables rejected a table: {error}"
             yield EXIT_OPEN.problem(message, nft_remedy(error))
         if problem := applied.boot_problem:
-            yield EXIT_OPEN.caused_by(problem, "the next boot does not follow the exit's setting")
+            yield EXIT_OPEN.caused_by(problem, "the kill switch will not match the exit node setting after a reboot")
         for problem in applied.routing_problems:
             yield HOST_NOT_SET_UP.caused_by(problem, "a route or an address is missing")
 
@@ -110,12 +110,14 @@ class Outcome(Struct, frozen=True, dict=True):
         servers = [each for each in layout.facts.resolvers if each != _RESOLVED_STUB]
         is_blocking = layout.keeps_dns_in and not layout.settings.exit.or_direct
         if is_blocking and servers and all(each.version == 6 and each.is_link_local for each in servers):
-            yield RESOLVER_ON_LINK.problem(f"queries for this host's DNS server {servers[0]} cannot take the exit")
+            yield RESOLVER_ON_LINK.problem(
+                f"queries for this host's DNS server {servers[0]} cannot go through the exit node"
+            )
 
     def _table_problems(self) -> Iterator[Problem]:
         layout, error = self.layout, self.applied.table_error
         if error and self.plan.packet_path is not None:
-            message = f"hosts on the local network can reach what listens on the mesh addresses of this host: {error}"
+            message = f"hosts on the LAN can reach services on this host's mesh addresses: {error}"
             yield MESH_ADDRESSES_OPEN.problem(message, nft_remedy(error))
         if error and (layout.is_exit or layout.shares or layout.phones):
             yield _untranslated(error)
@@ -131,9 +133,7 @@ class Outcome(Struct, frozen=True, dict=True):
         outer = [link.name for link in forwarding.outer_links(6)] if family == 6 else forwarding.opened(4)
         if all(forwards(self.applied.sysctls, name, family) for name in (mesh.interface, *(outer if beyond else ()))):
             return None
-        between = (
-            "what is behind it and the mesh" if beyond else f"members that reach each other through {mesh.interface}"
-        )
+        between = "its networks and the mesh" if beyond else f"members that reach each other through {mesh.interface}"
         message = f"this host does not forward IPv{family} packets between {between}"
         return NO_FORWARDING.problem(message, "ipv4" if family == 4 else USUAL)
 
@@ -213,5 +213,5 @@ class Outcome(Struct, frozen=True, dict=True):
 
 
 def _untranslated(error: str) -> Problem:
-    message = "this host cannot translate the addresses of members, because nftables did not accept a table"
+    message = "this host cannot set up NAT for members, because nftables rejected a table"
     return EXIT_UNTRANSLATED.problem(f"{message}: {error}", nft_remedy(error))

@@ -140,7 +140,7 @@ class OwnAnnexes:
         """The advertisements and annexes that could not be published."""
         problems = list(self._writer.problems) if self._writer is not None else []
         if self._left_out:
-            message = f"this node has too many routes to advertise into the mesh: {self._left_out} are left out"
+            message = f"this node has too many routes to advertise in the mesh: {self._left_out} are left out"
             problems.append(TOO_MANY_OFFERS.problem(message))
         return problems
 

@@ -403,7 +403,7 @@ def _check_same_rights(mesh: str, present: Grant, offered: Grant) -> None:
     new = [str(plain(prefix)) for prefix in offered.prefixes if not any(map(prefix.subnet_of, present.prefixes))]
     changes = [f"become a {offered.role.value}"] if offered.role is not present.role else []
     changes += [f"advertise {' '.join(new)}"] if new else []
-    changes += ["be an exit"] if offered.exit and not present.exit else []
+    changes += ["be an exit node"] if offered.exit and not present.exit else []
     if changes:
         message = f"this node is already in mesh {mesh}, and cannot {' or '.join(changes)} by joining again"
         raise LocalError("already-joined", message, f"an admin can allow it: `smeg-cli grant {mesh} NODE`")

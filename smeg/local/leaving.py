@@ -75,8 +75,10 @@ class Leaving:
         losses = _losses(self._context.directory, self._context.authority, arguments.get("node"))
         if arguments.get("node") is None and (members := self._renewing.members_with_old_rights()):
             names = ", ".join(sorted(member.record.name for member in members))
-            message = f"the changed rights of {names} are not in force yet, and the change is lost if this node leaves"
-            hint = "wait until `smeg-cli show NAME` shows the new rights, or repeat the change on another admin"
+            message = (
+                f"the changed permissions of {names} are not in force yet, and the change is lost if this node leaves"
+            )
+            hint = "wait until `smeg-cli show NAME` shows the new permissions, or repeat the change on another admin"
             losses.append(Problem("rights-not-adopted", message, hint))
         return Change(answer={"losses": [problem_row(problem) for problem in losses]})
 

@@ -72,7 +72,7 @@ class Requests:
         command = find(request.command, request.arguments)
         if "documents" in command.needs and self._context.directory.is_catching_up:
             message = f"this node is still receiving the documents of {saving.stored.name}"
-            raise LocalError("mesh-not-ready", message, "try again in some seconds")
+            raise LocalError("mesh-not-ready", message, "try again in a few seconds")
         node = self._behaviours
         # These two commands talk to other members, and send their own replies.
         if command is TEST_PORTS:

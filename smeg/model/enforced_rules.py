@@ -37,10 +37,10 @@ class Instead(Enum):
 
 
 _INSTEAD_OF_RULES = {
-    Instead.OPEN: (RULES_OPEN, "lets in everybody"),
-    Instead.CLOSED: (RULES_CLOSED, "lets in nobody"),
-    Instead.EARLIER_RULES: (RULES_OUTDATED, "still lets in those whom earlier rules allowed, and nobody else"),
-    Instead.UNKNOWN: (RULES_OPEN, "may let in everybody"),
+    Instead.OPEN: (RULES_OPEN, "allows all members"),
+    Instead.CLOSED: (RULES_CLOSED, "blocks all members"),
+    Instead.EARLIER_RULES: (RULES_OUTDATED, "still enforces earlier rules"),
+    Instead.UNKNOWN: (RULES_OPEN, "may allow all members"),
 }
 """The kind of problem and the words for what a host does while it cannot load the rules."""
 
@@ -51,7 +51,7 @@ def not_enforced(version: int, error: str, instead: Instead) -> list[Problem]:
     if not error or (not version and instead in (Instead.OPEN, Instead.UNKNOWN)):
         return []
     kind, state = _INSTEAD_OF_RULES[instead]
-    failed = "enforce the rules of the mesh" if version else "change its table of nftables"
+    failed = "load the mesh's access rules" if version else "change its nftables table"
     return [kind.problem(f"this host {state}, because it cannot {failed}: {error}", nft_remedy(error))]
 
 

@@ -27,7 +27,7 @@ def incomplete_name(facts: MeshFacts, name: GivenName, mesh_name: str, zone: str
 
 def kept_from_server(members: list[str], server: str, port: int) -> str:
     remedy = f"allow {port}/udp and {port}/tcp there with `smeg-cli rules edit`"
-    return f"the rules do not let {listed(members)} reach the DNS server {server}; {remedy}"
+    return f"the access rules do not let {listed(members)} reach the DNS server {server}; {remedy}"
 
 
 def older_members(facts: MeshFacts, names: Iterable[GivenName]) -> Iterator[str]:
@@ -48,4 +48,4 @@ def _differences(facts: MeshFacts, name: GivenName) -> Iterator[str]:
     if details.second is not None:
         yield "never asks the second server"
     if details.site and set(facts.sites_of(name.target)) != {details.site}:
-        yield f"ignores the site {details.site}, so the names may lead to machines elsewhere"
+        yield f"ignores the site {details.site}, so the names may resolve to machines elsewhere"

@@ -11,23 +11,23 @@ METERED = "metered"
 _REASONS = {
     CHOSEN: "its configuration says so",
     METERED: "its link is metered",
-    "tcp": "others cannot connect to its gossip port over TCP",
-    "udp": "others cannot reach its WireGuard over UDP",
-    "tcp+udp": "others cannot dial it",
-    "private": "it has no public IPv4 address, and no peer outside its network has dialled it",
+    "tcp": "its gossip port (TCP) is not reachable",
+    "udp": "its WireGuard port (UDP) is not reachable",
+    "tcp+udp": "it is behind NAT or a firewall",
+    "private": "it has no public IPv4 address, and no peer outside its network has connected to it",
 }
 
 
 def why_client(reason: str) -> str:
     """`reason` is as in a record. Later releases may have more reasons."""
-    return _REASONS.get(reason, "it says so")
+    return _REASONS.get(reason, "it reports a reason that this version does not know")
 
 
 def role_reason(member: Member) -> str:
     """Empty for a peer without a special reason."""
     reason = member.record.client
     if member.certified.role is Role.CLIENT and reason != METERED:
-        return "its token permits no more"
+        return "its token allows only this role"
     if reason and member.role is Role.PEER:
-        return f"a client ({why_client(reason)}) that acts as a peer while there is no other peer, or a node runs 0.1.0"
+        return f"a client ({why_client(reason)}) that acts as a peer because the mesh needs one"
     return why_client(reason) if reason else ""

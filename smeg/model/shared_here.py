@@ -31,8 +31,8 @@ class SharedHere:
         network, site, translated = read_network(asked["network"]), label_or_text(asked["site"]), asked["translated"]
         others = self._without(network)
         if len(others.ipv4) + len(others.ipv6) >= MAX_SHARES:
-            hint = "end one with `smeg-cli unshare`, or share a wider network"
-            raise LocalError("too-many-shares", f"a node can share at most {MAX_SHARES} networks", hint)
+            hint = "end one with `smeg-cli unshare`, or share a wider subnet"
+            raise LocalError("too-many-shares", f"a node can share at most {MAX_SHARES} subnets", hint)
         check(network, site)
         chosen = _read_range(asked["range"], network) if asked.get("range") else 0
         if asked.get("both_ways") is True:
@@ -79,7 +79,7 @@ def read_shared_here(value: object) -> SharedHere:
             listed = later.get("both_ways")
             both_ways = frozenset(ip_network(str(each)) for each in listed) if isinstance(listed, list) else frozenset()
             return SharedHere(read_shares(ipv4), networks, for_all, both_ways)
-    raise ValueError("no shared networks")
+    raise ValueError("no shared subnets")
 
 
 def read_network(text: str) -> IPv4Network | IPv6Network:
@@ -98,4 +98,4 @@ def _read_range(text: str, network: IPv4Network | IPv6Network) -> IPv4Network:
     if isinstance(found, IPv4Network) and isinstance(network, IPv4Network) and found.prefixlen == network.prefixlen:
         return found
     hint = f"choose an IPv4 network with /{network.prefixlen}" if network.version == 4 else "share it without --as"
-    raise LocalError("bad-argument", f"{found} cannot stand for {network}", hint)
+    raise LocalError("bad-argument", f"{found} cannot be the mapped subnet of {network}", hint)

@@ -134,7 +134,7 @@ def check(network: IPv4Network | IPv6Network, site: str) -> None:
     """Raises `LocalError` (`bad-argument`) if nobody can share this."""
     if network.prefixlen < WIDEST:
         hint = "to carry the internet traffic of others, run `smeg-cli exit offer`"
-        raise LocalError("bad-argument", f"{network} is too wide; the widest shared network is a /{WIDEST}", hint)
+        raise LocalError("bad-argument", f"{network} is too wide; the widest shared subnet is a /{WIDEST}", hint)
     if not is_label(site):
         raise LocalError(
             "bad-argument", f"the site {site[:60]!r} is not {LABEL_RULE}{did_you_mean(site)}", "choose another name"

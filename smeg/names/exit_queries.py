@@ -37,7 +37,7 @@ from smeg.names.zone import Zone, reverse_zone
 from smeg.names.zone_meshes import SHORT, dotted
 
 LOCALHOST = dns.name.from_text("localhost")
-NO_RESOLVER = dns.edns.EDEOption(dns.edns.EDECode.NETWORK_ERROR, "no DNS server of the exit answers")
+NO_RESOLVER = dns.edns.EDEOption(dns.edns.EDECode.NETWORK_ERROR, "no DNS server of the exit node answers")
 """An extended error (RFC 8914). It tells this failure from a SERVFAIL that a resolver has sent."""
 _EXIT_ID = b"smeg-exit "
 _LOOPBACK = {RdataType.A: "127.0.0.1", RdataType.AAAA: "::1"}

@@ -14,7 +14,7 @@ _SUBJECTS = {
     "The daemon": daemon,
     "Membership": members,
     "Tunnels": tunnels,
-    "Routes and shared networks": routes,
+    "Routes and shared subnets": routes,
     "Exits": exits,
     "Names": names,
 }

@@ -30,8 +30,8 @@ DOCUMENTS_LOST = ProblemKind(
     Gravity.PROBLEM,
     "No member has supplied the documents that the database has lost.",
     "start a member that has them. Or restore a backup, and lose all later changes to rules, tags, DNS records, "
-    "cancellations and evictions: `sudo smeg-cli down`, `sudo smeg-cli restore --replace FILE`, `sudo smeg-cli up`. Or "
-    "go on without them: `sudo smeg-cli accept-loss {mesh}`; lost rules then deny nothing, so first run "
+    "cancellations and evictions: `sudo smeg-cli down`, `sudo smeg-cli restore --replace FILE`, `sudo smeg-cli up`. "
+    "Or continue without them: `sudo smeg-cli accept-loss {mesh}`; lost rules then deny nothing, so first run "
     "`smeg-cli rules apply` if the mesh had any",
 )
 MESH_DAMAGED = ProblemKind(
@@ -45,7 +45,7 @@ MESH_NEWER = ProblemKind(
     "mesh-newer",
     Gravity.PROBLEM,
     "A later version has written the folder of a mesh, and this version cannot read it.",
-    "use the newer program, or another state folder",
+    "install the newer version again, or use another state folder",
 )
 KEY_FILE_DAMAGED = ProblemKind(
     "key-file-damaged", Gravity.PROBLEM, "A key of a mesh cannot be read.", "restore it from a backup"
@@ -89,7 +89,7 @@ SILENT_CONNECTIONS = ProblemKind(
     "silent-connections",
     Gravity.PROBLEM,
     "A host holds many connections to the gossip port without using them.",
-    "the oldest are closed, and others still get in; if you do not know that host, block it",
+    "the oldest are closed, so other hosts can still connect; if you do not know that host, block it",
 )
 METRICS_UNUSABLE = ProblemKind(
     "metrics-unusable", Gravity.PROBLEM, "The port for metrics cannot be opened.", "choose another metricsListen"
@@ -105,15 +105,16 @@ ACTOR_STUCK = ProblemKind(
     Gravity.PROBLEM,
     "An actor of the daemon makes no progress.",
     "run `smeg-cli service restart`",
-    watchdog="unless the actor goes on, systemd restarts smeg-node; the log then shows where the actor was stuck",
+    watchdog="unless the actor recovers, systemd restarts smeg-node; the log then shows where the actor was stuck",
 )
 CLOCK_DIFFERS = ProblemKind(
     "clock-differs",
     Gravity.PROBLEM,
     "The host's clock differs from the clocks of other members.",
-    "set it with `sudo date -s '{correction} seconds'`; a service such as chrony or systemd-timesyncd keeps it right",
+    "set it with `sudo date -s '{correction} seconds'`; a service such as chrony or systemd-timesyncd keeps it "
+    "synchronised",
     undecided="see which of the two is wrong, and set that one; a service such as chrony or systemd-timesyncd keeps "
-    "it right",
+    "it synchronised",
 )
 HELPER_FAILED = ProblemKind(
     "helper-failed",
@@ -125,5 +126,5 @@ OVERLOADED = ProblemKind(
     "overloaded",
     Gravity.NOTE,
     "The daemon has lagged for much of the last 20 seconds. It is slower to detect failures and to admit members.",
-    "give the daemon more processor time; on a peer with many clients, add more peers to the mesh",
+    "give smeg-node more CPU; on a peer with many clients, add more peers to the mesh",
 )

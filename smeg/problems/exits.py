@@ -8,7 +8,7 @@ EXIT_DNS_UNUSABLE = ProblemKind(
     "exit-dns-unusable",
     Gravity.PROBLEM,
     "This exit node cannot open the port for its users' DNS queries.",
-    "`ss -lntup 'sport = {port}'` shows which program has that port",
+    "`ss -lntup 'sport = {port}'` shows which process has that port",
 )
 EXIT_NO_RESOLVER = ProblemKind(
     "exit-no-resolver",
@@ -27,34 +27,34 @@ EXIT_AVOIDED = ProblemKind(
     "exit-avoided",
     Gravity.NOTE,
     "An exit node reports a fault, so the host has failed over to others.",
-    "run `smeg-cli status` on {name}; that exit is used again once the fault is over",
+    "run `smeg-cli status` on {name}; that exit node is used again once it recovers",
 )
 EXIT_IMPAIRED = ProblemKind(
     "exit-impaired",
     Gravity.PROBLEM,
     "The exit node in use reports a fault, and the host has no better one.",
-    "run `smeg-cli status` on {name}; to go on without an exit, run `smeg-cli exit off`",
+    "run `smeg-cli status` on {name}; to continue without an exit node, run `smeg-cli exit off`",
     explains=(EXIT_AVOIDED, EXIT_NO_RESOLVER),
 )
 EXIT_DAEMON_DOWN = ProblemKind(
     "exit-daemon-down",
     Gravity.PROBLEM,
     "The daemon of the exit node in use is down, and no other exit node can answer DNS queries.",
-    "start smeg-node on {name}; to go on without an exit, run `smeg-cli exit off`",
+    "start smeg-node on {name}; to continue without an exit node, run `smeg-cli exit off`",
 )
 EXIT_LOOP = ProblemKind(
     "exit-loop",
     Gravity.PROBLEM,
     "This exit node is set to use other exit nodes that would send the traffic back to it.",
-    "on one of these exits, choose another one with `smeg-cli exit use NODE`, or run `smeg-cli exit off`",
+    "on one of these exit nodes, choose another one with `smeg-cli exit use NODE`, or run `smeg-cli exit off`",
 )
 EXIT_GONE = ProblemKind(
     "exit-gone",
     Gravity.PROBLEM,
     "The kill switch blocks internet traffic, because no exit node is available.",
-    "it goes on when an exit is back; to go on without one, run `smeg-cli exit off`",
-    devices="it goes on when an exit is back; to go on without one, run `smeg-cli exit off`; to let only the queries "
-    "to a DNS server in this host's network pass, run `smeg-cli exit use --local-names`",
+    "traffic resumes when an exit node is back; to continue without one, run `smeg-cli exit off`",
+    devices="traffic resumes when an exit node is back; to continue without one, run `smeg-cli exit off`; to allow "
+    "only queries to a DNS server on the LAN, run `smeg-cli exit use --local-names`",
     explains=(EXIT_NO_RESOLVER,),
 )
 RESOLVER_ON_LINK = ProblemKind(
@@ -69,14 +69,14 @@ DEVICE_EXIT_BLOCKED = ProblemKind(
     "Devices with `--exit` do not reach the internet through the node.",
     "run `smeg-cli exit offer` or `smeg-cli exit use`",
     spare="run `smeg-cli exit offer`",
-    gone="they go on when an exit is back",
-    paused="they go on when the pause is over",
+    gone="their traffic resumes when an exit node is back",
+    paused="their traffic resumes when the pause ends",
 )
 EXIT_IPV6_ONLY = ProblemKind(
     "exit-ipv6-only",
     Gravity.NOTE,
     "Only IPv6 traffic goes through the exit node. IPv4 traffic leaves directly.",
-    "to protect IPv4, too, run `smeg-cli exit offer` on the exit and `smeg-cli exit use` here",
+    "to protect IPv4, too, run `smeg-cli exit offer` on the exit node and `smeg-cli exit use` here",
     on_exit="run `smeg-cli exit offer` to carry IPv4, too",
 )
 EXIT_PAUSED = ProblemKind(
@@ -89,5 +89,5 @@ EXIT_TURNED_OFF = ProblemKind(
     "exit-turned-off",
     Gravity.NOTE,
     "`smeg-cli exit off` has overridden the configuration.",
-    "to use the exit again, run `{command}`",
+    "to use the exit node again, run `{command}`",
 )

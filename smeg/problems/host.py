@@ -135,7 +135,7 @@ PACKET_FILTER = ProblemKind(
     "packet-filter",
     Gravity.PROBLEM,
     "The host's firewall blocks packets of members, and the daemon may not or cannot open the firewall.",
-    "let them pass with `{commands}`",
+    "allow them with `{commands}`",
 )
 _FIND_CHAIN = (
     "find its {hook} chain with `nft list ruleset`, `iptables-legacy -S` or `ip6tables-legacy -S` on the host, and "
@@ -143,7 +143,7 @@ _FIND_CHAIN = (
 )
 _OPEN_CHAIN = (
     "accept these packets for the interfaces smeg-* in that firewall; of the chains that smeg-node can read, these "
-    "have firewall rules that drop: {commands}"
+    "have drop rules: {commands}"
 )
 FORWARDING_DROPPED = ProblemKind(
     "forwarding-dropped",

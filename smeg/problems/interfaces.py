@@ -41,15 +41,15 @@ PORT_IN_USE = ProblemKind(
     "port-in-use",
     Gravity.PROBLEM,
     "Another process uses the WireGuard port or the gossip port.",
-    "`ss -lunp` shows which program uses it",
+    "`ss -lunp` shows which process uses it",
     gossip="stop it (`ss -ltnp sport = :{port}` shows which one), or choose another gossipPort",
 )
 PORT_TAKEN = ProblemKind(
     "port-taken",
     Gravity.NOTE,
     "Another process has the mesh's UDP port, so the interface uses a different port.",
-    "open UDP port {port} in your firewall; or, if the mesh has had the other port before, end that program "
-    "(`ss -lunp` shows it) and restart smeg-node",
+    "open UDP port {port} in your firewall; or, if the mesh has had the other port before, stop that process (`ss "
+    "-lunp` shows it) and restart smeg-node",
 )
 DEVICE_GONE = ProblemKind(
     "device-gone",

@@ -82,11 +82,11 @@ SECOND_DAEMON = ProblemKind(
     "Another daemon runs with the keys of the node.",
     "if a copy of the state folder is in use elsewhere, stop smeg-node there and give it an empty stateDir; if this "
     "host was restored from a backup, just wait",
-    waits="this daemon returns when the other is gone; to make this machine a member of its own, stop smeg-node here, "
+    waits="this daemon resumes when the other stops; to make this machine a separate member, stop smeg-node here, "
     "give it an empty stateDir, and join again",
-    joins="this daemon returns when the other is gone; if the other stays for a minute, this machine joins as a new "
-    "member with its configured token",
-    admin="this daemon returns when the other is gone; it has an admin's key or the root key, so it never becomes a "
+    joins="this daemon resumes when the other stops; if the other keeps running for a minute, this machine joins as "
+    "a new member with its configured token",
+    admin="this daemon resumes when the other stops; it has an admin's key or the root key, so it never becomes a "
     "new member by itself: stop one of the two, and move its stateDir to a safe place",
 )
 DOUBLE_COUNTER = ProblemKind(
@@ -100,8 +100,8 @@ FALSELY_ACCUSED = ProblemKind(
     "falsely-accused",
     Gravity.PROBLEM,
     "A member keeps reporting that the node has failed.",
-    "they wait for this node's answer before they believe it again; check the network between the two, and if its "
-    "program may have been changed, have an admin evict it",
+    "other members now verify its reports first; check the network between the two, and if it may be compromised, "
+    "have an admin evict it",
 )
 AUTHORITY_KEPT = ProblemKind(
     "authority-kept",
@@ -125,7 +125,7 @@ RULES_CONFLICT = ProblemKind(
     "rules-conflict",
     Gravity.PROBLEM,
     "Two admins have changed the access rules concurrently, and one change is lost.",
-    "see them with `smeg-cli rules show {mesh} --lost`; then apply the rules that should count",
+    "see them with `smeg-cli rules show {mesh} --lost`; then apply the rules that you want to keep",
 )
 ADMIN_KEY_ONLY_HERE = ProblemKind(
     "admin-key-only-here",
@@ -155,7 +155,7 @@ PAST_IS_KEPT = ProblemKind(
     "past-is-kept",
     Gravity.NOTE,
     "Former ephemeral members cannot be garbage-collected, because a member runs an older version.",
-    "upgrade smeg-node there, or remove dead members with `smeg-cli forget`",
+    "upgrade smeg-node there, or remove offline members with `smeg-cli forget`",
 )
 OLDER_VERSION = ProblemKind(
     "older-version",

@@ -15,7 +15,7 @@ DEVICE_DNS_UNUSABLE = ProblemKind(
     "device-dns-unusable",
     Gravity.PROBLEM,
     "The node cannot answer the DNS queries of its devices.",
-    port="`ss -lntup 'sport = {port}'` shows which program has that port",
+    port="`ss -lntup 'sport = {port}'` shows which process has that port",
     server="start that server and let it answer this host, or change `deviceDns` and run `smeg-cli reload`",
     explains=(),
     **NFT_REMEDIES,
@@ -24,7 +24,7 @@ CONTAINER_DNS_UNUSABLE = ProblemKind(
     "container-dns-unusable",
     Gravity.PROBLEM,
     "The node cannot answer the DNS queries of the host's containers.",
-    port="`ss -lntup 'sport = {port}'` shows which program has that port",
+    port="`ss -lntup 'sport = {port}'` shows which process has that port",
     explains=(),
     **NFT_REMEDIES,
 )
@@ -32,8 +32,8 @@ CONTAINERS_NO_RESOLVER = ProblemKind(
     "containers-no-resolver",
     Gravity.NOTE,
     "The host's DNS servers do not resolve the queries that the daemon forwards for containers.",
-    "check that this host finds public names; if its DNS server is a container, give that container other upstream "
-    "servers than {address}",
+    "check that this host resolves public names; if its DNS server is a container, give that container other "
+    "upstream servers than {address}",
 )
 RESOLVED_UNTOLD = ProblemKind(
     "resolved-untold",
@@ -60,13 +60,13 @@ ALIAS_TAKEN = ProblemKind(
     "alias-taken",
     Gravity.PROBLEM,
     "The node's alias resolves to another member.",
-    "the name leads there; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
+    "the name resolves to that member; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
 )
 NAME_TAKEN = ProblemKind(
     "name-taken",
     Gravity.PROBLEM,
     "The node's name is the alias of another member.",
-    "the name leads there; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
+    "the name resolves to that member; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
 )
 RECORD_FULL = ProblemKind(
     "record-full",
@@ -84,31 +84,31 @@ ALIAS_SHARED = ProblemKind(
     "alias-shared",
     Gravity.NOTE,
     "Another online ephemeral member from the same token has the node's alias.",
-    "this is normal during a deployment; when one of them ends, the alias leads to the other",
+    "this is normal during a deployment; when one of them stops, the alias resolves to the other",
 )
 NAME_GIVEN = ProblemKind(
     "name-given",
     Gravity.NOTE,
     "An admin's DNS record points the node's name or alias at another machine.",
-    "`smeg-cli name list` shows where it leads; give this node another name or alias",
+    "`smeg-cli name list` shows its target; give this node another name or alias",
 )
 NAMES_CONFLICT = ProblemKind(
     "names-conflict",
     Gravity.NOTE,
     "Two admins have changed a DNS record concurrently. A removal wins, and otherwise the later change.",
-    "`smeg-cli name list` shows what counts; repeat the command that you want to keep",
+    "`smeg-cli name list` shows the records in force; repeat the command that you want to keep",
 )
 NAMES_UNREADABLE = ProblemKind(
     "names-unreadable",
     Gravity.NOTE,
     "An admin has signed DNS records that the node cannot read.",
-    "upgrade smegmesh here; a change of names on this node would discard them",
+    "upgrade smegmesh here; changing DNS records on this node would discard them",
 )
 NAMES_NOT_ACCEPTED = ProblemKind(
     "names-not-accepted",
     Gravity.NOTE,
     "A mesh has DNS records in a custom domain that the host has not accepted.",
-    "if the admins of {mesh} may decide where these names lead, run `smeg-cli name accept {mesh} {domain}`",
+    "if you trust the admins of {mesh} with this domain, run `smeg-cli name accept {mesh} {domain}`",
 )
 NAMES_NEED_DNS = ProblemKind(
     "names-need-dns",
@@ -121,14 +121,14 @@ OFFICE_DNS_SILENT = ProblemKind(
     "office-dns-silent",
     Gravity.NOTE,
     "The DNS server of a forwarded domain has not answered for 30 s, although the mesh has a route to it.",
-    "check that the server runs, and that the rules and its firewall allow port {port}; a Pi-hole ignores members by "
-    "default (choose 'Permit all origins'), and so does a dnsmasq that is limited to other interfaces",
+    "check that the server runs, and that the access rules and its firewall allow port {port}; a Pi-hole ignores "
+    "members by default (choose 'Permit all origins'), and so does a dnsmasq that is limited to other interfaces",
 )
 NAMES_NOT_FOUND = ProblemKind(
     "names-not-found",
     Gravity.NOTE,
     "The daemon has looked up one of its names through the host's resolver, and did not get the right address.",
-    "`smeg-cli manual dns` shows how to make the resolver ask for each domain; single names also work with `hostsFile`",
+    "`smeg-cli manual dns` shows how to set up split DNS for each domain; single names also work with `hostsFile`",
     files="add `files` at the beginning of that line",
     dns="add `dns` to that line",
     dropped="let the resolver accept private and unsigned answers for these domains, as `smeg-cli manual dns` shows",
@@ -139,7 +139,7 @@ UPSTREAM_UNUSABLE = ProblemKind(
     "upstream-unusable",
     Gravity.NOTE,
     "In the last five minutes, a query in an accepted domain could not be forwarded upstream.",
-    "if you need the public names there, accept narrower domains, or set dnsUpstream to a server that may be asked "
+    "if you need the public names there, accept narrower domains, or set dnsUpstream to a server that may be queried "
     "without TLS; `smeg-cli name list` shows the accepted domains",
     silent="set dnsUpstream to a server that answers, and that does not send the accepted domains back to smeg-node",
 )

@@ -51,11 +51,11 @@ class FaultyExits:
     def problems(self, used: Collection[NodeKey]) -> Iterator[Problem]:
         for node in sorted(self.impaired.keys() & used):
             name = self._names[node]
-            yield EXIT_IMPAIRED.problem(f"the exit {name} reports that {self.impaired[node]}", name=name)
+            yield EXIT_IMPAIRED.problem(f"the exit node {name} reports that {self.impaired[node]}", name=name)
         if self.dns_stand_in(used) is None:
             for node in self._without_daemon(used):
                 name = self._names[node]
-                message = f"smeg-node is down on the exit {name}, so DNS queries through that exit get no answer"
+                message = f"smeg-node is down on the exit node {name}, so DNS queries through it get no answer"
                 yield EXIT_DAEMON_DOWN.problem(message, name=name)
 
     def _without_daemon(self, used: Collection[NodeKey]) -> list[NodeKey]:

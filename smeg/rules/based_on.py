@@ -8,7 +8,7 @@ from smeg.errors import LocalError
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.standing import Rival, Standing
 
-HINT = "see the present rules with `smeg-cli rules show`, or replace them with `smeg-cli rules apply --replace`"
+HINT = "see the current rules with `smeg-cli rules show`, or replace them with `smeg-cli rules apply --replace`"
 
 
 def objection_to_base(standing: Standing, version: int | None) -> str | None:

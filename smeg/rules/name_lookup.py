@@ -61,7 +61,7 @@ class NameLookup:
             could = " or ".join(map(_exact_name, found))
             if len(signed := [entity for entity in found if entity.id in before]) == 1:
                 found = signed
-                message = f"{name}: could be {could}; it stays {_exact_name(signed[0])}, as in the present rules"
+                message = f"{name}: could be {could}; it stays {_exact_name(signed[0])}, as in the current rules"
                 self.warnings.append((line, message))
             else:
                 self.mistakes.append((line, f"{name}: could be {could}; expected one of these"))

@@ -146,7 +146,7 @@ class Reading(YamlReader):
             expected = "a rule with `from: mesh:NAME` in the rules of that mesh"
             self.add_mistake(entries["to"][0], "to", "is another mesh", expected)
         if INTERNET in sources:
-            mistake = "is internet, and nobody there reaches a mesh"
+            mistake = "is internet, which cannot connect to a mesh"
             self.add_mistake(entries["from"][0], "from", mistake, "members, groups or networks")
         services = EVERYTHING
         if "ports" in entries:
@@ -186,7 +186,7 @@ class Reading(YamlReader):
             if is_ready:
                 depths[name] = 1 + max((depths.get(each, 0) for each in groups[name]), default=0)
                 if depths[name] == MAX_DEPTH + 1:
-                    too_deep = f"has groups inside each other, more than {MAX_DEPTH} deep"
+                    too_deep = f"has groups nested more than {MAX_DEPTH} deep"
                     self.objections.append((line, f"groups.{name}: {too_deep}; expected fewer levels"))
             elif name not in depths:
                 depths[name] = 0
@@ -220,7 +220,7 @@ class Reading(YamlReader):
             return []
         line, node = entries[name]
         if not isinstance(node, SequenceNode):
-            self.add_mistake(line, name, "is no list", "a `-` before each entry")
+            self.add_mistake(line, name, "is not a list", "a `-` before each entry")
             return []
         if len(node.value) > MAX_RULES:
             self.add_mistake(line, name, f"has {len(node.value)} entries", f"at most {MAX_RULES}")
@@ -296,7 +296,7 @@ def _valid_name(name: str) -> str:
         try:
             return str(ip_network(name))
         except ValueError as error:
-            raise ValueError(f"is no network: {error}") from error
+            raise ValueError(f"is not a network: {error}") from error
     for prefix in PREFIXES:
         if name.lower().startswith(prefix):
             return prefix + label(name[len(prefix) :])

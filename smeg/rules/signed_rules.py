@@ -106,7 +106,7 @@ def unpack(value: bytes) -> SignedRules:
                 return SignedRules(text, ids, end_of_trial(until))
     except (zlib.error, TypeError) as error:
         raise ValueError(str(error)) from error
-    raise ValueError("these are no rules")
+    raise ValueError("these are not access rules")
 
 
 def rules_of(setting: Setting | None) -> SignedRules:
@@ -204,7 +204,7 @@ def _warnings(access: Access, rules: Rules) -> Remarks:
     for rule in rules.allow:
         for name in rule.sources:
             if access.bitmap(name) and not access.bitmap(name) & access.initiators:
-                message = f"{name}: machines there cannot begin connections to members, unless it is shared --both-ways"
+                message = f"{name}: machines there cannot open connections to members, unless it is shared --both-ways"
                 found.append((rule.line, message))
     for name, line in rules.lines.items():
         if name.startswith(("tag:", "site:")) and name not in known:
@@ -212,10 +212,10 @@ def _warnings(access: Access, rules: Rules) -> Remarks:
             found.append((line, f"{name}: nobody has it now{f'; did you mean {near[0]}?' if near else ''}"))
         elif (network := as_network(name)) is not None and not access.bitmap(name) & in_mesh:
             if not has_public(network):
-                found.append((line, f"{name}: no member shares this network now"))
+                found.append((line, f"{name}: no member shares this subnet now"))
             elif name in in_rules:
                 found.append(
-                    (line, f"{name}: no member shares this network now; a rule cannot open a part of the internet")
+                    (line, f"{name}: no member shares this subnet now; a rule cannot open a part of the internet")
                 )
     return found + _tags_in_other_spellings(access, rules)
 

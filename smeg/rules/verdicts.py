@@ -149,14 +149,14 @@ class Judge:
         if reason := _reason_to_pass(one, other):
             return Verdict(True, EVERYTHING, reason=reason)
         if not one.can_initiate:
-            return Verdict(False, (), reason="machines there cannot begin connections to members")
+            return Verdict(False, (), reason="machines there cannot open connections to members")
         found = self._by_rules(source, destination, services)
         if one.kind is Kind.PHONE and other.kind is Kind.INTERNET and found.allowed and not one.has_default_route:
             return replace(found, note="the file of this device has no route to the internet; that needs --exit")
         if one.kind is Kind.PHONE and other.kind is Kind.MEMBER and one.via & other.via:
             found = replace(found, reached=united((*found.reached, *DNS)))
             if not found.allowed and services != EVERYTHING and shared(services, DNS):
-                return replace(found, allowed=True, reason="a phone may always ask its peer for names")
+                return replace(found, allowed=True, reason="a phone may always send DNS queries to its peer")
         return found
 
     def _seen_from(self, source: Entity, destination: End) -> End:
@@ -251,5 +251,5 @@ def _reason_to_pass(source: Entity, destination: Entity) -> str:
         if destination.kind is Kind.PHONE:
             return "a host always reaches its own phones"
         if destination.kind is Kind.NETWORK:
-            return "a host always reaches the networks that it shares"
+            return "a host always reaches the subnets that it shares"
     return ""

@@ -183,7 +183,7 @@ def test_each_fault_is_found(changes: dict[str, Any], text: str, topic: str, sta
 def test_a_network_that_takes_much_larger_packets_is_pointed_out(link: int, text: str, larger: str) -> None:
     (finding,) = [one for one in findings(replace(WELL, link=("eth0", link)), config(text)) if one.topic == "mtu"]
     assert finding.state is State.GOOD
-    assert finding.message.partition("; ")[2].partition("` makes")[0].strip("`") == larger
+    assert finding.message.partition("; ")[2].partition("` raises")[0].strip("`") == larger
     assert not larger or config(larger).mtu + OVERHEAD <= link
 
 
@@ -194,7 +194,7 @@ def firewall(changes: dict[str, Any]) -> list[Finding]:
 def test_a_closed_port_is_named_with_the_command_that_opens_it() -> None:
     closed, good = firewall({"tests": arrivals(tcp=False, udp=True, ping=True), "firewalls": (UFW,)})
     assert closed.message == "packets from athens to TCP port 51800 of this host did not arrive; active here: ufw"
-    assert closed.hint == "let it in with `ufw allow 51800/tcp`"
+    assert closed.hint == "allow it with `ufw allow 51800/tcp`"
     assert good.message == "athens reached UDP port 51820 and smeg-home (pings) of this host"
     (closed, _) = firewall({"tests": arrivals(tcp=False, udp=True, ping=True)})
     assert "router" in closed.hint, "this host has no firewall"
@@ -268,8 +268,8 @@ def test_a_machine_behind_nat_needs_open_ports_if_others_have_to_connect_to_it()
     ("test", "why"),
     [
         (None, "no other member could test"),
-        (MeshTest("smeg-home", 51820, too_old=("athens",)), "athens cannot test whether packets get in, until"),
-        (MeshTest("smeg-home", 51820, unanswered=("athens", "rome")), "athens and rome did not say"),
+        (MeshTest("smeg-home", 51820, too_old=("athens",)), "athens cannot test this host's ports until"),
+        (MeshTest("smeg-home", 51820, unanswered=("athens", "rome")), "athens and rome did not report"),
     ],
 )
 def test_without_a_test_the_active_firewall_and_its_commands_are_named(test: MeshTest | None, why: str) -> None:

@@ -16,7 +16,7 @@ from smeg.relaying.table import MOVE_GRACE, OFFLOAD_PACKETS, Flow
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, B, data
 from tests.relaying.port_bench import Bench
 
-SLOW = Problem("slow-relay", "this host relays slowly")
+SLOW = Problem("slow-relay", "this host relays in userspace")
 
 
 @pytest.fixture
@@ -37,11 +37,11 @@ def status_with(world: World, problems: Iterable[Problem]) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("version", "instead", "code", "words"),
     [
-        (3, Instead.OPEN, "rules-open", "lets in everybody"),
-        (3, Instead.CLOSED, "rules-closed", "lets in nobody"),
+        (3, Instead.OPEN, "rules-open", "allows all members"),
+        (3, Instead.CLOSED, "rules-closed", "blocks all members"),
         (3, Instead.EARLIER_RULES, "rules-outdated", "earlier rules"),
-        (3, Instead.UNKNOWN, "rules-open", "may let in everybody"),
-        (0, Instead.CLOSED, "rules-closed", "lets in nobody"),
+        (3, Instead.UNKNOWN, "rules-open", "may allow all members"),
+        (0, Instead.CLOSED, "rules-closed", "blocks all members"),
     ],
 )
 def test_status_says_whom_the_host_lets_in(world: World, version: int, instead: Instead, code: str, words: str) -> None:

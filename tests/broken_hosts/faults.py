@@ -105,7 +105,7 @@ FAULTS = {
         "far", "echo nameserver 198.18.2.99 >resolv.conf", "DNS server.*198.18.2.99",
         "/etc/resolv.conf", f"echo nameserver {RESOLVER} >resolv.conf", uses_exit=True),
     "another program has the DNS port of the exit": Fault(
-        "far", _TAKE_PORT, "port 5383", "which program", "kill $(cat other.pid)", uses_exit=True, restarts=True),
+        "far", _TAKE_PORT, "port 5383", "which process", "kill $(cat other.pid)", uses_exit=True, restarts=True),
     "the only resolver has a link-local address": Fault(
         "laptop", "echo nameserver fe80::1%eth0 >resolv.conf", "fe80::1",
         "/etc/resolv.conf", f"echo nameserver {RESOLVER} >resolv.conf", uses_exit=True),

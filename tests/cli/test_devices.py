@@ -293,7 +293,7 @@ def test_the_list_says_which_devices_need_a_new_file_and_why(tmp_path: Path) -> 
         renew_after("172.20.0.0/16")
         one.configure(role="peer", dnsZone="internal")
         one.ask("reload")
-        renew_after("names now end in home.internal")
+        renew_after("the DNS domain is now home.internal")
         one.configure(role="peer", dnsZone="internal", publicEndpoint=fresh_address(), gossipAddress=one.address)
         one.ask("reload")
         renew_after(f"one is no longer at {one.address}", "--spare", "two")

@@ -82,7 +82,7 @@ def test_hosts_behind_the_router_become_clients_and_go_on_talking(home: Home) ->
         ping.wait_for_answers()
         ping.stop()
     members = home.server.members(MESH)
-    assert members["c1"]["role_reason"] == "others cannot dial it"
+    assert members["c1"]["role_reason"] == "it is behind NAT or a firewall"
 
 
 def test_they_talk_directly_and_go_on_without_a_way_out(home: Home) -> None:
@@ -106,7 +106,9 @@ def test_one_of_them_lets_a_phone_connect_to_it(home: Home) -> None:
     one = home.inner[0]
     one.cli_in_process("export", MESH, "--static", "phone")
     wait_for("it is a peer for that", lambda: home.roles(home.server)[1] == "peer", 30)
-    assert one.members(MESH)[one.name]["role_reason"] == "devices connect to it, although other members cannot dial it"
+    assert one.members(MESH)[one.name]["role_reason"] == (
+        "devices connect to it, although other members cannot connect to it"
+    )
     wait_for("the others reach it", lambda: all(node.pings(one.address(MESH)) for node in home.inner[1:]), 60)
 
 

@@ -106,7 +106,7 @@ def test_a_new_mesh_takes_the_next_port_when_one_is_in_use(founder: Node, node: 
     wait_for("each has a port", lambda: [listen_port(node, mesh) for mesh in ("paris", "second")] == ports, 10)
     wait_for("it is healthy", lambda: node.call("status")["healthy"], 10)
     notes = [each for each in node.call("status")["notes"] if each["code"] == "port-taken"]
-    assert notes[0]["message"] == "another program uses UDP port 51820, so paris uses port 51821"
+    assert notes[0]["message"] == "another process uses UDP port 51820, so paris uses port 51821"
 
     # Each mesh keeps its port. While another program uses that port, the mesh takes another one and publishes it.
     # Later it returns to its own port.

@@ -157,7 +157,7 @@ def test_large_packets_arrive_over_a_link_with_a_smaller_mtu_and_by_tcp_if_it_is
         rows = one.members(MESH)["two"], two.members(MESH)["one"]
         return {(row["path"], row.get("reason", "")) for row in rows}
 
-    wait_for("both ends say why", lambda: reasons() == {("tcp", "only small packets get through by UDP")}, 30)
+    wait_for("both ends say why", lambda: reasons() == {("tcp", "the path MTU for UDP is too small")}, 30)
     set_mtu(pair, WIDE)
     wait_for("their tunnel is used again", lambda: is_direct(one) and is_direct(two), 60)
     wait_for("large packets arrive", lambda: packet_arrives(one, two, LARGE), 10)

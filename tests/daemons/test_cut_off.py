@@ -190,9 +190,9 @@ def test_a_server_with_a_new_address_is_found_by_a_new_code_once_its_port_is_ope
     home.join()
     sh(home.server, f"ip address flush dev eth0; ip address add {NEW_ADDRESS}/24 dev eth0")
     sh(home.server, f"ip route add default via {ROUTER}")
-    home.hint_for(f"know this node at {SERVER}, where it no longer is", "server")
+    home.hint_for(f"know this node's old address, {SERVER}", "server")
     sh(home.server, "smeg-cli service restart")
-    assert "`smeg-cli up`" in home.hint_for(f"know this node at {SERVER}, where it no longer is", "server")
+    assert "`smeg-cli up`" in home.hint_for(f"know this node's old address, {SERVER}", "server")
     command = home.invitation()
     with firewall(home.server, "input", "tcp dport 51820 drop"):
         mistaken = command.replace(NEW_ADDRESS, SERVER)

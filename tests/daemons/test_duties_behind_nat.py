@@ -41,7 +41,7 @@ def test_a_laptop_has_a_direct_path_to_a_bridge_behind_nat_even_after_that_has_m
         server, laptop = node_on(world, world.host("server")), node_on(world, hotel.host)
         bridge = node_on(world, office.host, advertiseRoutes=True)
         start_mesh([server, bridge, laptop], MESH)
-        reason = "it forwards packets for others, although other members cannot dial it"
+        reason = "it forwards packets for others, although other members cannot connect to it"
         wait_for_value("the reason for the role", lambda: bridge.members(MESH)[bridge.name]["role_reason"], reason, 60)
         wait_for("the laptop is a client", lambda: server.members(MESH)[laptop.name]["role"] == "client", 60)
 

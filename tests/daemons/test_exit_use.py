@@ -105,7 +105,7 @@ def test_the_exit_answers_again_after_a_restart_and_with_a_new_interface(hosts: 
 
 @pytest.mark.parametrize(
     ("allowed", "words"),
-    [("to: exit", "forbid this node the internet"), ("to: internet, ports: https", "no DNS queries")],
+    [("to: exit", "deny this node internet access"), ("to: internet, ports: https", "deny this node DNS queries")],
 )
 def test_rules_that_keep_the_user_out_are_named(hosts: Hosts, allowed: str, words: str) -> None:
     def apply(rule: str) -> None:

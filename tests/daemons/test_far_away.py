@@ -33,12 +33,12 @@ def test_a_far_host_joins_stays_a_peer_and_is_reached_directly() -> None:
         far.call("join-mesh", token=one.call("invite", mesh=MESH)["token"])
 
         def found() -> bool:
-            return bool(far.members(MESH)["far"].get("role_reason") == "others can dial it")
+            return bool(far.members(MESH)["far"].get("role_reason") == "it accepts incoming connections")
 
         def direct() -> bool:
             return [node.members(MESH)["far"]["path"] for node in (one, other)] == ["direct"] * 2
 
-        wait_for("it knows that others can dial it", found, 60)
+        wait_for("it knows that it accepts incoming connections", found, 60)
         wait_for("the tunnels answer", direct, 60)
         address = one.address(MESH)
         wait_for("it pings", lambda: far.host.run(["ping", "-c1", "-W4", address], check=False).returncode == 0, 20)

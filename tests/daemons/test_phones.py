@@ -154,7 +154,7 @@ def test_a_network_that_a_file_does_not_cover_is_named_on_any_member_and_is_in_t
 
     assert reasons() == {"phone": [], "tablet": []}
     places.gate.cli("share", "192.168.1.0/24", "--site", "office", "--as", "172.21.5.0/24")
-    expected = {"phone": [], "tablet": ["its file does not lead to 172.21.5.0/24"]}
+    expected = {"phone": [], "tablet": ["its file has no route to 172.21.5.0/24"]}
     wait_for_value("the reasons", reasons, expected, 20)
     wait_for("its peer knows", lambda: "172.21.5.0/24" in str(places.first.call("shares")), 20)
     places.first.cli_in_process("device", "remove", MESH, "tablet")

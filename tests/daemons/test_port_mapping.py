@@ -41,7 +41,9 @@ def test_nodes_behind_a_router_have_it_open_ports_and_are_peers(protocol: str) -
         start_mesh([peer, *inner], MESH)
 
         def dialled() -> bool:
-            return all(node.members(MESH)[node.name]["role_reason"] == "others can dial it" for node in inner)
+            return all(
+                node.members(MESH)[node.name]["role_reason"] == "it accepts incoming connections" for node in inner
+            )
 
         wait_for("others can dial both", dialled, 60)
         wait_for("the peer reaches both", lambda: all(peer.pings(node.address(MESH)) for node in inner), 30)

@@ -22,7 +22,7 @@ def test_the_admin_is_refused_if_it_can_know_and_otherwise_the_node_is_told(tmp_
         # The second name has to wait for its record.
         for name in ("first", "wiki"):
             admin.ask("rename", name=name)
-        with pytest.raises(LocalError, match="wiki already leads to"):
+        with pytest.raises(LocalError, match="wiki already resolves to"):
             admin.ask("add-name", mesh="home", name="wiki", target="member")
 
         member.stop()

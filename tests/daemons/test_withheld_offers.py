@@ -76,7 +76,7 @@ def test_rules_apply_fails_if_this_host_cannot_load_them(office: Office) -> None
     for _ in ("new rules", "the same again"):
         failed = apply("allow: [{from: gate}]")
         assert failed.exit_code == 3
-        assert "still lets in those whom earlier rules allowed" in failed.stderr
+        assert "still enforces earlier rules" in failed.stderr
         assert "in force" not in failed.stderr
     office.broken.unlink()
     assert apply("allow: [{from: away}]").exit_code == 0

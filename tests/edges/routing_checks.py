@@ -135,7 +135,7 @@ def rules_for_certain_senders_are_named_and_the_printed_command_helps(folder: Pa
         sh("ip rule add priority 1000 from 192.168.1.0/24 to 198.0.0.0/8 table 7")
         assert problems(keeper, with_exit) == [], "the rules for the exit come first"
         sh("ip rule add priority 9 from 192.168.1.0/24 to 198.0.0.0/8 table 7")
-        assert "for the internet by IPv4 go to wan2" in problems(keeper, with_exit)[0].message
+        assert "for the internet over IPv4 go to wan2" in problems(keeper, with_exit)[0].message
 
 
 def a_wrong_answer_counts_only_if_it_outlasts_fresh_readings_of_the_host(folder: Path) -> None:

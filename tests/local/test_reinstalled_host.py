@@ -41,7 +41,7 @@ def test_its_alias_is_free_when_the_old_node_is_evicted_and_the_error_says_so(wo
     dead = node_id(old.key)[:12]
     problem = refusal(new, "put-alias", alias="db")
     assert problem.code == "alias-taken"
-    assert "dead" in problem.message
+    assert "offline" in problem.message
     assert f"smeg-cli evict {MESH} {dead}" in problem.hint
     admin.ask("evict", mesh=MESH, node=dead)
     assert world.run(5.0, lambda: len(states(new)) == 2)

@@ -46,7 +46,7 @@ def test_a_short_name_keeps_its_meaning_and_up_and_status_give_the_long_one(rele
         assert meaning(three, "one") == "mesh"
         three.run(ping("one"))
         said = two.run(invitation(one))
-        assert re.search("the short names? one.* not lead to the member.*: use one.home.smeg", said), said
+        assert re.search("the short names? one.* not resolve to the member.*: use one.home.smeg", said), said
         assert meaning(two, "one") == one.address
         two.run(ping(one))
 

@@ -56,7 +56,7 @@ def test_full_peers_give_addresses_that_differ_from_all_others_and_from_old_file
 def test_a_peer_of_a_large_mesh_takes_a_number_that_others_could_give_but_none_that_is_taken() -> None:
     taken = [device(b"%d" % each, NETWORK[each]) for each in numbers_of(PEER) - {NUMBER}]
     assert choose_address(MESH, NETWORK, PEER, [RIVAL], taken, 7) == NETWORK[NUMBER]
-    with pytest.raises(LocalError, match="all IPv4 addresses"):
+    with pytest.raises(LocalError, match="no IPv4 address left"):
         choose_address(MESH, NETWORK, PEER, [], [*taken, device(b"last", NETWORK[NUMBER])], 7)
 
 

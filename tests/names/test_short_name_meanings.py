@@ -125,7 +125,7 @@ def test_notes_give_the_long_names_except_that_of_this_node() -> None:
     decided = ShortNamesDecided("hosts", clashes, Problem("store-failed", "the disk is full", "free some space"))
     hides, taken, unsaved = short_name_notes(decided, "me")
     assert hides.message.startswith("the short name db still leads to db.home.smeg")
-    assert taken.message.startswith("the short name one does not lead to the member")
+    assert taken.message.startswith("the short name one does not resolve to the member")
     assert taken.hint == "use one.home.smeg"
     assert unsaved.message.endswith("the disk is full")
     assert long_names(clashes) == ["me.home.smeg", "one.home.smeg"]

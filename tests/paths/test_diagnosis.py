@@ -148,7 +148,7 @@ def test_a_host_that_reaches_nobody_by_udp_names_the_direction_and_no_port():
 def test_no_port_is_named_for_a_peer_in_another_address_family():
     stage = started_stage({"open": 1, "old": 1, "new": 1}, seed=0)
     assert talk(stage, [("new-1", "old-1")], 20.0) == []
-    assert "no endpoint of old-1 is known that this host can reach" in said(stage, "new-1", "old-1")[0]
+    assert "old-1 has no known endpoint in an address family" in said(stage, "new-1", "old-1")[0]
 
 
 def test_nothing_is_claimed_about_an_older_member(monkeypatch: pytest.MonkeyPatch):

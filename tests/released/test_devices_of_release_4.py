@@ -29,7 +29,7 @@ def test_an_old_file_is_not_outdated_by_a_share_and_an_old_spare_follows_all_cha
 
     first.ask("device", "add", "tablet")
     first.ask("share", "192.168.1.0/24")
-    wait_for_value("the reasons", reasons, {"phone": [], "tablet": ["its file does not lead to 192.168.1.0/24"]}, 20)
+    wait_for_value("the reasons", reasons, {"phone": [], "tablet": ["its file has no route to 192.168.1.0/24"]}, 20)
 
     phone, address = Phone(world), spare.call("list-meshes")["meshes"][0]["address"]
     phone.up(made["spare_configuration"])

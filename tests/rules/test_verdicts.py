@@ -108,7 +108,7 @@ def test_a_private_network_that_nobody_shares_is_tested_as_if_somebody_did() -> 
 def test_a_test_about_everybody_warns_of_a_pair_that_no_rule_can_part() -> None:
     found = checked([], {"from": "all", "to": "site:office", "reach": False})
     assert not found.mistakes
-    assert any("web to 192.168.1.0/24" in each and "networks that it shares" in each for _, each in found.warnings)
+    assert any("web to 192.168.1.0/24" in each and "subnets that it shares" in each for _, each in found.warnings)
 
 
 def test_of_two_sites_with_the_same_addresses_each_member_there_reaches_its_own() -> None:

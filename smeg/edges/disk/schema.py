@@ -56,5 +56,5 @@ def refuse_newer(path: Path, version: int, known: int) -> LocalError:
     older = max((int(match[1]) for match in copies if match is not None and int(match[1]) <= known), default=None)
     if older is not None:
         old, new, log = (shlex.quote(str(beside(path, suffix))) for suffix in (f".version-{older}", "", "-wal"))
-        hint += f"; or go back to the copy from before the upgrade: `rm -f {log} && mv {old} {new}`"
+        hint += f"; or roll back to the copy from before the upgrade: `rm -f {log} && mv {old} {new}`"
     return LocalError("database-newer", message, hint)

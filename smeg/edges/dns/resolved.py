@@ -239,7 +239,7 @@ def _commands(link: _Link, server: str) -> list[list[str]]:
 
 
 def _failure(interface: str, error: str) -> Problem:
-    message = f"cannot make systemd-resolved ask this node for names ({interface}): {error}"
+    message = f"cannot register this node's DNS server with systemd-resolved ({interface}): {error}"
     return RESOLVED_UNTOLD.problem(message)
 
 

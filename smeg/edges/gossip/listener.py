@@ -170,7 +170,7 @@ class Listener:
         ends_at = self.connections.flooded_at + SILENT_FLOOD_SHOWN_FOR
         if self._flood is None and schedule.now < ends_at:
             source = self.connections.flooded_by
-            message = f"{source} holds many connections to port {self.port} and says nothing on them"
+            message = f"{source} holds many idle connections to port {self.port}"
             self._flood = SILENT_CONNECTIONS.problem(message)
         if self._flood is not None and schedule.is_due(ends_at):
             self._flood = None
@@ -178,7 +178,7 @@ class Listener:
     def _check_room(self, schedule: Schedule) -> None:
         ends_at, room = self.connections.full_at + SILENT_FLOOD_SHOWN_FOR, self._limits.max_inbound
         if self._full is None and schedule.now < ends_at:
-            message = f"nodes are turned away at port {self.port}, because there is room for only {room} connections"
+            message = f"nodes are refused at port {self.port}, because the limit of {room} connections is reached"
             remedy = "files" if room < Limits().max_inbound else USUAL
             self._full = CONNECTIONS_FULL.problem(message, remedy, limit=OPEN_FILES)
         if self._full is not None and schedule.is_due(ends_at):
@@ -202,7 +202,7 @@ def _literal(address: str) -> str:
 def _explained(error: zmq.ZMQError, address: str, port: int) -> LocalError:
     match error.errno:
         case errno.EADDRINUSE:
-            return PORT_IN_USE.error(f"another program uses port {port} at {address}", "gossip", port=port)
+            return PORT_IN_USE.error(f"another process uses port {port} at {address}", "gossip", port=port)
         case errno.EADDRNOTAVAIL | errno.ENODEV:
             return ADDRESS_NOT_HERE.error(f"{address} is not an address of this machine")
         case errno.EACCES:

@@ -94,8 +94,8 @@ def _load(table: bytes) -> None:
     # The daemon's user may have written the file, even if the folder is root's now.
     error = "the saved table includes other files" if "include" in text else ""
     if error := error or run(["nft", "-f", "-"], text, TIMEOUT_SECONDS).error:
-        hint = "to go on without the exit, run `smeg-cli exit off`"
-        raise LocalError("block-failed", f"cannot block the traffic that bypasses the exit: {error}", hint)
+        hint = "to continue without the exit node, run `smeg-cli exit off`"
+        raise LocalError("block-failed", f"cannot turn on the kill switch: {error}", hint)
 
 
 def _read(file: Path) -> bytes | None:

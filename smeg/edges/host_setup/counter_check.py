@@ -23,7 +23,7 @@ from smeg.schedule import Schedule
 
 BUSY_SECONDS, IDLE_SECONDS = 2.5, 10.0
 """The time between two readings: while there is traffic, and otherwise."""
-_NO_INTERNET = EXIT_NO_INTERNET.problem("the users of this exit get no answer from the internet")
+_NO_INTERNET = EXIT_NO_INTERNET.problem("the users of this exit node get no answer from the internet")
 # From linux/netlink.h and linux/netfilter/nf_tables.h.
 _NETLINK_NETFILTER = 12
 _FAMILY_INET = bytes([1, 0, 0, 0])
@@ -96,7 +96,7 @@ class CounterCheck:
 
 def _list_counters() -> list[bytes]:
     """The attributes of each counter. Raises `LocalError`."""
-    with explained("read the counters of nftables", "the kernel"), closing(Netlink(_NETLINK_NETFILTER)) as kernel:
+    with explained("read the nftables counters", "the kernel"), closing(Netlink(_NETLINK_NETFILTER)) as kernel:
         answers = kernel.request(_GET_OBJECT, DUMP, _FAMILY_INET + text_attribute(_TABLE_OF_OBJECT, TABLE))
     return [bytes(answer[HEADER_BYTES + len(_FAMILY_INET) :]) for answer in answers]
 

@@ -116,7 +116,7 @@ def stop_keeping_in(folder: Path) -> None:
         with closing(tables.Tables()) as own:
             error = own.ensure_packet_path(None, ())
     if error and tables.keeps_in():
-        raise EXIT_STAYS.error(f"the firewall rules of the exit stay: {error}", "root")
+        raise EXIT_STAYS.error(f"the kill switch could not be removed: {error}", "root")
     remove_file(folder / BOOT_FILE)
     with closing(RouteSocket()) as ip:
         HostRouting(ip).remove_exit()

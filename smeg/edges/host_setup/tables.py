@@ -139,7 +139,7 @@ def keeps_in() -> bool:
 def remove_exit_chains() -> str:
     """Let traffic leave directly, and leave the rest of the packet path as it is. Raises `LocalError` if the kernel
     does not say which chains there are."""
-    with explained("read the tables of nftables", "the kernel"):
+    with explained("read the nftables tables", "the kernel"):
         named = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if has_chain(TABLE, name)]
         has_earlier_table = has_chain(_EXIT_OF_RELEASE_3, "last")
     commands = [f"{verb} {each}\n" for verb in ("flush", "delete") for each in named]

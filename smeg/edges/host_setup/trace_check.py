@@ -21,7 +21,10 @@ def checked_by_kernel(plan: Trace) -> Trace:
     try:
         return _checked(plan)
     except (OSError, LocalError) as error:
-        return {**plan, "notes": [*plan["notes"], f"this is only the plan, because the kernel was not asked: {error}"]}
+        return {
+            **plan,
+            "notes": [*plan["notes"], f"this is the expected route; the kernel could not confirm it: {error}"],
+        }
 
 
 def _checked(plan: Trace) -> Trace:

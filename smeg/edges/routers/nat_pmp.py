@@ -25,7 +25,7 @@ _MAPPING_ANSWER = struct.Struct(">HHI")
 _ANSWER_BIT = 0x80
 _UNSUPPORTED = 1, 5
 """Result codes for an unsupported version or opcode."""
-_REFUSALS = {2: "it is not allowed", 3: "it has no connection itself", 4: "it has no more room"}
+_REFUSALS = {2: "it is not allowed", 3: "it has no connection itself", 4: "it is out of resources"}
 
 
 class NatPmp:

@@ -25,7 +25,7 @@ _UNSUPPORTED = 1, 4
 """Result codes for an unsupported version or opcode."""
 _REFUSALS = {
     2: "it is not allowed",
-    8: "it has no more room",
+    8: "it is out of resources",
     10: "this host has too many ports already",
     11: "it cannot provide such a port",
     12: "there is another router in between",

@@ -72,7 +72,9 @@ class PortMappings:
         """Start over if this host is behind another router, or has another address in its network."""
         router = default_router()
         if router is None:
-            raise NO_PORT_MAPPING.error("this host has no default route by IPv4, and so no router to ask for ports")
+            raise NO_PORT_MAPPING.error(
+                "this host has no IPv4 default route, so there is no router to ask for a port mapping"
+            )
         try:
             network = router, own_address(router)
         except OSError as error:
@@ -123,7 +125,7 @@ class PortMappings:
             return
         if refusal is not None:
             raise NO_PORT_MAPPING.error(refusal.problem.message)
-        raise NO_PORT_MAPPING.error("the router does not answer by PCP, NAT-PMP or UPnP")
+        raise NO_PORT_MAPPING.error("the router does not answer PCP, NAT-PMP or UPnP")
 
     def _opened_by(
         self, opener: PortOpener, wanted: Collection[OwnPort], optional: Collection[OwnPort]
@@ -137,7 +139,7 @@ class PortMappings:
                 return None
             if not is_public(opened.endpoint.host):
                 opener.close(port, opened.endpoint.port)
-                message = f"the router has no public address itself, but {opened.endpoint.host}"
+                message = f"the router's external address {opened.endpoint.host} is not public"
                 raise NO_PORT_MAPPING.error(message, "useless")
             mappings[port] = opened
         external = {number: opened.endpoint.port for (_, number), opened in mappings.items()}

@@ -74,7 +74,7 @@ def _fetch_from(code: Code, endpoint: Endpoint, connection: socket.socket) -> st
             return _exchange(connection, Joiner(code.number, code.words), host)
     except (OSError, EOFError) as error:
         message = f"{host} accepted a connection on TCP port {endpoint.port}, but ended the exchange"
-        hint = "try again; if it fails again, see which program has that port there: `ss -ltnp`"
+        hint = "try again; if it fails again, see which process has that port there: `ss -ltnp`"
         raise LocalError("code-unanswered", message, hint) from error
     except RemoteError as error:
         raise LocalError(error.problem.code, f"{host} answered, but {error.problem.message}", _NEW_CODE_HINT) from error

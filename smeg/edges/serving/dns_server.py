@@ -51,7 +51,7 @@ class DnsServer(TcpServer):
             except OSError as error:
                 self._udp.close()
                 if not attempts_left:
-                    message = f"cannot serve names at {address} port {port}: {error.strerror}"
+                    message = f"cannot serve DNS at {address} port {port}: {error.strerror}"
                     raise DNS_UNUSABLE.error(message) from error
         self._epoll.register(self._udp, select.EPOLLIN)
 

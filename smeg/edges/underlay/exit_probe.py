@@ -41,11 +41,11 @@ REPEAT_EVERY = 0.25
 """Seconds between two copies of a query. The tunnel may be about to come up."""
 _PORT = 53
 _MAX_ANSWER = 4096
-_SEE_STATUS = "`smeg-cli status` here and on the exit may show why"
+_SEE_STATUS = "`smeg-cli status` here and on the exit node may show why"
 _NO_NAMES = Problem(
     "exit-no-resolver",
-    "no names are found through the exit, because none of its own DNS servers answers",
-    "check the servers in /etc/resolv.conf of the exit",
+    "names do not resolve through the exit node, because none of its DNS servers answers",
+    "check the servers in /etc/resolv.conf on the exit node",
 )
 
 Address = IPv4Address | IPv6Address
@@ -86,12 +86,12 @@ class ExitProbe:
             elif (node := answering_exit(answer)) is None:
                 return target, False
             elif node not in self._exits:
-                raise LocalError(NO_ANSWER, "another exit still gets the traffic of this host", _SEE_STATUS)
+                raise LocalError(NO_ANSWER, "another exit node still gets the traffic of this host", _SEE_STATUS)
         if len(silent) == len(targets):
-            raise LocalError(NO_ANSWER, "nothing is answered through the exit", _SEE_STATUS)
+            raise LocalError(NO_ANSWER, "nothing answers through the exit node", _SEE_STATUS)
         # Among several exits, one of release 3 may get the query of IPv6.
         if silent and (len(self._exits) == 1 or silent[0].address.version == 4):
-            message = f"IPv{silent[0].address.version} is not answered through the exit"
+            message = f"IPv{silent[0].address.version} gets no answer through the exit node"
             raise LocalError(NO_ANSWER, message, _SEE_STATUS)
         return targets[0], True
 
@@ -104,8 +104,8 @@ class ExitProbe:
         if all(self._ask(_Target(server), query_for_exit(), ANSWER_TIMEOUT) is None for server in ways):
             server, way = next(iter(ways.items()))
             message = (
-                f"no names are found: a routing rule of another program sends the queries for this host's DNS server "
-                f"{server} to {way.interface} instead of the exit, and they get no answer"
+                "names do not resolve: a routing rule of another program sends the queries for this host's DNS "
+                f"server {server} to {way.interface} instead of the exit node, and they get no answer"
             )
             raise EXIT_DIVERTED.error(message, "dns", interface=way.interface)
 
@@ -137,9 +137,9 @@ def _through_mesh(address: Address) -> _Target:
     """Raises `LocalError` if packets for the exit would not go into a mesh."""
     way, family = way_to(address, EXIT_MARK), f"IPv{address.version}"
     if way is None:
-        raise LocalError(NO_ANSWER, f"this host has no route to the exit for {family}", _SEE_STATUS)
+        raise LocalError(NO_ANSWER, f"this host has no route to the exit node for {family}", _SEE_STATUS)
     if not way.in_mesh:
-        message = f"the routing rules of this host send {family} to {way.interface} instead of the exit"
+        message = f"the routing rules of this host send {family} to {way.interface} instead of the exit node"
         raise EXIT_DIVERTED.error(message, "rules", family=address.version)
     return _Target(address, way.interface)
 

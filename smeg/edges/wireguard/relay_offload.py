@@ -31,7 +31,7 @@ from smeg.relaying.table import Flow
 
 _SESSION_IN_KEYS = (1, 0, 6)
 """The oldest nftables that is known to take raw bytes of a packet as part of a key. Some older ones crash on that."""
-_SLOW = "this host relays slowly, in smeg-node instead of the kernel"
+_SLOW = "this host relays in userspace, which is slower than in the kernel"
 _LOOPBACK = 1
 """The index of the link `lo`."""
 

@@ -112,7 +112,7 @@ class RouteSocket:
     def create_link(self, name: str, kind: str) -> Link:
         """The new interface is down. The error code is `no-backend` if the kernel does not know the kind."""
         link = message(ifinfmsg, IFLA_IFNAME=name, IFLA_LINKINFO={"attrs": [("IFLA_INFO_KIND", kind)]})
-        with explained(f"make a {kind} interface", name, {errno.EOPNOTSUPP: "no-backend"}):
+        with explained(f"create a {kind} interface", name, {errno.EOPNOTSUPP: "no-backend"}):
             self._request(rtnl.RTM_NEWLINK, CREATE, link)
         return self.link(name)
 

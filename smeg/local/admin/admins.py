@@ -175,7 +175,9 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
 def use_root_key(context: MeshContext, arguments: UsingRoot) -> Change[RootKeyMoved]:
     root, stored = _parse_key(arguments["root"]), context.saving.stored
     if node_key(root) != stored.root:
-        raise LocalError("wrong-root", f"this is not the root key of {stored.name}", "give the file of that mesh")
+        raise LocalError(
+            "wrong-root", f"this is not the root key of {stored.name}", "give the root key file of that mesh"
+        )
     return set_root_key(context, root)
 
 

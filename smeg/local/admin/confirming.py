@@ -68,7 +68,10 @@ class Confirming(Behaviour):
         members = [quarantined[node] for node in sorted(quarantined)]
         names = ", ".join(f"{member.record.name} {node_id(member.key)[:12]}" for member in members[:5])
         more = f" and {len(members) - 5} more" if len(members) > 5 else ""
-        message = f"a token of {self._directory.mesh_name} was used too often, so these get no traffic: {names}{more}"
+        message = (
+            f"a token of {self._directory.mesh_name} was used too often, so these members are quarantined: "
+            f"{names}{more}"
+        )
         return [TOKEN_OVERDRAWN.problem(message, mesh=self._directory.mesh_name, node=node_id(members[0].key)[:12])]
 
     def _confirm(self, nodes: set[NodeKey]) -> None:

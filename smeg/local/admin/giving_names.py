@@ -55,7 +55,7 @@ class NameGiver:
         if name.is_outside and name.is_exact and "." not in name.base:
             raise LocalError("bad-argument", f"{name.key} is a top-level domain", "leave out the dot")
         if name.is_outside and name.is_exact and name.base in endpoint_names([self._directory.members]):
-            message = f"{name.base} is the endpoint of a member, which has to be found without the mesh"
+            message = f"{name.base} is the endpoint of a member, which must resolve without the mesh"
             raise LocalError("name-taken", message, "choose another name")
         change, zone = self._give(name, arguments), _zones(arguments)["zone"]
         assert change.answer is not None
@@ -88,7 +88,7 @@ class NameGiver:
         # A forwarded domain may have a single label, such as `lan`.
         known = [decisions[each] for each in (key, f"{key}.") if each in decisions and (each == key or "." not in key)]
         if not known:
-            message = f"no admin has given the name {self._full_name(key, arguments)}"
+            message = f"there is no DNS record {self._full_name(key, arguments)}"
             raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
         return self._decide(min(known, key=lambda each: each.name is None).key, None, arguments)
 
@@ -117,7 +117,7 @@ class NameGiver:
             self._check_is_unused(name.key)
             _check_limits(GivenNames([*present.values(), name]))
         elif present[name.key] != name and not arguments.get("replace"):
-            message = f"{self._full_name(name.key, arguments)} already leads elsewhere"
+            message = f"{self._full_name(name.key, arguments)} already has another target"
             raise LocalError("name-taken", message, "to change its target, add --replace")
         return self._decide(name.key, name, arguments)
 
@@ -125,15 +125,15 @@ class NameGiver:
         members = self._directory.everybody()
         # After `rename`, the record with the new name may not be signed yet.
         if key == self._context.publishing.writer.wanted.name:
-            raise LocalError("name-taken", f"{key} already leads to the member {key}", "choose another name")
+            raise LocalError("name-taken", f"{key} already resolves to the member {key}", "choose another name")
         for node, member in members.items():
             if key in (node_id(node), *names_of(member)):
-                message = f"{key} already leads to the member {member.record.name}"
+                message = f"{key} already resolves to the member {member.record.name}"
                 raise LocalError("name-taken", message, "choose another name")
         label, _, peer = key.partition(".")
         for serving, device in self._context.facts.devices.values():
             if device.name == label and (key == label or peer in names_of(members[device.first_peer or serving])):
-                raise LocalError("name-taken", f"{key} already leads to a device", "choose another name")
+                raise LocalError("name-taken", f"{key} already resolves to a device", "choose another name")
 
     def _decide(self, key: str, name: GivenName | None, arguments: Mapping[str, object]) -> Change[ChangedName]:
         """A decision that counts already is signed again only to settle a conflict."""
@@ -159,7 +159,7 @@ class NameGiver:
             if len(packed) > LONGEST:
                 packed = pack({its_key: each for its_key, each in decisions.items() if each.name is not None})
             if len(packed) > LONGEST:
-                raise LocalError("too-many-names", f"the names would take more than {LONGEST} bytes", _MAKE_ROOM)
+                raise LocalError("too-many-names", f"the DNS records would take more than {LONGEST} bytes", _MAKE_ROOM)
             return packed
 
         signed = signer.change(self._directory.setting(SETTING), value)
@@ -185,6 +185,6 @@ def _zones(arguments: Mapping[str, object]) -> HostZones:
 
 def _check_limits(names: GivenNames) -> None:
     if len(names.by_key) > MAX_NAMES:
-        raise LocalError("too-many-names", f"a mesh can have at most {MAX_NAMES} given names", _MAKE_ROOM)
+        raise LocalError("too-many-names", f"a mesh can have at most {MAX_NAMES} DNS records", _MAKE_ROOM)
     if len(names.outside_domains()) > MAX_DOMAINS:
-        raise LocalError("too-many-names", f"a mesh can use at most {MAX_DOMAINS} outside domains", _MAKE_ROOM)
+        raise LocalError("too-many-names", f"a mesh can use at most {MAX_DOMAINS} custom domains", _MAKE_ROOM)

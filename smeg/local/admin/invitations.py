@@ -196,7 +196,10 @@ def _sign_end(context: MeshContext, key: bytes, staying: Collection[NodeKey]) ->
     """The documents that end the invitation with this hash. Of the nodes that have joined with it, only these stay."""
     admin, seed = context.authority.admin()
     if len(staying) > MAX_ADMITTED:
-        message = f"{len(staying)} members have joined by this token; one of more than {MAX_ADMITTED} only expires"
+        message = (
+            f"{len(staying)} members have joined with this token; a token with more than {MAX_ADMITTED} members "
+            "cannot be cancelled, and only expires"
+        )
         raise LocalError("too-many-admitted", message, "evict those who should not be in the mesh")
     token = TokenFacts.of(_invites(context.directory)[key])
     end = seal_invite_end(context.mesh, key, admin.document, seed, staying, context.wall(), token)

@@ -97,7 +97,7 @@ class MeshRules(Behaviour):
         checked = check_proposal(text, entities, meshes, rules_of(self._standing().setting), former)
         if checked.mistakes:
             lines = [f"line {line}: {message}" for line, message in checked.mistakes[:SHOWN_MISTAKES]]
-            raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the present rules stay")
+            raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the current rules stay in force")
         return checked
 
     def _standing(self) -> Standing:
@@ -114,8 +114,8 @@ class MeshRules(Behaviour):
     def _check_no_trial(self, standing: Standing) -> None:
         self._authority.admin()  # Raises if this node is no admin.
         if rules_of(standing.setting).until and not self._directory.facts.settings.are_rules_lost:
-            hint = "run `smeg-cli rules undo` to have the former rules back now, or `smeg-cli rules confirm`"
-            raise LocalError("rules-on-trial", "the present rules are only on trial", hint)
+            hint = "run `smeg-cli rules undo` to roll back now, or `smeg-cli rules confirm`"
+            raise LocalError("rules-on-trial", "the current rules are still on trial", hint)
 
     def _sign(
         self, standing: Standing, rules: SignedRules, confirms: Original | None = None, trial_begins: int | None = None

@@ -24,7 +24,7 @@ from smeg.rules.verdicts import Judge
 
 _WITH_PORT = re.compile(r"(\[.*\]|[^:]*):([^:]*)|(.*)#(.*)")
 """`HOST:PORT`, or `HOST#PORT` as in dnsmasq and Pi-hole."""
-_SITES_HINT = "`smeg-cli shares` lists the networks and their sites"
+_SITES_HINT = "`smeg-cli shares` lists the shared subnets and their sites"
 
 
 class TargetFinder:
@@ -46,7 +46,7 @@ class TargetFinder:
         if first == second:
             raise LocalError("bad-argument", "the second server is the same as the first", "leave it out")
         if self._site and self._site not in self._context.facts.sites.names:
-            raise LocalError("bad-argument", f"no network is shared at the site {self._site[:63]}", _SITES_HINT)
+            raise LocalError("bad-argument", f"no subnet is shared at the site {self._site[:63]}", _SITES_HINT)
         # A machine has its own site.
         has_member = any(each is not None and not isinstance(each.host, Machine) for each in (first, second))
         return GivenName(key, first.host, True, Forwarding(first.port, second, self._site if has_member else ""))
@@ -74,12 +74,12 @@ class TargetFinder:
 
     def _machine(self, address: IPv4Address | IPv6Address, site: str) -> Machine:
         if isinstance(address, IPv6Address):
-            hint = "give a member, or the IPv4 address of a machine in a shared network"
+            hint = "give a member, or the IPv4 address of a machine in a shared subnet"
             raise LocalError("bad-argument", f"no member has the address {address}", hint)
         found = [each for each in self._context.facts.sites.machines_at(address) if site in ("", each.site)]
         if not found:
             where = f" at the site {site[:63]}" if site else ""
-            message = f"{address} is the address of no member, and is in no shared network{where} that members reach"
+            message = f"{address} is not a member's address, and is in no shared subnet{where} that members can reach"
             raise LocalError("bad-argument", message, _SITES_HINT)
         if len(found) > 1:
             message = f"several sites have the address {address}: {', '.join(each.site for each in found)}"

@@ -68,7 +68,7 @@ def _rules_with_new_key(context: MeshContext, old: StaticClient, new: StaticClie
     present, after_trial = rules_of(standing.setting), rules_of(standing.without_trials().setting)
     address = overlay_address(context.mesh, old.wireguard)
     if any(IPv6Network(address) in rules.networks() for rules in (present, after_trial)):
-        message = f"nothing was changed: the rules name the address {address}, which ends with the old key"
+        message = f"nothing was changed: the rules name the address {address}, which changes with the key"
         raise LocalError("bad-rules", message, f"write {old.name} instead, with `smeg-cli rules edit`")
     old_id, new_id = wireguard_text(old.wireguard), wireguard_text(new.wireguard)
     if not any(old_id in ids for rules in (present, after_trial) for ids in rules.names.values()):
@@ -78,6 +78,6 @@ def _rules_with_new_key(context: MeshContext, old: StaticClient, new: StaticClie
         raise LocalError("rules-on-trial", message, "run `smeg-cli rules confirm` or `smeg-cli rules undo` first")
     if standing.lost:
         message = f"nothing was changed: the rules name {old.name}, and two admins have changed them at the same time"
-        raise LocalError("bad-rules", message, "settle that conflict first: see `smeg-cli status`")
+        raise LocalError("bad-rules", message, "resolve that conflict first: see `smeg-cli status`")
     names = {name: tuple(new_id if each == old_id else each for each in ids) for name, ids in present.names.items()}
     return replace(present, names=names)

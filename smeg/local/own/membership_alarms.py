@@ -29,7 +29,8 @@ CHECK_INTERVAL = 600.0
 _PROBLEMS = {
     Verdict.EXPIRED: (
         MEMBERSHIP_EXPIRED,
-        "this node's membership of {mesh} has ended: it had a limit, or no other member saw this node for a year",
+        "this node's membership of {mesh} has expired: it had a time limit, or no other member saw this node for a "
+        "year",
     ),
     Verdict.ORPHANED: (
         MEMBERSHIP_ORPHANED,
@@ -42,7 +43,8 @@ _PROBLEMS = {
     ),
     Verdict.QUARANTINED: (
         MEMBERSHIP_QUARANTINED,
-        "the token that this node joined {mesh} with was used too often, so all its users must wait for an admin",
+        "the token that this node joined {mesh} with was used too often, so all nodes that used it are quarantined "
+        "until an admin acts",
     ),
 }
 
@@ -68,9 +70,9 @@ def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, ou
         return MEMBERSHIP_ENDING.problem(f"this node's membership of {mesh} {end}", "limited", mesh=mesh)
     message = f"no admin of {mesh} has renewed the certificate of this node, which {end}"
     if not outdated:
-        return MEMBERSHIP_ENDING.problem(f"{message}; members stay without, but nobody can join", mesh=mesh)
+        return MEMBERSHIP_ENDING.problem(f"{message}; it stays a member, but nobody can join", mesh=mesh)
     names = ", ".join(sorted(outdated)[:5]) + (f" and {len(outdated) - 5} more" if len(outdated) > 5 else "")
-    message += f"; members stay without, but not for older versions, which run on {names}"
+    message += f"; it stays a member, except for the older versions on {names}"
     return MEMBERSHIP_ENDING.problem(message, "outdated", names=names, mesh=mesh)
 
 
@@ -106,7 +108,7 @@ class MembershipAlarms(Behaviour):
         if self.has_left:
             return None
         if self._verdict is Verdict.ENDED:
-            message = f"this node was an ephemeral member of {self._name}, and was away for too long"
+            message = f"this node was an ephemeral member of {self._name}, and was offline for too long"
             return MEMBERSHIP_ENDED.problem(message)
         return EVICTED.problem(f"an admin evicted this node from {self._name}")
 
@@ -131,7 +133,10 @@ class MembershipAlarms(Behaviour):
         if last is None or last - wall >= WARNING_PERIOD:
             return None
         end = _end_text(last, wall)
-        message = f"the certificate of the last admin of {self._name} {end}; members stay, but nobody can join then"
+        message = (
+            f"the certificate of the last admin of {self._name} {end}; after that, members stay connected, but nobody "
+            "can join"
+        )
         return MEMBERSHIP_ENDING.problem(message, "last_admin")
 
     def problems(self) -> list[Problem]:

@@ -157,12 +157,12 @@ class OwnRole(Behaviour):
             return ""
         is_diallable = self._reachability.outcome is Outcome.DIALLABLE
         if duty := self._duty():
-            return duty if is_diallable else f"{duty}, although other members cannot dial it"
+            return duty if is_diallable else f"{duty}, although other members cannot connect to it"
         if not is_diallable:
-            return "it stands in while no other peer answers" if self._reachability.stands_in else ""
+            return "it acts as a peer because no other peer answers" if self._reachability.stands_in else ""
         if self._reachability.last_outcome is Outcome.DIALLABLE:
-            return "others can dial it"
-        return "it is not known yet whether others can dial it"
+            return "it accepts incoming connections"
+        return "its reachability is not known yet"
 
     def test_ports(self, request: m.Request, now: float) -> list[Message]:
         """Have other members send packets to this node, and answer with what arrived."""

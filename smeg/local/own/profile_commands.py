@@ -195,7 +195,7 @@ def _check_alias_is_free(context: MeshContext, alias: str) -> None:
             continue
         kind = "alias" if alias == member.record.profile.alias else "name"
         node, dead = node_id(member.key)[:12], directory.is_pruned(member.key)
-        message = f"{alias} is the {kind} of {name}, {node}{', which is dead' if dead else ''}"
+        message = f"{alias} is the {kind} of {name}, {node}{', which is offline' if dead else ''}"
         hint = "choose another alias"
         if dead or (own is not None and name == own.record.name):
             # After a reinstallation a host is a new node. Only an admin can confirm that the old one is gone.

@@ -78,17 +78,17 @@ class Rekeying(Behaviour):
         if stored.planned is not None:
             return Change(answer={**self._answer(stored.planned), "already": True, "changed": False})
         if stored.statics:
-            message = f"{len(stored.statics)} devices without smeg-node connect to this node by its present key"
+            message = f"{len(stored.statics)} devices without smeg-node connect to this node with its current key"
             hint = "remove them first (`smeg-cli device remove`), and give them new configurations afterwards"
             raise LocalError("has-devices", message, hint)
         if devices := still_valid(self._context.as_spare, self._wall()):
             names = ", ".join(device.name for device in devices[:5])
-            message = f"the spare files of devices have the present key of this node: {names}"
+            message = f"the spare files of devices have the current key of this node: {names}"
             hint = "remove them first: `smeg-cli device remove` on their peer, or `smeg-cli evict` on an admin"
             raise LocalError("has-devices", message, hint)
         if stored.former is not None and stored.former.until > self._wall():
             message = (
-                f"the key was replaced recently, and the former one counts for {self._time_left(stored.former)} more"
+                f"the key was replaced recently, and the old one stays valid for {self._time_left(stored.former)} more"
             )
             hint = "wait until then, or end it now with `smeg-cli rotate-key --end-old`"
             raise LocalError("key-changing", message, hint)

@@ -72,7 +72,7 @@ def why_without_ipv4(network: IPv4Network, client: StaticClient) -> str:
         return ""
     if address in network:
         return f"its IPv4 address {address} belongs to the device of another peer"
-    return f"its IPv4 address {address} is not in the mesh's present network {network}"
+    return f"its IPv4 address {address} is not in the mesh's current network {network}"
 
 
 def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
@@ -106,7 +106,7 @@ def choose_address(
     used = (address_in_file(each) or static_client_address(mesh, each.wireguard) for each in others)
     free = numbers_of(peer) - {int(address) & _OFFSET for address in used}
     if not free:
-        message = "other devices have all IPv4 addresses that this peer may give"
+        message = "this peer has no IPv4 address left for devices"
         raise LocalError("too-many-static", message, "add the device on another peer")
     for member in (each for each in members if each != peer):
         if not (unrivalled := free - numbers_of(member)):

@@ -134,7 +134,7 @@ class GivenNames:
         """Raises `LocalError` with this code if a member or a device cannot take the label."""
         if label in self.labels:
             hint = f"choose another name, or run `smeg-cli name remove {mesh_name} {label}` on an admin"
-            raise LocalError(code, f"in {mesh_name}, {label} is a name that an admin has given", hint)
+            raise LocalError(code, f"in {mesh_name}, {label} is already a DNS record", hint)
 
 
 def full_name(key: str, mesh_zone: str) -> str:
@@ -165,5 +165,5 @@ def checked_key(key: str) -> str:
     if not key.endswith(".") and len(key) > MAX_INSIDE_LENGTH:
         raise ValueError(f"has more than {MAX_INSIDE_LENGTH} characters before the zone of the mesh")
     if not key.endswith(".") and _MACHINE_LABEL.fullmatch(key.partition(".")[0]):
-        raise ValueError("has the form that is reserved for the machines in shared networks")
+        raise ValueError("has the form that is reserved for the machines in shared subnets")
     return key

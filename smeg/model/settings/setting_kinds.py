@@ -88,8 +88,7 @@ def _lost_version(
     winner, *losers = mesh.signers([standing.rivals[0], *standing.lost])
     lost = " and ".join(losers)
     message = (
-        f"{winner} and {lost} changed {subject} of {mesh.name} without knowing of each other; "
-        f"the version of {lost} is not in force"
+        f"{winner} and {lost} changed {subject} of {mesh.name} concurrently; the version of {lost} is not in force"
     )
     return kind.problem(message, mesh=mesh.name)
 
@@ -103,7 +102,7 @@ def _tags_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None
     if not overruled:
         return None
     named = listed(overruled)
-    message = f"in {mesh.name}, one admin gave a tag while another took it away, so it is gone: {named}"
+    message = f"in {mesh.name}, one admin granted a tag while another revoked it, so it is revoked: {named}"
     return TAGS_CONFLICT.problem(message)
 
 
@@ -120,7 +119,7 @@ def _names_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | Non
     if not (lost := forwardings.merge_with_names(*rivals).lost):
         return None
     named = listed([key.removesuffix(".") for key in lost])
-    message = f"in {mesh.name}, admins changed {named} without knowing of each other, so one change is not in force"
+    message = f"in {mesh.name}, admins changed {named} concurrently, so one change is not in force"
     return NAMES_CONFLICT.problem(message)
 
 

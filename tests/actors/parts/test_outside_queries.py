@@ -109,7 +109,7 @@ def test_no_other_server_stands_in_for_a_server_that_demands_tls(bench, resolver
     host, router, vpn = bench(), resolver(giving("192.0.2.1")), resolver(giving("192.0.2.2"))
     host_has(scope(router), scope(vpn, domains=frozenset({"org"}), demands_tls=True))
     assert host.ask() == "SERVFAIL"
-    assert "demands DNS over TLS" in host.notes()
+    assert "requires DNS over TLS" in host.notes()
     assert router.asked == vpn.asked == []
 
 

@@ -37,7 +37,7 @@ def first_alarm(work_at, times=range(3600)) -> tuple[float, str] | None:
     [
         (lambda now: (1, 500.0), 60, "it has waited for more than 60 s"),
         (lambda now: (1, 500.0 + min(now, 30)), 90, "it has waited for more than 60 s"),
-        (lambda now: (1, 500.0 + now), 300, "it has computed for more than 300 s"),
+        (lambda now: (1, 500.0 + now), 300, "it has used the CPU for more than 300 s"),
         (lambda now: (1, 500.0 + now / 1000), 600, "it has hardly run for 600 s"),
     ],
     ids=["blocked", "blocked-later", "endless-loop", "endless-polling"],

@@ -34,12 +34,12 @@ def world() -> AdminsWorld:
 @pytest.mark.parametrize(
     ("name", "target", "reason"),
     [
-        ("host2", "host1", "leads to the member"), ("web", "host1", "leads to the member"),
-        ("phone", "host1", "leads to a device"), ("phone.host1.demo.smeg", "host1", "leads to a device"),
-        ("wiki", "host1", "leads elsewhere"), (".", "host1", "the root"), ("*.demo.smeg", "host1", "whole zone"),
+        ("host2", "host1", "resolves to the member"), ("web", "host1", "resolves to the member"),
+        ("phone", "host1", "resolves to a device"), ("phone.host1.demo.smeg", "host1", "resolves to a device"),
+        ("wiki", "host1", "has another target"), (".", "host1", "the root"), ("*.demo.smeg", "host1", "whole zone"),
         ("db.work.smeg", "host1", "zones of meshes"), ("_a.example.org", "host1", "not a DNS name"),
         ("192.168.1.20", "host1", "like an address"), ("192-168-1-2.office.demo.smeg", "host1", "reserved"),
-        ("git", "wiki", "no member is called"), ("git", "192.168.1.20", "no shared network"),
+        ("git", "wiki", "no member is called"), ("git", "192.168.1.20", "no shared subnet"),
     ],
 )  # fmt: skip
 def test_names_that_are_refused(world: AdminsWorld, name: str, target: str, reason: str) -> None:
@@ -83,9 +83,9 @@ def test_an_incomplete_name_gets_a_warning(world: AdminsWorld, name: str, meant:
 def test_a_member_can_neither_give_a_name_nor_take_a_given_name(world: AdminsWorld) -> None:
     other = world.hosts[1]
     assert "admin" in refusal(other, "add-name", name="git", target="host2").message
-    assert "an admin has given" in refusal(other, "put-alias", alias="wiki").message
+    assert "already a DNS record" in refusal(other, "put-alias", alias="wiki").message
     assert (
-        "an admin has given"
+        "already a DNS record"
         in refusal(other, "add-static", name="wiki", wireguard=b64encode(b"t" * 32).decode()).message
     )
 
@@ -120,7 +120,7 @@ def test_changes_merge_name_by_name_and_a_removal_wins_before_the_later_change()
     world.heal()
     merged = {"kept": "host3", "moved": "host1", "both": "host2", "first": "host1", "second": "host2"}
     assert [targets(host) for host in world.hosts] == [merged] * 3
-    assert "changed both, removed without" in away.told("notes")["names-conflict"]
+    assert "changed both, removed concurrently" in away.told("notes")["names-conflict"]
 
     assert home.do("add-name", name="both", target="host2")["changed"]
     world.run(2.0)
@@ -141,7 +141,7 @@ def test_the_details_of_a_forwarded_domain_go_with_the_change_that_wins() -> Non
             admin.do("forward-domain", domain=domain, target=f"host1:{port}", second=admin.name)
     home.do("forward-domain", domain="plain.lan", target="host1", replace=True)
     world.heal()
-    assert "changed both.lan without" in away.told("notes")["names-conflict"]
+    assert "changed both.lan concurrently" in away.told("notes")["names-conflict"]
     away.do("forward-domain", domain="last.lan", target="host2:3")
     world.run(2.0)
     for host in world.hosts:
@@ -167,7 +167,7 @@ def test_names_that_are_added_at_once_all_stay_up_to_the_limit_of_domains(tmp_pa
         add("git.d7.example")
         add("wiki")
         wait_for_value("the number of names", lambda: len(one.ask("list-names", mesh="home")["names"]), 102, 10)
-        with pytest.raises(LocalError, match="at most 100 outside domains"):
+        with pytest.raises(LocalError, match="at most 100 custom domains"):
             add("www.another.example")
-        with pytest.raises(LocalError, match="an admin has given"):
+        with pytest.raises(LocalError, match="already a DNS record"):
             one.ask("rename", name="wiki")

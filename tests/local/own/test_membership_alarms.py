@@ -25,7 +25,7 @@ def test_the_warning_names_the_members_of_older_releases() -> None:
 
 def test_only_a_time_limited_member_is_warned_that_its_membership_ends() -> None:
     assert "membership of home ends on" in warning(5, time_limited=True)
-    assert "members stay" in warning(5)
+    assert "stays a member" in warning(5)
 
 
 def test_the_warning_ends_with_a_renewal_or_with_the_membership() -> None:
