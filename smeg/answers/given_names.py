@@ -34,8 +34,8 @@ Services = Mapping[str, NamesInForce | None]
 _FAILURES = {
     CheckResult.WITHOUT_FILES: ("the line `hosts` in /etc/nsswitch.conf lacks `files`", "files"),
     CheckResult.WITHOUT_DNS: ("the line `hosts` in /etc/nsswitch.conf lacks `dns`", "dns"),
-    CheckResult.NOT_ASKED: ("its resolver does not ask smeg-node", USUAL),
-    CheckResult.DROPPED: ("its resolver asks smeg-node, but does not pass the answer on", "dropped"),
+    CheckResult.NOT_ASKED: ("its resolver does not query smeg-node", USUAL),
+    CheckResult.DROPPED: ("its resolver queries smeg-node, but discards the answer", "dropped"),
     CheckResult.NO_ANSWER: ("a lookup through its resolver got an error or no answer", "no_answer"),
     CheckResult.NOT_FOUND: ("a lookup of a name in /etc/hosts did not give its address", "hosts"),
 }
@@ -81,23 +81,23 @@ class NamesReport:
     def notes(self) -> Iterator[Problem]:
         view, states = self._view, {name: self._state(name) for name in self._given.by_key.values()}
         if not view.facts.settings.merged_names.is_complete:
-            yield NAMES_UNREADABLE.problem(f"an admin of {view.name} has signed names that this node cannot read")
+            yield NAMES_UNREADABLE.problem(f"an admin of {view.name} has signed DNS records that this node cannot read")
         if waiting := outermost(name.base for name, state in states.items() if state == "not-accepted"):
-            message = f"{view.name} has names in {first_few(waiting)}, which this host has not accepted"
+            message = f"{view.name} has DNS records in {first_few(waiting)}, which this host has not accepted"
             yield NAMES_NOT_ACCEPTED.problem(message, mesh=view.name, domain=waiting[0])
         if missed := [full_name(name.key, self._zone) for name, state in states.items() if state == "needs-dns"]:
             reason = "its hosts file gets only exact names with private addresses"
-            yield NAMES_NEED_DNS.problem(f"this host does not find the names of {first_few(missed)}, because {reason}")
+            yield NAMES_NEED_DNS.problem(f"this host cannot resolve the names of {first_few(missed)}, because {reason}")
         yield from self._not_found([name for name, state in states.items() if state == "not-found"])
         if self._lacks_upstream and (accepted := self._accepted()):
             yield UPSTREAM_UNKNOWN.problem(
-                f"the public names in {first_few(accepted)} fail once this host's resolver sends them to smeg-node, "
-                "because smeg-node does not know which DNS servers that resolver asks"
+                f"public names in {first_few(accepted)} will fail once this host's resolver sends them to smeg-node, "
+                "which knows no upstream DNS server"
             )
         if view.own is not None and view.is_member:
             for label in names_of(view.table[view.own]):
                 if label in self._given.labels and self._given.labels[label].target != view.own:
-                    message = f"{label}.{self._zone} does not lead to this node, because an admin has given that name"
+                    message = f"{label}.{self._zone} does not resolve to this node, because a DNS record overrides it"
                     yield NAME_GIVEN.problem(message)
 
     def _accepted(self) -> list[str]:
@@ -117,7 +117,7 @@ class NamesReport:
             subjects = [f"the names in {self._zone}"] if result is of_members else []
             subjects += [first_few(full_names)] if full_names else []
             seen, remedy = _FAILURES[result]
-            yield NAMES_NOT_FOUND.problem(f"this host does not find {' or '.join(subjects)}: {seen}", remedy)
+            yield NAMES_NOT_FOUND.problem(f"this host cannot resolve {' or '.join(subjects)}: {seen}", remedy)
 
     def row(self, name: GivenName) -> NameRow:
         target = name.target

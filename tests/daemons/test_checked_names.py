@@ -63,7 +63,7 @@ def notes(node: Node, code: str = "names-not-found") -> list[str]:
 
 
 def await_notes(node: Node, *messages: str) -> None:
-    wait_for_value("the notes", lambda: notes(node), [f"this host does not find {each}" for each in messages], 30)
+    wait_for_value("the notes", lambda: notes(node), [f"this host cannot resolve {each}" for each in messages], 30)
 
 
 def test_names_in_the_hosts_file(world: World) -> None:
@@ -93,16 +93,16 @@ def test_each_domain_that_dnsmasq_does_not_pass_on_is_noted(world: World) -> Non
         assert [finds(node, "wiki.home.smeg"), finds(node, "a.lab.example.org")] == [wiki == "active", lab == "active"]
 
     with dnsmasq(node, *ON_LOOPBACK):
-        await_notes(node, "the names in home.smeg or *.lab.example.org: its resolver does not ask smeg-node")
+        await_notes(node, "the names in home.smeg or *.lab.example.org: its resolver does not query smeg-node")
         assert "own.home.smeg" not in (node.host.folder / "queries").read_text()
         assert not notes(node, "short-names-unserved")
         assert_states("not-found", "not-found")
     with dnsmasq(node, *ON_LOOPBACK, ASKS_DAEMON):
-        await_notes(node, "*.lab.example.org: its resolver does not ask smeg-node")
+        await_notes(node, "*.lab.example.org: its resolver does not query smeg-node")
         assert_states("active", "not-found")
     complete = (*ON_LOOPBACK, ASKS_DAEMON, "--server=/example.org/::1#51753")
     with dnsmasq(node, *complete, "--stop-dns-rebind", "--rebind-domain-ok=/home.smeg/"):
-        await_notes(node, "*.lab.example.org: its resolver asks smeg-node, but does not pass the answer on")
+        await_notes(node, "*.lab.example.org: its resolver queries smeg-node, but discards the answer")
         assert_states("active", "not-found")
     with dnsmasq(node, *complete):
         await_notes(node)

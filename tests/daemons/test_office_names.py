@@ -167,7 +167,7 @@ def test_a_phone_in_another_mesh_of_the_peer_does_not_get_the_domain(town) -> No
 
 def test_a_host_with_only_a_hosts_file_is_told_what_it_misses(town) -> None:
     town.vps.reconfigure(dnsAddress=None)
-    told = "does not find the names of corp.local, office.lan"
+    told = "cannot resolve the names of corp.local, office.lan"
     wait_for("status says so", lambda: told in str(town.vps.call("status")["notes"]), 20)
 
 
