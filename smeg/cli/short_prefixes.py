@@ -5,10 +5,8 @@ from __future__ import annotations
 
 import sys
 
-import click
-
 from smeg.cli.settings import AsksDaemon, CliSettings
-from smeg.cli.tables import clean, name_and_id
+from smeg.cli.tables import confirm, name_and_id
 from smeg.commands.members import IDENTIFY
 from smeg.errors import LocalError
 from smeg.model.naming import MIN_BEGINNING
@@ -27,7 +25,7 @@ def confirmed_node(
     except LocalError as error:
         if error.problem.code == "unknown-command":
             question = f"smeg-node is too old to say whether {text!r} is a name or an id prefix."
-            click.confirm(clean(f"{question} {action.format('that member')}?"), abort=True, err=True)
+            confirm(f"{question} {action.format('that member')}?", abort=True)
         elif error.problem.code not in ("unknown-node", "ambiguous-node", "bad-argument"):
             raise
         # The command has its own words for a text that means nobody, or several.
@@ -36,5 +34,5 @@ def confirmed_node(
         return text
     member = name_and_id(found["name"], found["node"])
     question = f"No member is called {text!r}, but one id begins with it. {action.format(member)}?"
-    click.confirm(clean(question), abort=True, err=True)
+    confirm(question, abort=True)
     return found["node"]
