@@ -6,6 +6,7 @@ The daemon signs a token. A short code stands for a token that this machine hand
 
 from __future__ import annotations
 
+import shlex
 from pathlib import Path
 
 import click
@@ -105,11 +106,16 @@ def invite(
     if output is None:
         token = new_token(settings.ask, arguments)
         settings.show({"token": token, "changed": True}, lambda _: click.echo(token))
+        if settings.machine_format is None:
+            report("next", "save the token in a file on the new machine, and run `smeg-cli up FILE` there")
+            report("hint", "`smeg-cli invite --code` prints a short code that you can type instead")
         return
     with new_file(output, PRIVATE) as write:
         write(f"{new_token(settings.ask, arguments)}\n")
     message = f"the token is in {output}; delete the file after use"
     show_done(settings, {"file": str(output), "changed": True}, message)
+    if settings.machine_format is None:
+        report("next", f"copy the file to the new machine, and run `smeg-cli up {shlex.quote(output.name)}` there")
 
 
 def _show_code(settings: CliSettings, rights: Admitting, qr: bool) -> None:

@@ -27,6 +27,7 @@ from smeg.clock import TOLERATED_SKEW, how_to_set, skew_text
 from smeg.commands.members import MemberRow
 from smeg.commands.meshes import JOIN_MESH, OtherTags
 from smeg.commands.values import ID_SHOWN
+from smeg.config.foreign_files import foreign_file
 from smeg.decoding import decode
 from smeg.documents.pasted_tokens import bare_token, token_length
 from smeg.documents.tokens import read_token
@@ -41,6 +42,7 @@ NEXT_LINE_TIMEOUT = 2.0
 LEFTOVER_TIMEOUT = 0.1
 """Seconds without input after which the pasted text is complete."""
 _LOOKS_LIKE_TOKEN = re.compile(r"smeg\d+\..*|[A-Za-z0-9_=-]{100,}", re.DOTALL)
+_CONTAINS_TOKEN = re.compile(r"smeg\d+\.")
 _CONTROL_D = b"\x04"
 """Ends the input."""
 _CONTROL_U = b"\x15"
@@ -128,7 +130,9 @@ def _read_token(source: str | None) -> str:
         data = sys.stdin.buffer.read(MAX_PASTED + 1)
     else:
         data = _read_file(source)
-    token = bare_token(decode(data))
+    text = decode(data)
+    _refuse_foreign("the input", text)
+    token = bare_token(text)
     hint = "give only the text that `smeg-cli invite` printed"
     if len(token) > MAX_TOKEN:
         raise LocalError("token-unreadable", "the input is too long to be a token", hint)
@@ -139,6 +143,12 @@ def _read_token(source: str | None) -> str:
     if not (token.isascii() and token.isprintable()):
         raise LocalError("token-unreadable", "the input contains characters that are not valid in a token", hint)
     return token
+
+
+def _refuse_foreign(subject: str, text: str) -> None:
+    if not _CONTAINS_TOKEN.search(text) and (found := foreign_file(text)):
+        _, kind = found
+        raise LocalError("token-unreadable", f"{subject} is {kind.what}, not a token of smegmesh", kind.advice)
 
 
 def _prompt() -> bytes:
@@ -209,8 +219,11 @@ def _read_file(source: str) -> bytes:
         with open(source, "rb") as file:
             return file.read(MAX_PASTED + 1)
     except FileNotFoundError:
+        _refuse_foreign("the argument", source)
         message = f"{source!r} is neither a short code nor a file that contains a token"
         hint = "type the code as `smeg-cli invite --code` printed it, such as 7-amber-fox@203.0.113.7, or name the file"
+        if re.fullmatch(r"wg\d+", source):
+            hint = "`smeg-cli up` takes no interface name; `smeg-cli manual from-wireguard` explains how to migrate"
         raise LocalError("token-unreadable", message, hint) from None
     except (OSError, ValueError) as error:
         reason = error.strerror if isinstance(error, OSError) else "not a file name"

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import shlex
+
 import click
 
 from smeg.cli.parameters import mesh_argument, one_of
-from smeg.cli.program import report, show_done, with_settings
+from smeg.cli.program import WrongUsage, report, show_done, with_settings
 from smeg.cli.settings import CliSettings
+from smeg.commands.details import SHOW
 from smeg.commands.node import RENAME, Renamed
 from smeg.commands.profile import (
     DELETE_SERVICE,
@@ -19,11 +22,12 @@ from smeg.commands.profile import (
 )
 from smeg.dns_labels import label_or_text
 from smeg.edges.system.argument_types import Whole
+from smeg.errors import SmegError
 
 _PROTOCOL = one_of(["tcp", "udp"])
 
 
-@click.command()
+@click.command(context_settings={"allow_extra_args": True})
 @click.argument("name")
 @with_settings
 def rename(settings: CliSettings, name: str) -> None:
@@ -35,7 +39,26 @@ def rename(settings: CliSettings, name: str) -> None:
     The new name persists, and overrides the host name and `name` in the configuration file, until you change `name`
     there.
     """
+    if extra := click.get_current_context().args:
+        message = "rename takes only the new name, and renames the machine on which it runs"
+        raise WrongUsage(message, _how_to_rename(settings, name, extra))
     settings.show(settings.ask(RENAME({"name": name})), _show_renamed)
+
+
+def _how_to_rename(settings: CliSettings, old: str, extra: list[str]) -> str:
+    """The hint for `rename OLD NEW`."""
+    new = shlex.quote(extra[-1])
+    command = f"`smeg-cli rename {new}`"
+    try:
+        found = settings.ask(SHOW({"name": old}))
+    except SmegError:
+        return f"run {command} on the machine that you want to rename"
+    if found["device"] is not None:
+        remove = f"`smeg-cli device remove {shlex.quote(old)}`"
+        return f"a device cannot be renamed: run {remove}, then `smeg-cli device add {new}` for a new file"
+    if found["given_name"] is not None or found["member"] is None:
+        return f"{old} is a DNS record: run `smeg-cli name add {new} TARGET`, then `smeg-cli name remove {old}`"
+    return f"run {command} {'here' if found['member']['self'] else 'on ' + found['member']['name']}"
 
 
 def _show_renamed(result: Renamed) -> None:

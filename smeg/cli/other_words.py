@@ -1,4 +1,4 @@
-"""Words that people try, often from Tailscale, and the commands that they probably mean.
+"""Words that people try, often from Tailscale, Headscale, NetBird, Nebula or wg, and what to use instead.
 
 A command is only suggested, and never run: `logout` may mean a pause, or leaving the mesh for good.
 """
@@ -11,58 +11,97 @@ TRIED: Mapping[str, str] = {
     "--help": "help",
     "--help-all": "commands",
     "--version": "version",
-    "up": "start, init, create, new, service start, service enable",
-    "up CODE": "join, connect, login, up --login-server",
-    "up FILE": "up --authkey, up --auth-key",
-    "up --name NAME": "up --hostname",
-    "down": "stop, disconnect, off, pause, logout, service stop, service disable",
-    "leave-mesh": "leave, logout",
+    "up": "start, init, create, new, ca, service start, service enable",
+    "up CODE": "join, connect, login, --login-server, --management-url",
+    "up FILE": "--authkey, --auth-key, --setup-key, --setup-key-file",
+    "up --name NAME": "--hostname",
+    "down": "stop, disconnect, off, pause, logout, service stop, service disable, down wg0",
+    "leave-mesh": "leave, logout, deregister",
     "status": "info, whoami, health, service status, exit status",
-    "members": "list, ls, peers, nodes, machines, hosts, tags",
+    "members": "list, ls, peers, nodes, node, machines, hosts, tags, status --peers, status --active",
+    "members --wide": "status --detail",
     "ip": "address, addr",
-    "show NAME": "whois, device show",
-    "doctor": "netcheck, check, diagnose",
+    "show NAME": "whois, print, device show",
+    "doctor": "netcheck, check, diagnose, debug",
     "why NAME": "traceroute, trace",
-    "report FILE": "bugreport",
+    "report FILE": "bugreport, debug bundle",
     "watch": "log, logs, events, service log, service logs",
-    "web": "page, ui, gui, dashboard",
-    "invite": "token, authkey",
-    "invite --code": "code",
-    "list-tokens": "tokens, token list",
-    "list-meshes": "meshes, switch",
-    "evict": "remove, kick, ban, delete, rm",
-    "forget": "prune, tidy, cleanup",
-    "grant NODE --tag TAG": "tag, up --advertise-tags, set --advertise-tags",
+    "web": "page, ui, gui, dashboard, --webclient",
+    "invite": "token, authkey, preauthkeys, setup-key, setup-keys",
+    "invite --uses 10": "invite --reusable",
+    "invite --expires 1h": "invite --expiration",
+    "invite --code": "code, sign, nodes register",
+    "list-tokens": "tokens, token list, preauthkeys list",
+    "cancel-token ID": "token cancel, token revoke, token delete, preauthkeys expire",
+    "list-meshes": "meshes, switch, profile",
+    "evict NODE": "remove, kick, ban, delete, rm, nodes delete, nodes expire",
+    "forget NODE": "prune, tidy, cleanup",
+    "grant NODE --tag TAG": "tag, nodes tag, --advertise-tags",
+    "grant NODE --prefix NETWORK": "approve, nodes approve-routes",
     "revoke NODE --tag TAG": "untag",
-    "rename NAME": "hostname, set --hostname",
+    "rename NAME": "hostname, nodes rename, --hostname",
     "device add NAME": "phone, add-phone, qr",
     "device list": "devices, phones, device ls",
     "device remove NAME": "device delete, device rm",
-    "share NETWORK": "advertise, subnet, share add, up --advertise-routes, set --advertise-routes",
+    "export": "showconf",
+    "share NETWORK": "advertise, subnet, share add, --advertise-routes",
+    "share NETWORK --no-translate": "--snat-subnet-routes",
     "unshare NETWORK": "share remove, share stop",
-    "shares": "subnets, share list, share ls",
+    "shares": "subnets, networks, share list, share ls, nodes list-routes",
     "exit list": "exits, exit-node, exit ls",
-    "exit use NODE": "exit on, up --exit-node, set --exit-node",
+    "exit use NODE": "exit on, --exit-node",
     "exit off": "exit stop, exit none",
-    "exit offer": "exit advertise, up --advertise-exit-node, set --advertise-exit-node",
+    "exit offer": "exit advertise, --advertise-exit-node",
     "name list": "names, dns, name ls",
-    "rules show": "acl, acls, policy, rules list, rules ls",
+    "rules show": "acl, acls, policy, rules list, rules ls, rules get",
+    "rules edit": "policy set, rules set, rules add, --shields-up, --block-inbound",
+    "rules check FILE": "policy check, rules test",
     "admin list": "admins, admin ls",
-    "config": "set, settings",
-    "upgrade --all": "update",
-    "service allow USER": "allow, up --operator, set --operator",
+    "config check": "configtest",
+    "manual configuration": "set, settings, setconf",
+    "reload": "syncconf",
+    "upgrade --all": "update, --auto-update",
+    "service allow USER": "allow, --operator",
     "service restart": "restart",
     "service remove": "uninstall, service uninstall",
     "manual": "man, docs",
 }
-"""For each command, the words that may mean it: one word, or a word with the next word or with an option."""
+"""For each command, the words that may mean it: one word, a word with the next word or with an option, or an option of
+`up` and `set`."""
+WITHOUT_COUNTERPART: Mapping[str, str] = {
+    "Shared subnets are accepted automatically. `smeg-cli shares` lists them": "--accept-routes",
+    "DNS names work after `smeg-cli up`. `smeg-cli manual dns` explains how to turn them off": (
+        "--accept-dns, --disable-dns"
+    ),
+    "The local network stays reachable while you use an exit node": "--exit-node-allow-lan-access",
+    "There is no built-in SSH server. Use `ssh USER@NAME` with the machine's own": "ssh, --ssh, --allow-server-ssh",
+    "There is no built-in file transfer. Use `scp FILE NAME:`": "file, drive",
+    "There is no built-in reverse proxy or public CA. See `smeg-cli manual https`": "serve, funnel, cert",
+    "There are no user accounts. Tag each person's machines with `smeg-cli grant NODE --tag TAG`": (
+        "user, users, namespaces"
+    ),
+    "Each node creates its own keys. `smeg-cli show` prints the public key": "genkey, pubkey, genpsk, keygen",
+    "Only machines that an admin has invited can join. `smeg-cli history` lists them": "lock",
+}
+"""For each explanation, the words that it answers, as in `TRIED`."""
 
 
-def meant_by(words: Sequence[str]) -> tuple[str, list[str]] | None:
-    """The part of a command line that is in `TRIED`, and the commands that it may mean."""
+def advice_for(words: Sequence[str]) -> str | None:
+    """The error message for a command line with words from the tables above."""
     first, *rest = words
-    options = (word.partition("=")[0] for word in rest if word.startswith("--"))
-    for typed in (*(f"{first} {second}" for second in (*rest[:1], *options)), first):
-        if commands := [command for command, tried in TRIED.items() if typed in tried.split(", ")]:
-            return typed, commands
+    options = [word.partition("=")[0] for word in rest if word.startswith("--")]
+    for second in (*rest[:1], *options, ""):
+        typed = f"{first} {second}".strip()
+        key = second if first in ("up", "set") and second in options else typed
+        if commands := _listing(TRIED, key):
+            advice = f"Did you mean {' or '.join(f'`smeg-cli {command}`' for command in commands)}?"
+        elif explanations := _listing(WITHOUT_COUNTERPART, key):
+            advice = f"{explanations[0]}."
+        else:
+            continue
+        return f"No such {f'option {second!r}' if second in options else f'command {typed!r}'}. {advice}"
     return None
+
+
+def _listing(table: Mapping[str, str], typed: str) -> list[str]:
+    return [meant for meant, tried in table.items() if typed in tried.split(", ")]

@@ -21,9 +21,9 @@ import click
 from click.exceptions import NoArgsIsHelpError
 
 from smeg.cli.old_names import modernised
-from smeg.cli.other_words import meant_by
+from smeg.cli.other_words import advice_for
 from smeg.cli.parameters import one_of
-from smeg.cli.sections import Sections, refuse_command
+from smeg.cli.sections import Sections
 from smeg.cli.settings import FORMATS, MACHINES, CliSettings, write_json, write_yaml
 from smeg.cli.tables import print_labelled
 from smeg.edges.system.argument_types import seconds
@@ -71,14 +71,22 @@ def with_settings(command: Callable[..., Any], formats: Sequence[str] = FORMATS)
     return shared_options(click.make_pass_decorator(CliSettings, ensure=True)(command), formats)
 
 
+class WrongUsage(click.UsageError):
+    """A usage error with a better hint than `--help`."""
+
+    def __init__(self, message: str, hint: str) -> None:
+        super().__init__(message)
+        self.hint = hint
+
+
 class Program(Sections):
     """A group of commands with the exit status and the errors described above."""
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
-        if not ctx.resilient_parsing and (meant := meant_by(args)):
-            refuse_command(ctx, *meant)
+        if not ctx.resilient_parsing and (advice := advice_for(args)):
+            ctx.fail(advice)
         return super().resolve_command(ctx, args)
 
     def main(
@@ -138,6 +146,8 @@ def _problem(error: Exception) -> tuple[Problem, int]:
     match error:
         case SmegError():
             return replace(error.problem, hint=error.problem.hint or _DEFAULT_HINT), FAILED
+        case WrongUsage():
+            return Problem("usage", error.message, error.hint), USAGE
         case click.ClickException():
             context = error.ctx if isinstance(error, click.UsageError) else None
             name = context.command_path if context is not None else "smeg-cli"

@@ -61,7 +61,8 @@ def _cause(line: str) -> Cause | None:
     key, value = found["key"], found["value"]
     if key is None:
         return _separator_mistake(value) if not line.lstrip().startswith("- ") else _quoting_mistake("", value)
-    return _quoting_mistake(f"{key}: ", value)
+    mistake = _quoting_mistake(f"{key}: ", value)
+    return mistake and (f"{key[:60]}: {mistake[0]}", mistake[1])
 
 
 def _quoting_mistake(before: str, value: str) -> Cause | None:

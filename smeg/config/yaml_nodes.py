@@ -33,16 +33,16 @@ class _Loader(yaml.SafeLoader):
 def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
     """The document as nodes, or None if it is empty, has more than `max_length` characters, or cannot be read."""
     if len(text) > max_length:
-        report(1, f"has {len(text)} characters", f"at most {max_length}")
+        report(1, f"the file has {len(text)} characters", f"at most {max_length}")
         return None
     if (index := _too_deep(text)) is not None:
-        report(1 + len(BREAK.findall(text[:index])), "is nested too deeply", ONE_A_LINE)
+        report(1 + len(BREAK.findall(text[:index])), "the file is nested too deeply", ONE_A_LINE)
         return None
     try:
         loader = _Loader(text)
     except yaml.reader.ReaderError as error:
         line = 1 + len(BREAK.findall(text[: error.position]))
-        report(line, f"contains the control character U+{ord(text[error.position]):04X}", "text")
+        report(line, f"the line contains the control character U+{ord(text[error.position]):04X}", "text")
         return None
     try:
         node: Node | None = loader.get_single_node()
@@ -50,9 +50,9 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
         _explain(text, error, loader.line, report)
     except (ValueError, OverflowError) as error:
         # The scanner itself fails on some text, such as an escape beyond Unicode, or a version with a thousand digits.
-        report(loader.line + 1, f"cannot be read: {error}", "")
+        report(loader.line + 1, f"the line cannot be read: {error}", "")
     except RecursionError:
-        report(loader.line + 1, "is nested too deeply", ONE_A_LINE)
+        report(loader.line + 1, "the file is nested too deeply", ONE_A_LINE)
     else:
         return node
     finally:
@@ -82,12 +82,12 @@ def _explain(text: str, error: yaml.MarkedYAMLError, line: int, report: ReportMi
         report(last + 1, " ".join(f"{error.context or ''} {error.problem or ''}".split()), "")
 
 
-def no_mapping(text: str, node: Node, expected: str) -> tuple[int, str, str]:
+def no_mapping(text: str, node: Node, expected: str, subject: str = "") -> tuple[int, str, str]:
     """Explain why a node in `text` is not a mapping, although it should be. Returns the line, what is wrong, and what
     was expected. If possible, this is the line that keeps the node from being a mapping."""
     found = cause(text, node.start_mark.line, node.end_mark.line) if isinstance(node, ScalarNode) else None
     if found is None:
-        return line_of(node), f"is {shape(node)}", expected
+        return line_of(node), f"{subject}is {shape(node)}", expected
     index, (what, instead) = found
     return index + 1, what, instead
 

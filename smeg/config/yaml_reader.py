@@ -11,6 +11,7 @@ from typing import TypeVar
 
 from yaml.nodes import MappingNode, Node, ScalarNode
 
+from smeg.config.foreign_files import foreign_file
 from smeg.config.yaml_causes import with_usual_blanks
 from smeg.config.yaml_nodes import ONE_A_LINE, compose, last_line, line_of, no_mapping, scalar, shape, shown_key
 
@@ -26,26 +27,27 @@ class YamlReader:
         self._last_line = last_line(text)
 
     def add_mistake(self, line: int, path: str, mistake: str, expected: str) -> None:
-        """Note a mistake. `expected` may also be a question that begins with `DID_YOU_MEAN`."""
+        """Note a mistake. `expected` may also be a question that begins with `DID_YOU_MEAN`. `path` is empty if the
+        mistake says itself where it is."""
         instead = expected if expected.startswith(DID_YOU_MEAN) else f"expected {expected}"
-        self.mistakes.append((min(line, self._last_line), f"{path}: {mistake}; {instead}"))
+        self.mistakes.append((min(line, self._last_line), f"{path}{': ' if path else ''}{mistake}; {instead}"))
 
     def _root(self, max_length: int, syntax: str) -> MappingNode | None:
         """The whole file as a mapping. None if it is empty, wrong or too long. `syntax` says what is expected where the
         text is not YAML."""
         node = compose(
-            self._text, max_length, lambda line, mistake, hint: self.add_mistake(line, "file", mistake, hint or syntax)
+            self._text, max_length, lambda line, mistake, hint: self.add_mistake(line, "", mistake, hint or syntax)
         )
         match node:
             case MappingNode():
                 return node
             case None | ScalarNode(value=""):
                 return None
-        self._no_mapping(node, "file", f"a mapping: {ONE_A_LINE}")
+        self._no_mapping(node, "", f"a mapping: {ONE_A_LINE}")
         return None
 
     def _no_mapping(self, node: Node, path: str, expected: str) -> None:
-        line, mistake, instead = no_mapping(self._text, node, expected)
+        line, mistake, instead = no_mapping(self._text, node, expected, "" if path else "the file ")
         self.add_mistake(line, path, mistake, instead)
 
     def _entries(self, node: Node, path: str, expected: str) -> Entries:
@@ -85,8 +87,11 @@ Reader = TypeVar("Reader", bound=YamlReader)
 
 def read_as_meant(text: str, read: Callable[[str], Reader]) -> Reader:
     """Read the text. If there are mistakes, report those that remain when unusual blanks are replaced: people cannot
-    see that a no-break space differs from any other."""
+    see that a no-break space differs from any other. A file of another VPN has only that one mistake."""
     found = read(text)
     if found.mistakes and (usual := with_usual_blanks(text)) != text:
-        return read(usual)
+        found = read(usual)
+    if found.mistakes and (foreign := foreign_file(text)):
+        line, kind = foreign
+        found.mistakes[:] = [(line, f"this looks like {kind.what}; {kind.advice}")]
     return found

@@ -271,7 +271,8 @@ def test_help_is_there_for_every_command_without_a_daemon(command: list[str], pa
 )
 def test_typos_and_commands_of_other_programs_get_a_suggestion(word: str, meant: str) -> None:
     result = CliRunner().invoke(main, [word])
-    assert (result.exit_code, result.stderr.count(f"Did you mean '{meant}'?")) == (2, 1)
+    assert result.exit_code == 2
+    assert re.search(rf"Did you mean ('{meant}'|`(sudo )?smeg-cli {meant}`)\?", result.stderr)
     assert CliRunner().invoke(main, [*meant.split(), "--help"]).exit_code == 0
 
 

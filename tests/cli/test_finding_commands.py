@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import os
 import pty
+import re
+from contextlib import suppress
 
 import click
 import pytest
 from click.testing import CliRunner
 
 from smeg.cli.main import EVERYDAY, main
-from smeg.cli.other_words import TRIED
+from smeg.cli.other_words import TRIED, WITHOUT_COUNTERPART, advice_for
+from smeg.cli.sections import subcommands
 from tests.cli.calls import mistake
 from tests.cli.commands import ALL_COMMANDS, process, read_terminal, run
 from tests.helpers.canned_daemon import CannedDaemon
@@ -27,8 +30,39 @@ def test_the_help_and_the_suggestions_name_only_commands_that_exist() -> None:
     assert [each for each in (*EVERYDAY, *TRIED) if mistake("smeg-cli", each.split())] == []
 
 
+PLACEHOLDERS = {"NETWORK": "192.168.1.0/24", "CODE": "7-amber-fox@192.0.2.1"}
+ALL_TRIED = [
+    f"up {typed}" if typed.startswith("--") else typed
+    for tried in (*TRIED.values(), *WITHOUT_COUNTERPART.values())
+    for typed in tried.split(", ")
+]
+
+
+def parse(line: str) -> None:
+    """Parse a command line completely, without running the command."""
+    command, words = main, [PLACEHOLDERS.get(word, word.lower()) for word in line.split()]
+    while isinstance(command, click.Group) and words and not words[0].startswith("-"):
+        command = subcommands(command)[words.pop(0)]
+    with suppress(click.exceptions.Exit):
+        command.make_context(line, words)
+    if command.name == "manual":
+        assert CliRunner().invoke(main, line.split()).exit_code == 0
+
+
+def test_every_suggested_command_parses(daemon: CannedDaemon) -> None:
+    suggested = set()
+    for typed in ALL_TRIED:
+        error = run(daemon, *typed.split()).stderr.splitlines()[0]
+        assert advice_for(typed.split()) in error.replace("sudo ", "")
+        suggested |= set(re.findall(r"smeg-cli ([^`]+)`", error))
+    assert suggested >= set(TRIED)
+    for line in suggested:
+        assert advice_for(line.split()) is None
+        parse(line)
+
+
 def test_no_tried_word_hides_a_command() -> None:
-    for first, *rest in (typed.split() for tried in TRIED.values() for typed in tried.split(", ")):
+    for first, *rest in map(str.split, ALL_TRIED):
         command = ALL_COMMANDS.get(first)
         if isinstance(command, click.Group) or not rest or rest[0].startswith("--"):
             assert mistake("smeg-cli", [first, *rest])
@@ -39,19 +73,37 @@ def test_no_tried_word_hides_a_command() -> None:
 @pytest.mark.parametrize(
     ("typed", "meant"),
     [
-        ("logout", "'down' or 'leave-mesh'"),
-        ("tag web prod", "'grant NODE --tag TAG'"),
-        ("peers", "'members'"),
-        ("share list", "'shares'"),
-        ("rules list", "'rules show'"),
-        ("service stop", "'down'"),
-        ("rm web", "'evict'"),
-        ("up --name pc --exit-node=paris", "'exit use NODE'"),
+        ("logout", "down` or `smeg-cli leave-mesh"),
+        ("tag web prod", "grant NODE --tag TAG"),
+        ("peers", "members"),
+        ("share list", "shares"),
+        ("rules list", "rules show"),
+        ("service stop", "down"),
+        ("rm web", "evict NODE"),
+        ("nodes delete -i 3", "evict NODE"),
+        ("set --advertise-routes=10.0.0.0/24", "share NETWORK"),
+        ("up --name pc --exit-node=paris", "exit use NODE"),
     ],
 )
 def test_a_tried_word_gets_a_suggestion_and_does_nothing(daemon: CannedDaemon, typed: str, meant: str) -> None:
     result = run(daemon, *typed.split())
-    assert (result.exit_code, f"Did you mean {meant}?" in result.stderr, daemon.asked) == (2, True, [])
+    assert f"Did you mean `smeg-cli {meant}`?" in result.stderr.replace("sudo ", "")
+    assert (result.exit_code, daemon.asked) == (2, [])
+
+
+@pytest.mark.parametrize(
+    ("found", "hint"),
+    [
+        ({"member": {"name": "lyon", "self": False}}, "smeg-cli rename nice` on lyon"),
+        ({"member": {"name": "lyon", "self": True}}, "smeg-cli rename nice` here"),
+        ({"device": {"name": "lyon"}}, "smeg-cli device add nice`"),
+        ({"given_name": {"name": "lyon"}}, "smeg-cli name remove lyon`"),
+    ],
+)
+def test_rename_with_two_names_says_what_to_run_where(daemon: CannedDaemon, found: dict, hint: str) -> None:
+    daemon.answers["show"] = {"member": None, "device": None, "given_name": None, **found}
+    result = run(daemon, "rename", "lyon", "nice")
+    assert (result.exit_code, hint in result.stderr, [each.name for each in daemon.asked]) == (2, True, ["show"])
 
 
 @pytest.mark.slow

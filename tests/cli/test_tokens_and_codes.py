@@ -38,7 +38,9 @@ def test_an_invitation_has_every_limit_that_was_typed(daemon: CannedDaemon) -> N
 def test_the_token_is_alone_on_standard_output(daemon: CannedDaemon) -> None:
     daemon.answers["invite"] = {"token": TOKEN}
     result = run(daemon, "invite", "paris")
-    assert (result.stdout, result.stderr) == (f"{TOKEN}\n", "")
+    assert result.stdout == f"{TOKEN}\n"
+    assert "smeg-cli up FILE`" in result.stderr
+    assert TOKEN not in result.stderr
     assert orjson.loads(run(daemon, "invite", "paris", "--json").stdout) == {"token": TOKEN, "changed": True}
     assert run(daemon, "invite", "paris", "--output", "-").stdout == f"{TOKEN}\n"
 

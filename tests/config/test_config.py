@@ -173,7 +173,12 @@ def test_a_file_that_is_not_a_mapping_is_refused(text: str) -> None:
 )
 def test_a_text_that_is_not_yaml_is_refused_at_its_line(text: str, line: int) -> None:
     (found,) = mistakes(text)
-    assert found.startswith(f"{line}: file: ")
+    assert found.startswith(f"{line}: ")
+    assert "file:" not in found
+
+
+def test_a_syntax_error_names_the_key_of_its_line() -> None:
+    assert mistakes("role: [a] b")[0].startswith("1: role: [a] b ")
 
 
 def test_a_list_of_endpoints_reports_each_bad_one_at_its_own_line() -> None:
@@ -255,7 +260,7 @@ def test_any_text_is_accepted_or_refused_with_valid_line_numbers(text: str) -> N
         lines = re.split(r"\r\n|[\n\r\x85\u2028\u2029]", text)
         count = max(1, len(lines) - (lines[-1] == ""))
         for mistake in error.problem.message.split("\n"):
-            found = re.match(r"node\.yaml:(\d+): .+: .", mistake)
+            found = re.match(r"node\.yaml:(\d+): \S", mistake)
             assert found, mistake
             assert 1 <= int(found[1]) <= count, mistake
 
