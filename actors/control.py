@@ -12,6 +12,7 @@ feeds the watchdog of the service manager, unless an actor is stuck (`parts/stuc
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 
 from msgspec import Struct
 
@@ -100,7 +101,8 @@ class ControlActor(Actor):
             case m.Reply():
                 if pending := self._forwarded.pop(message.ticket, None):
                     self._log_change(pending.command, message)
-                    self._reply(pending.client, message.problem or message.result or {})
+                    problem = message.problem and self._naming_admins(message.problem, pending.command)
+                    self._reply(pending.client, problem or message.result or {})
             case m.MetricsAsked():
                 return [m.MetricsPage(self._metrics(now))]
             case m.Tick():
@@ -198,6 +200,12 @@ class ControlActor(Actor):
         addresses = self._directory.slots if self._directory is not None else {}
         queues = {short_name(slot): Queue(address.waiting, address.dropped) for slot, address in addresses.items()}
         return self._dashboard.metrics(now, queues, own_process())
+
+    def _naming_admins(self, problem: Problem, command: Command) -> Problem:
+        with suppress(LocalError):
+            if mesh := command.arguments.get("mesh"):
+                return self._dashboard.find(str(mesh)).naming_admins(problem)
+        return problem
 
     def _reply(self, client: bytes, answer: Mapping[str, object] | Problem) -> None:
         assert self._server is not None, "begin opened it"

@@ -306,15 +306,18 @@ class Dashboard:
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
         """Problems make the daemon unhealthy. Notes do not."""
         reported = self._journal.problems.of([view.id for view in views])
-        found = [with_reasons(each, views, self.node, self.policy) for each in reported]
+        of_daemon = self._journal.problems.of([])
+        of_meshes = ((view, each) for view in views for each in self._journal.problems.of([view.id]))
+        named = {each: view.naming_admins(each) for view, each in of_meshes if each not in of_daemon}
+        found = [with_reasons(named.get(each, each), views, self.node, self.policy) for each in reported]
         for view in views:
-            found += name_conflicts(view, self.node)
+            found += map(view.naming_admins, name_conflicts(view, self.node))
             found += self.names(view).notes()
-            found += path_problems(view, self.node, now, self.policy)
+            found += map(view.naming_admins, path_problems(view, self.node, now, self.policy))
             found += unreached_members(view, self.node, now)
             found += by_tcp(view, self.node, now)
             if not cut_off(view, self.node):
-                found += absent_members(view, self.node, is_explained(ALONE, reported), now)
+                found += map(view.naming_admins, absent_members(view, self.node, is_explained(ALONE, reported), now))
         found += all_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)
         found += short_name_notes(self._short_names_in_force, self._name)

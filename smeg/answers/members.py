@@ -60,6 +60,7 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
         "devices_online": sum(_device_presence(view, peer, client) == "online" for peer, client in devices),
         "leader": node_id(leader) if leader is not None else None,
         "leader_name": view.display_name(leader) if leader is not None else "",
+        "admins": view.admin_names,
         "epoch": view.epoch,
         "rules_trial_until": view.rules_trial_until or None,
         "state": view.state,

@@ -13,6 +13,7 @@ from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.answers.path_history import PathHistory
+from smeg.answers.wording import naming_admins
 from smeg.commands.exits import Advertiser
 from smeg.commands.members import MemberState
 from smeg.commands.values import MeshName, NodeName
@@ -22,7 +23,8 @@ from smeg.documents.addresses import node_id
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, Member, Route
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
+from smeg.membership.admins import is_founder
 from smeg.membership.name_conflicts import name_keepers
 from smeg.model.former_members import FormerMembers
 from smeg.model.interface import InterfaceState, PeerStats, Quality
@@ -33,6 +35,7 @@ from smeg.model.path_state import PathState
 from smeg.model.settings.rules_value import summary
 from smeg.names.index import MeshNames
 from smeg.paths.relays import Relays
+from smeg.replacing import replace
 
 V = TypeVar("V")
 SHORT_ID_LENGTH = 12
@@ -296,6 +299,23 @@ class MeshView(Struct):
     def record_name(self, key: NodeKey) -> str:
         """The name that a member has given itself. Empty if it is no member."""
         return self.table[key].record.name if key in self.table else ""
+
+    @property
+    def admin_names(self) -> list[str]:
+        """The admins that are alive, or all admins if none is."""
+        keys: set[NodeKey] = set()
+        for admin in self.snapshot.authority.admins if self.snapshot is not None else ():
+            if admin.key in self.table:
+                keys.add(NodeKey(admin.key))
+            elif len(founders := [key for key, each in self.table.items() if is_founder(each.certified, admin)]) == 1:
+                keys.update(founders)
+        return sorted(map(self.display_name, keys - self.pruned - self.down or keys))
+
+    def naming_admins(self, problem: Problem) -> Problem:
+        """A problem in this mesh, with a hint that says which admin it means."""
+        if "an admin" not in problem.hint:
+            return problem
+        return replace(problem, hint=naming_admins(problem.hint, self.admin_names))
 
     def display_name(self, key: NodeKey) -> str:
         """The name of a member. For other nodes, the beginning of the id."""

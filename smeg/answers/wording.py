@@ -1,10 +1,13 @@
-"""Joins names for messages."""
+"""Puts names into messages."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 
 MAX_NAMED = 3
+_AN_ADMIN = re.compile(r"\b(?:on|ask|have) an admin(?:'s machine)?(?! of| \(|')|\ban admin(?= can )")
+"""The ways in which a hint sends its reader to an admin."""
 
 
 def first_few(names: Iterable[str]) -> str:
@@ -12,6 +15,12 @@ def first_few(names: Iterable[str]) -> str:
     ordered = sorted(names)
     omitted = len(ordered) - MAX_NAMED
     return ", ".join(ordered[:MAX_NAMED]) + (f" and {omitted} more" if omitted > 0 else "")
+
+
+def naming_admins(hint: str, admins: Sequence[str]) -> str:
+    """The hint with the names of the admins after its first `an admin`: `ask an admin (web or db)`."""
+    names = " or ".join(admins[:MAX_NAMED])
+    return _AN_ADMIN.sub(lambda found: f"{found[0]} ({names})", hint, count=1) if admins else hint
 
 
 def with_and(names: Sequence[str]) -> str:

@@ -150,7 +150,7 @@ class Authority:
         raise LocalError(
             "not-an-admin",
             f"this node is not an admin of {self._stored.name}",
-            f"run this on one of its admins: `smeg-cli admin list {self._stored.name}` shows them",
+            f"run this on an admin's machine; `smeg-cli admin list {self._stored.name}` lists all admins",
         )
 
     def root(self) -> tuple[AdminCertificate, Secret]:

@@ -20,7 +20,7 @@ from smeg.commands.values import ID_SHOWN, Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem
 from smeg.model.naming import Named, Naming
 from smeg.steps.exit_loops import refuse_loop
-from smeg.steps.granting import try_grant
+from smeg.steps.granting import grant_hint, try_grant
 from smeg.steps.polling import poll_for
 
 CHECK_FOR = 20.0
@@ -143,8 +143,7 @@ def offer_exit(ask: Ask) -> bool:
         mesh for mesh in meshes if not mesh["may_offer"] and not try_grant(ask, str(mesh["id"]), node, exit_=True)
     ]
     if len(refused) == len(meshes):
-        command = f"smeg-cli grant {refused[0]['name']} {node[:ID_SHOWN]} --exit"
-        hint = f"run `{command}` on an admin's machine, then run this again"
+        hint = grant_hint(ask, str(refused[0]["id"]), refused[0]["name"], node, "--exit")
         raise LocalError("exit-not-allowed", "this node may not be an exit node yet", hint)
     has_granted = any(not mesh["may_offer"] and mesh not in refused for mesh in meshes)
     return ask(EXIT_OFFER({"offer": True})).get("changed", True) or has_granted

@@ -1,13 +1,18 @@
-"""Gives this node a right that it needs, if it is an admin."""
+"""Gives this node a right that it needs, if it is an admin, and otherwise says how to get it from one."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
+from smeg.answers.wording import naming_admins
 from smeg.commands.admins import GRANT
 from smeg.commands.declaration import Ask
+from smeg.commands.details import SHOW
 from smeg.commands.node import STATUS
-from smeg.errors import LocalError
+from smeg.commands.values import ID_SHOWN
+from smeg.dns_labels import is_label
+from smeg.errors import LocalError, SmegError
 
 
 def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit_: bool = False) -> bool:
@@ -20,6 +25,30 @@ def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit
             return False
         raise
     return True
+
+
+def grant_hint(ask: Ask, mesh: str, mesh_name: str, node: str, options: str) -> str:
+    """The hint for a command that has failed because `node` lacks a right."""
+    command = f"smeg-cli grant {mesh_name} {typed_name(ask, mesh, node)} {options}"
+    return with_admins(ask, mesh, f"run `{command}` on an admin's machine, then run this again")
+
+
+def typed_name(ask: Ask, mesh: str, node: str) -> str:
+    """What to type for the member with this id: its name, unless that means another member too."""
+    with suppress(SmegError):
+        if (member := ask(SHOW({"mesh": mesh, "name": node}))["member"]) and is_label(member["name"]):
+            meant = ask(SHOW({"mesh": mesh, "name": member["name"]}))["member"]
+            if meant is not None and meant["node"] == member["node"]:
+                return member["name"]
+    return node[:ID_SHOWN]
+
+
+def with_admins(ask: Ask, mesh: str, hint: str) -> str:
+    """The hint with the names of the admins of a mesh, if the daemon gives them."""
+    with suppress(SmegError):
+        for row in ask(STATUS({"mesh": mesh})).get("meshes", ()):
+            return naming_admins(hint, row.get("admins", ()))
+    return hint
 
 
 def _is_inactive(ask: Ask, mesh: str) -> bool:

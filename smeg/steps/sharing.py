@@ -10,14 +10,14 @@ from typing import TypedDict
 from smeg.commands.declaration import Ask
 from smeg.commands.node import STATUS
 from smeg.commands.shares import SHARE, SHARES, MeshOfShare, ShareRow, WithheldShare
-from smeg.commands.values import ID_SHOWN, Changed, ProblemRow, problem_row
+from smeg.commands.values import Changed, ProblemRow, problem_row
 from smeg.dns_labels import label_or_text
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.underlay.addresses import source_address
 from smeg.errors import LocalError, Problem
 from smeg.problems.routes import CONTAINERS_BLOCKED
-from smeg.steps.granting import try_grant
+from smeg.steps.granting import grant_hint, try_grant
 from smeg.steps.network_namespace import is_beside_daemon
 from smeg.steps.polling import poll_for
 from smeg.steps.share_warnings import share_warnings
@@ -96,8 +96,7 @@ def share_network(
     refused = [row for row in meshes if not row["may_share"] and not try_grant(ask, str(row["id"]), own, networks)]
     if len(refused) == len(meshes):
         options = " ".join(f"--prefix {each}" for each in networks)
-        command = f"smeg-cli grant {refused[0]['name']} {own[:ID_SHOWN]} {options}"
-        hint = f"run `{command}` on an admin's machine, then run this again"
+        hint = grant_hint(ask, str(refused[0]["id"]), refused[0]["name"], own, options)
         raise LocalError("share-not-allowed", f"this node may not share {net} yet", hint)
     saved = ask(
         SHARE({"network": net, "site": site_label, "translated": translate, "range": also_as, "both_ways": both_ways})
