@@ -33,7 +33,7 @@ def at_terminal(admin: Daemon, typed: str, answer: bytes) -> tuple[int, str]:
         with process(admin.socket, *typed.split(), stdin=end, stdout=end, stderr=end) as command:
             os.close(end)
             os.write(terminal, answer)
-            said = read_terminal(terminal)
+            said = " ".join(read_terminal(terminal).split())
             return command.wait(LONG), said
     finally:
         os.close(terminal)
