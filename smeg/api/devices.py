@@ -13,10 +13,9 @@ from smeg.commands.declaration import Http
 from smeg.commands.devices import PREPARE_DEVICE, DeviceWishes, TimedDevice
 from smeg.commands.routes import PLAN
 from smeg.commands.values import InMesh, Value
-from smeg.documents.endpoints import parse_endpoint
 from smeg.errors import LocalError
 from smeg.interface.wg_quick import wg_quick
-from smeg.steps.device_remarks import private_endpoint_warning
+from smeg.steps.device_remarks import default_endpoint_warning
 from smeg.steps.devices import NewClient, NewFiles, add_static_client, new_device
 
 router = APIRouter()
@@ -78,14 +77,15 @@ def device_renew(daemon: Daemon, arguments: RenewedFiles) -> FilesWithQr:
 class DefaultEndpoint(TypedDict):
     endpoint: str
     warning: str
-    """Empty unless the address is private."""
+    """Empty unless a device may not reach this endpoint from outside."""
 
 
 @operation(router, Http("GET /meshes/{mesh}/device-endpoint"))
 def device_endpoint(daemon: Daemon, arguments: InMesh) -> DefaultEndpoint:
     """The endpoint that the file of a new device gets by default."""
-    endpoint = daemon.ask(PREPARE_DEVICE({"mesh": arguments["mesh"]}))["endpoint"]
-    return {"endpoint": endpoint, "warning": private_endpoint_warning(parse_endpoint(endpoint))}
+    device = daemon.ask(PREPARE_DEVICE({"mesh": arguments["mesh"]}))
+    warning = default_endpoint_warning(device, f"smeg-cli device add {arguments['mesh']} NAME")
+    return {"endpoint": device["endpoint"], "warning": warning}
 
 
 def _files(daemon: Daemon, arguments: WantedFiles, renew: bool) -> FilesWithQr:

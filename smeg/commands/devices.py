@@ -149,6 +149,8 @@ class PreparedDevice(TypedDict):
     name: str
     endpoint: str
     """The best endpoint of this node."""
+    better_peer: NotRequired[str]
+    """If devices may not reach this node from outside: the name of an online peer that accepts connections."""
     spare: NotRequired[SparePeer]
     spare_id: str
     wireguard: NotRequired[str]

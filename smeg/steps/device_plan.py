@@ -35,7 +35,7 @@ def plan_files(
     if "spare" in device:
         endpoints.append(parse_endpoint(best_endpoint(map(parse_endpoint, device["spare"]["endpoints"]))))
     addresses = {each: parse_networks([each.host]) or parse_networks(resolve(each.host)) for each in endpoints}
-    plan = FilePlan(device, peer, host, options, wishes.get("exit", device["exit"]), endpoints, addresses)
+    plan = FilePlan(device, peer, host, options, wishes.get("exit", device["exit"]), endpoints, addresses, wishes)
     if not plan.uses_exit:
         for network in parse_networks(options.networks):
             plan.check_is_delivered(network)
@@ -55,6 +55,7 @@ class FilePlan(Struct, frozen=True, dict=True):
     """The endpoint of each file."""
     addresses: dict[Endpoint, list[Network]]
     """The addresses of each endpoint, as networks with one address."""
+    wishes: DeviceWishes | None = None
 
     @property
     def mtu(self) -> int:

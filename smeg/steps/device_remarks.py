@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable, Iterator
 
-from smeg.documents.endpoints import Endpoint, is_private
+from smeg.commands.devices import PreparedDevice
+from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS
 from smeg.model.devices.networks import Network, apart_from, is_within, parse_networks
+from smeg.notation import duration_text
 from smeg.steps.device_plan import FilePlan
 
 
@@ -20,9 +23,21 @@ def private_endpoint_warning(endpoint: Endpoint) -> str:
     )
 
 
+def default_endpoint_warning(device: PreparedDevice, command: str) -> str:
+    """Empty unless a device may not reach the endpoint that it gets by default. `command` adds it on another peer."""
+    endpoint, peer = parse_endpoint(device["endpoint"]), device.get("better_peer")
+    if not peer:
+        return private_endpoint_warning(endpoint)
+    if is_private(endpoint.host):
+        cause = f"this node knows only a private address, so the device reaches {endpoint} only from this LAN"
+    else:
+        cause = f"this node is behind NAT or a firewall, so the device may not reach {endpoint}"
+    return f"{cause}; {peer} accepts incoming connections, so run `{command}` on {peer} instead"
+
+
 def endpoint_warnings(plan: FilePlan) -> Iterator[str]:
     """The reasons why a device may not connect at all. The user should see them before the device is made."""
-    if not plan.options.endpoint and (warning := private_endpoint_warning(plan.endpoint)):
+    if not plan.options.endpoint and (warning := default_endpoint_warning(plan.device, _command_to_add(plan))):
         yield warning
     for endpoint in plan.endpoints[1:]:
         if is_private(endpoint.host):
@@ -30,6 +45,17 @@ def endpoint_warnings(plan: FilePlan) -> Iterator[str]:
     for endpoint, addresses in plan.addresses.items():
         if not addresses:
             yield f"this host finds no address for {endpoint.host}, and the device cannot connect without an address"
+
+
+def _command_to_add(plan: FilePlan) -> str:
+    """The command with those options that mean the same on another peer."""
+    expires, tags = (plan.wishes.get("expires"), plan.wishes.get("tags", [])) if plan.wishes else (None, [])
+    words = ["smeg-cli", "device", "add", plan.peer["mesh"]["name"], plan.device["name"]]
+    words += ["--exit"] if plan.uses_exit else []
+    words += ["--expires", duration_text(expires)] if expires else []
+    words += [word for tag in tags for word in ("--tag", tag)]
+    words += ["--dns", ",".join(plan.options.dns)] if plan.options.dns else []
+    return shlex.join(words)
 
 
 def other_warnings(plan: FilePlan) -> Iterator[str]:
@@ -48,6 +74,9 @@ def other_warnings(plan: FilePlan) -> Iterator[str]:
 
 
 def notes(plan: FilePlan) -> Iterator[str]:
+    if (peer := plan.device.get("better_peer")) and not plan.options.endpoint:
+        command = f"smeg-cli device remove {plan.peer['mesh']['name']} {plan.device['name']}"
+        yield f"before you add the device on {peer}, remove it here with `{command}`"
     yield _port(plan)
     if plan.host["has_public_port"] and not plan.options.endpoint:
         yield (

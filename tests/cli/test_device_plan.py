@@ -13,6 +13,7 @@ from smeg.steps.device_remarks import endpoint_warnings, notes, other_warnings
 HOME, OFFICE, GARAGE, LARGE = "192.168.1.0/24", "192.168.2.0/24", "192.168.4.0/24", "172.16.0.0/16"
 MESH, RANGE, RESOLVER = "10.98.0.0/16", "10.201.0.0/24", "203.0.113.53"
 PEER = {
+    "mesh": {"name": "home"},
     "name": "pi", "address": "fd51::1", "mtu": 1420, "port": 51820, "domain": "home.smeg", "ipv4_network": MESH,
     "networks": [RANGE, LARGE], "without_range": [LARGE], "shared_here": [HOME], "shared_elsewhere": [OFFICE, GARAGE],
     "private_ipv6": ["fd51::/64", "fd62::/64"],
@@ -138,3 +139,12 @@ def test_files_get_different_names_that_the_apps_accept():
     files = [file_name(label(name), suffix) for name in names for suffix in ("", SPARE_SUFFIX)]
     assert files[:2] == ["phone.conf", "phone-spare.conf"]
     assert len(set(filter(is_accepted, files)) - {"aux.conf"}) == len(files)
+
+
+@pytest.mark.parametrize("endpoint", ["192.168.1.10:51820", "203.0.113.7:51820", "[2001:db8::7]:51820"])
+def test_a_node_behind_nat_gives_the_command_for_a_reachable_peer(endpoint):
+    device = {"endpoint": endpoint, "better_peer": "cloud"}
+    (warning,) = endpoint_warnings(plan(device, exit=True, expires=7200, tags=["guest"]))
+    assert "`smeg-cli device add home phone --exit --expires 2h --tag guest` on cloud" in warning
+    assert "`smeg-cli device remove home phone`" in next(notes(plan(device)))
+    assert not list(endpoint_warnings(plan(device, endpoint="home.test")))

@@ -302,11 +302,11 @@ def test_the_list_says_which_devices_need_a_new_file_and_why(tmp_path: Path) -> 
 
 
 @pytest.mark.long
-def test_a_client_names_the_peers_on_which_devices_can_be_added(pair: Pair, tmp_path: Path) -> None:
+def test_a_client_names_a_peer_on_which_devices_can_be_added(pair: Pair, tmp_path: Path) -> None:
     with daemon_factory() as make:
         laptop = make(tmp_path / "laptop", role="client")
         laptop.start()
         laptop.ask("join-mesh", token=pair[0].invite("home"))
         wait_for("it knows all", lambda: len(laptop.members("home")) == 3, 20)
-        assert laptop.refuses("device", "add", "phone").hint == "run this on a peer: one, two"
+        assert laptop.refuses("device", "add", "phone").hint == "run `smeg-cli device add home phone` on one"
         laptop.does("leave-mesh", "home")

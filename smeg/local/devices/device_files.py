@@ -10,6 +10,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
+from smeg.local.devices.better_peer import better_peer
 from smeg.local.devices.spares import find_spare, spare_answer
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.files import FileFacts, FileOptions, best_endpoint
@@ -33,6 +34,8 @@ def prepared(context: MeshContext, arguments: PreparingDevice, present: StaticCl
         if details.disabled
         else [],
     }
+    if peer := better_peer(context.directory, context.publishing.record):
+        answer["better_peer"] = peer
     if present is not None:
         answer["wireguard"] = wireguard_text(present.wireguard)
     spare_name = arguments.get("spare")

@@ -36,6 +36,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.carrying_out import method_carries_out
 from smeg.local.context import MeshContext
+from smeg.local.devices.better_peer import better_peer
 from smeg.local.devices.device_files import prepared, with_file
 from smeg.local.devices.device_identity import change_tags, with_address
 from smeg.local.devices.device_renewal import carry_over, inheriting
@@ -97,7 +98,7 @@ class StaticClientHost:
     @method_carries_out(PREPARE_DEVICE)
     def prepare(self, arguments: PreparingDevice) -> Change[PreparedDevice]:
         present = self._own_device(arguments.get("name", "")) if arguments.get("renew") else None
-        self._check_is_peer()
+        self._check_is_peer(label_or_text(arguments.get("name", "")))
         return Change(answer=prepared(self._context, arguments, present))
 
     @method_carries_out(RENEW_DEVICE)
@@ -204,12 +205,14 @@ class StaticClientHost:
         hint = f"run this on the device's own peer: {', '.join(peers)}" if peers else "see `smeg-cli device list`"
         raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
 
-    def _check_is_peer(self) -> None:
+    def _check_is_peer(self, new_device: str = "") -> None:
         publishing = self._context.publishing
         if publishing.certified.role is not Role.PEER or not publishing.record.wireguard:
             members = self._context.directory.members.values()
             peers = sorted(member.record.name for member in members if member.role is Role.PEER)
             hint = f"run this on a peer: {', '.join(peers[:_PEERS_SHOWN]) or 'the mesh has none at the moment'}"
+            if new_device and (peer := better_peer(self._context.directory, publishing.record, can_serve=False)):
+                hint = f"run `smeg-cli device add {self._context.directory.mesh_name} {new_device}` on {peer}"
             raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
 
     def _change_to(self, clients: tuple[StaticClient, ...], answer: R) -> Change[R]:
