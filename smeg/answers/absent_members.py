@@ -11,6 +11,8 @@ from collections.abc import Iterator
 from smeg.answers.cut_off import alone
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.wording import first_few, with_and
+from smeg.commands.values import ID_SHOWN
+from smeg.documents.addresses import node_id
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import may_be_public_ipv4
 from smeg.documents.keys import NodeKey
@@ -55,16 +57,33 @@ def _needed_members(view: MeshView, absent: list[Member]) -> Iterator[Problem]:
     servers = [member for member in absent if not has_public_peer and _is_public_peer(member)]
     for member in servers:
         missing[member.key].append("connections between networks")
-    server = next((member.record.name for member in servers if member.key in view.pruned), "")
-    for keys, fact, remedy in (
-        (view.pruned, "no answer from", "internet" if server else USUAL),
-        (view.down, "smeg-node does not answer on", "daemon"),
-    ):
+    online = {each.record.name for each in view.table.values() if view.state_of(each.key) == "alive"}
+    for member in absent:
+        if member.key in view.pruned and member.record.name in online and missing[member.key]:
+            yield _replaced(view, member, missing.pop(member.key))
+    server = next((member.record.name for member in servers if member.key in view.pruned and member.key in missing), "")
+    for keys, fact in ((view.pruned, "no answer from"), (view.down, "smeg-node does not answer on")):
         if needed := [key for key in missing if key in keys and missing[key]]:
             purposes = with_and(sorted({purpose for key in needed for purpose in missing[key]}))
             names, need = first_few(map(view.display_name, needed)), "are" if len(needed) > 1 else "is"
             message = f"{fact} {names} in {view.name}, which {need} needed for {purposes}"
-            yield NOT_ALIVE.problem(message, remedy, names=names, server=server)
+            yield NOT_ALIVE.problem(
+                message,
+                "daemon" if needed[0] not in view.pruned else "internet" if server else USUAL,
+                names=names,
+                server=server,
+            )
+
+
+def _replaced(view: MeshView, old: Member, purposes: list[str]) -> Problem:
+    """The note about an offline member whose name an online member has, as after a reinstallation."""
+    name, short_id = old.record.name, node_id(old.key)[:ID_SHOWN]
+    is_only_one = sum(view.record_name(key) == name for key in view.pruned) == 1
+    message = (
+        f"{name} ({short_id}) is offline in {view.name}, and another member has its name; "
+        f"the offline one provided {with_and(sorted(purposes))}"
+    )
+    return NOT_ALIVE.problem(message, "replaced", name=name, mesh=view.name, old=name if is_only_one else short_id)
 
 
 def _is_public_peer(member: Member) -> bool:

@@ -8,10 +8,12 @@ from smeg.commands.rules import Judgement
 from smeg.config.yaml_causes import BREAK
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_prefix
+from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
-from smeg.model.naming import suggestion
+from smeg.model.naming import ambiguous, suggestion
 from smeg.rules.entities import Entity, Kind, as_network, naming_of_hosts
 from smeg.rules.reading import ALL, INTERNET, PREFIXES, canonical_name
+from smeg.rules.rebinding import command_to_rebind
 from smeg.rules.services import EVERYTHING, listed, read_service
 from smeg.rules.signed_rules import SignedRules
 from smeg.rules.verdicts import End, Judge
@@ -20,8 +22,16 @@ from smeg.rules.verdicts import End, Judge
 class Question:
     """`mesh` is the id of the mesh with these rules. `meshes` maps the ids of this node's meshes to their names."""
 
-    def __init__(self, signed: SignedRules, entities: Sequence[Entity], mesh: str, meshes: Mapping[str, str]) -> None:
+    def __init__(
+        self,
+        signed: SignedRules,
+        entities: Sequence[Entity],
+        mesh: str,
+        meshes: Mapping[str, str],
+        offline: frozenset[NodeKey] = frozenset(),
+    ) -> None:
         self._signed = signed
+        self._offline = offline
         self._access = signed.access(entities)
         self._mesh = meshes[mesh]
         self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
@@ -43,6 +53,9 @@ class Question:
         missing = dict.fromkeys(each.entity.id for each in (one, other) if judge.is_stand_in(each))
         rule = verdict.rule
         lines = BREAK.split(self._signed.text or "")[rule.line - 1 : rule.last] if rule is not None else []
+        replaced = (
+            () if verdict.allowed else filter(None, (self._note_on_predecessor(each.entity) for each in (one, other)))
+        )
         return {
             "from": self._shown(one),
             "to": self._shown(other),
@@ -51,8 +64,25 @@ class Question:
             "rule": " ".join(map(str.strip, lines)),
             "services": listed(verdict.reached),
             "reason": verdict.reason,
-            "notes": [*(f"nobody has {each} now" for each in missing), *filter(None, [verdict.note])],
+            "notes": [*(f"nobody has {each} now" for each in missing), *filter(None, [verdict.note]), *replaced],
         }
+
+    def _note_on_predecessor(self, host: Entity) -> str:
+        """Empty unless the rules were signed for another machine with the name of this member."""
+        ids = self._signed.names.get(host.name, ())
+        if host.kind is not Kind.MEMBER or not ids or host.id in ids:
+            return ""
+        old = next((each for each in self._access.entities if each.id in ids), None)
+        commands = [command_to_rebind(self._mesh)]
+        if old is not None:
+            if old.name != host.name or not self._is_offline(old):
+                return ""
+            commands.insert(0, f"smeg-cli forget {self._mesh} {host.name}")
+        run = " and then ".join(f"`{each}`" for each in commands)
+        return f"the rules refer to an earlier {host.name}; if this one replaces it, run {run} on an admin"
+
+    def _is_offline(self, host: Entity) -> bool:
+        return host.kind is Kind.MEMBER and host.via <= self._offline
 
     def _canonical(self, text: str) -> str:
         """A name as rules write it. It may also be one from DNS, such as web.home.smeg."""
@@ -64,6 +94,17 @@ class Question:
     def _find(self, judge: Judge, name: str, is_source: bool) -> End:
         """The one end that a name stands for. Raises `LocalError`."""
         found = self._ends(judge, name, is_source)
+        if (
+            len(found) > 1
+            and name not in (ALL, *self._access.groups)
+            and (hosts := hosts_called(self._access.entities, name))
+        ):
+            # As in DNS, a name means the member that is online.
+            found = [each for each in found if not self._is_offline(each.entity)]
+            if len(found) != 1:
+                raise ambiguous(
+                    name, [each.alias if each.kind is Kind.PHONE else f"{each.name} {each.id}" for each in hosts]
+                )
         if len(found) > 1:
             message = f"{name!r} could be any of {len(found)} members or networks"
             raise LocalError("ambiguous-node", message, "`smeg-cli members` and `smeg-cli shares` list them")

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property, reduce
 from operator import or_
 
 from smeg.answers.allowed import Question, hosts_called
 from smeg.answers.mesh_view import MeshView
+from smeg.answers.wording import naming_admins
 from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRules, RulesInForce, RulesMistake
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import AdminCertificate
@@ -20,11 +21,12 @@ from smeg.model.versions import is_before
 from smeg.rules.access import Access, indexes
 from smeg.rules.based_on import objection_to_base
 from smeg.rules.differences import differences
-from smeg.rules.entities import Entity, Kind, as_network, in_words, known_entities
+from smeg.rules.entities import Entity, Kind, in_words, known_entities
 from smeg.rules.lockout import Incoming, ends
 from smeg.rules.name_lookup import Remarks
 from smeg.rules.older_members import FIXED_IN, wrongly_allowed
 from smeg.rules.reading import read
+from smeg.rules.rebinding import stale_names
 from smeg.rules.signed_rules import SignedRules, check_proposal, rules_of
 
 _FORGEABLE = {
@@ -68,7 +70,7 @@ class RulesReport:
             "members": rows,
             "phones": sum(entity.kind is Kind.PHONE for entity in entities),
             "unproven": list(self._forgeable_sources(signed.access(entities))) if signed.text is not None else [],
-            "gone": _gone(signed, entities),
+            "gone": stale_names(signed, entities),
             "lost_by": [each["by"] for each in lost],
             "lost": lost,
         }
@@ -159,21 +161,17 @@ class RulesReport:
         """Whether a member reaches another one, and by which rule. `resolve` replaces a given name by its target.
         Raises `LocalError`."""
         signed = rules_of(self._current)
-        question = Question(signed, self._entities, self._view.id, {self._view.id: self._view.name, **self._meshes})
+        meshes = {self._view.id: self._view.name, **self._meshes}
+        question = Question(signed, self._entities, self._view.id, meshes, self._view.pruned)
         version = self._current.version if self._current is not None and signed.text is not None else 0
-        return {"mesh": self._view.name, **question.answer(source, destination, port, resolve), "version": version}
+        judgement = question.answer(source, destination, port, resolve)
+        judgement["notes"] = [naming_admins(each, self._view.admin_names) for each in judgement["notes"]]
+        return {"mesh": self._view.name, **judgement, "version": version}
 
     def address_of(self, name: str) -> str:
         """The address by which other meshes know a member or a phone. Empty if there is no such one."""
         found = hosts_called(self._entities, name)
         return str(found[0].networks[0].network_address) if len(found) == 1 else ""
-
-
-def _gone(signed: SignedRules, entities: Iterable[Entity]) -> list[str]:
-    """The names in the rules whose nodes are no longer in the mesh."""
-    known = {entity.id for entity in entities}
-    of_hosts = (name for name in signed.names if not name.startswith("mesh:") and as_network(name) is None)
-    return sorted(name for name in of_hosts if known.isdisjoint(signed.names[name]))
 
 
 def _remarks(remarks: Remarks) -> list[RulesMistake]:

@@ -18,7 +18,7 @@ from smeg.cli.settings import CliSettings
 from smeg.cli.short_prefixes import confirmed_node
 from smeg.cli.tables import name_and_id, names_of, short_id
 from smeg.commands.members import EVICT, EVICTED, FORGET, ChoosingDead, Evicted, EvictionProgress, Forgotten
-from smeg.commands.values import NodeName
+from smeg.commands.values import NodeName, ProblemRow
 from smeg.limits import LIFETIME
 from smeg.steps.polling import poll_until
 
@@ -103,6 +103,13 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
     if any(row.get("stays") is True for row in admitted):
         evicted = short_id(result, "node")
         report("hint", f"`smeg-cli evict {mesh} {evicted} --with-guests` removes them too")
+    _show_warnings(result.get("warnings", ()))
+
+
+def _show_warnings(warnings: Iterable[ProblemRow]) -> None:
+    for warning in warnings:
+        report("warning", warning["message"])
+        report("hint", warning["hint"])
 
 
 @click.command()
@@ -147,6 +154,7 @@ def _show_forgotten(arguments: ChoosingDead, result: Forgotten) -> None:
         report("note", f"dead admins stay until `smeg-cli admin remove`: {_some_names(result['admins'])}")
     if result["older"]:
         report("note", f"older versions go on listing them as dead: upgrade {_some_names(result['older'])}")
+    _show_warnings(result.get("warnings", ()))
 
 
 def _some_names(rows: list[NodeName]) -> str:

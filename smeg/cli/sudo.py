@@ -12,7 +12,7 @@ import re
 _IN_BACKTICKS = re.compile(r"`([^`\n]+)`")
 _PERMISSIONS_HINT = re.compile(r"ch(mod|own) ([0-9]+|go-w|root) .+")
 """The hint for wrong permissions of a file is a command without backticks, because scripts may run it as it is."""
-_SHELL_OPERATOR = re.compile(r"( && | \|\| )")
+_SHELL_OPERATOR = re.compile(r"( && | \|\|? )")
 _NEED_ROOT = {
     "apt", "chmod", "chown", "date", "firewall-cmd", "install", "ip", "ip6tables", "ip6tables-legacy", "iptables",
     "iptables-legacy", "journalctl", "mkdir", "modprobe", "mv", "nft", "rm", "ss", "sysctl", "systemctl",
@@ -24,7 +24,7 @@ _ROOT_ONLY_COMMANDS = ("smeg-cli up", "smeg-cli down", "smeg-cli service")
 
 
 def with_sudo(command: str) -> str:
-    """The command with `sudo` where this user needs it. It may be several commands, joined by `&&` or `||`."""
+    """The command with `sudo` where this user needs it. It may be several commands, joined by `&&`, `||` or `|`."""
     return "".join(
         ("sudo " if _needs_sudo(part) else "") + part.removeprefix("sudo ") for part in _SHELL_OPERATOR.split(command)
     )

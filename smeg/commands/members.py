@@ -3,7 +3,7 @@
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, DnsName, InMesh, MeshName, NodeName, NodeText, Value
+from smeg.commands.values import Changed, DnsName, InMesh, MeshName, NodeName, NodeText, ProblemRow, Value
 from smeg.limits import LIFETIME, MAX_OVERLAP
 
 MemberState = Literal["alive", "daemon-down", "pruned", "quarantined", "unknown"]
@@ -263,6 +263,8 @@ class Evicted(Changed):
     """The WireGuard keys of all evicted nodes."""
     ended_tokens: list[str]
     """The ids of the tokens that still had uses, and have ended with this eviction."""
+    warnings: list[ProblemRow]
+    """The access rules, tags and DNS records that refer to a removed member, with the commands that update them."""
 
 
 EVICT = Command(
@@ -286,6 +288,8 @@ class Forgotten(Changed):
     """Dead members that stay, because they are admins."""
     older: list[NodeName]
     """The members with an older release. They list the forgotten members as dead until they are upgraded."""
+    warnings: list[ProblemRow]
+    """The access rules, tags and DNS records that refer to a removed member, with the commands that update them."""
 
 
 FORGET = Command(

@@ -115,6 +115,7 @@ NOT_ALIVE = ProblemKind(
     "check the power and the network connection of {names}, and run `smeg-cli status` there",
     internet="check that this host reaches the internet, and then the power and the network connection of {names}; "
     "`smeg-cli why {server}` shows what was dialled",
+    replaced="if the new {name} replaces it, run `smeg-cli forget {mesh} {old}` on an admin",
     daemon="start smeg-node on {names} with `smeg-cli up`",
     quarantine="evict the members that you did not invite",
 )

@@ -36,12 +36,12 @@ OFFERS = {
 }
 
 
-def household(own, server="198.51.100.1", laptops_are_clients=True, services=()) -> Dashboard:
+def household(own, server="198.51.100.1", laptops_are_clients=True, services=(), renamed=()) -> Dashboard:
     ledger = NodeLedger(HOME.id)
     for number, (name, node) in enumerate(NODES.items(), 10):
         host = server if name == "server" else f"192.168.1.{number}"
         record = OwnRecord(
-            name,
+            dict(renamed).get(name, name),
             (Endpoint(host, 51800),),
             (Endpoint(host, 51820),),
             client="tcp+udp" if name in LAPTOPS and laptops_are_clients else "",
@@ -125,3 +125,13 @@ def test_a_server_that_is_offline_itself_says_so() -> None:
     board = household("server")
     board.update(m.ProblemsChanged("", "exit", (NO_DEFAULT_ROUTE.problem("this host has no route to the internet"),)))
     assert [note["code"] for note in said(board, pruned=["nas", *LAPTOPS])] == ["no-default-route"]
+
+
+@pytest.mark.parametrize("own", ["alice", "bob"])
+def test_the_note_about_a_rebuilt_machine_advises_to_forget_the_old_one(own) -> None:
+    board, nas, (label, body) = household(own, renamed={"bob": "nas"}), NODES["nas"], OFFERS["shared networks"]
+    annexes = {nas.key: {label: annex_of(nas.annex(label, body=body))}}
+    board.update(facts_changed(HOME.id, board.meshes[HOME.id].table, annexes))
+    (note,) = said(board, pruned=["nas"])
+    assert "`smeg-cli forget home nas`" in note["hint"]
+    assert "power" not in note["hint"]

@@ -27,6 +27,7 @@ from smeg.errors import LocalError
 from smeg.local.admin.admins import remove_if_admin
 from smeg.local.admin.evicting_devices import evict_static_client
 from smeg.local.admin.invitations import usable_tokens
+from smeg.local.admin.leftovers import leftovers
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
@@ -58,12 +59,14 @@ def evict(context: MeshContext, arguments: Evicting) -> Change[Evicted]:
     for effects in evictions:
         documents += [*_sign(context, effects, reason), *remove_if_admin(context, effects.target)]
     invites = {effects.target.certified.joined_with for effects in evictions}
+    removed = [each for effects in evictions for each in (effects.target, *effects.removed)]
     answer: Evicted = {
         "evicted": target.record.name if target is not None else name,
         "node": node_id(node),
         "tunnels": [wireguard_text(effects.target.certified.wireguard) for effects in evictions],
         "guests": _admitted_rows(evictions, node),
         "ended_tokens": [row["id"] for row in usable_tokens(context, invites)],
+        "warnings": leftovers(directory, removed, context.wall()),
         "changed": bool(documents),
     }
     return Change(documents=tuple(dict.fromkeys(documents)), answer=answer)

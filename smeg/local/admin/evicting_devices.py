@@ -24,6 +24,7 @@ def evict_static_client(context: MeshContext, peer: NodeKey, client: StaticClien
         "tunnels": [wireguard_text(client.wireguard)],
         "guests": [],
         "ended_tokens": [],
+        "warnings": [],
         "changed": True,
     }
     before, _ = read_evictions(mesh, annexes.body(EVICTED))

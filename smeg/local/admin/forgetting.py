@@ -21,6 +21,7 @@ from smeg.documents.records import MAX_ADMITTED, Member
 from smeg.documents.tokens import MAX_CONTACTS
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
+from smeg.local.admin.leftovers import leftovers
 from smeg.local.carrying_out import carries_out
 from smeg.local.contacts import introduce
 from smeg.local.context import Behaviour, MeshContext
@@ -52,6 +53,7 @@ def forget(context: MeshContext, arguments: ChoosingDead) -> Change[Forgotten]:
         "forgotten": _names(chosen),
         "admins": _names([member for member in dead if member.key in admins]),
         "older": _names([member for member in living if chosen and member.record.protocol < Since.FORGETTING]),
+        "warnings": leftovers(directory, chosen, wall),
         "changed": bool(documents),
     }
     return Change(documents=(admin.document.raw, *documents) if documents else (), answer=answer)

@@ -2,42 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Any
 
 import pytest
 
-from scenarios.simulated.simulation import Host, World
+from scenarios.simulated.simulation import Host
 from smeg.documents.tokens import read_token
+from tests.local.admin.workers import agree, die, workers
 from tests.local.name_targets import led_to
-from tests.local.worlds import DAY, codes, days_pass, only_via, refusal, started_world
-
-
-def workers(count: int, spare: int = 1, **invitation: Any) -> tuple[World, str]:
-    """An admin, workers that have joined with one token, and hosts that have not joined yet."""
-    world = started_world(1, 1 + count + spare)
-    admin = world.hosts[0]
-    admin.ask("new-mesh", name="demo")
-    token = admin.ask("invite", mesh="demo", uses=100, expires=300 * DAY, **invitation)["token"]
-    for host in world.hosts[1 : 1 + count]:
-        host.ask("join-mesh", token=token)
-    assert agree(world, world.hosts[: 1 + count])
-    return world, token
-
-
-def agree(world: World, hosts: Iterable[Host], seconds: float = 60.0) -> bool:
-    """Whether these hosts come to list exactly each other, as alive."""
-    hosts = list(hosts)
-    wanted = {host.configured_name or host.name: "alive" for host in hosts}
-    return world.run(seconds, lambda: all(host.members("demo") == wanted for host in hosts))
-
-
-def die(world: World, *hosts: Host) -> None:
-    for host in hosts:
-        host.crash()
-    view = world.hosts[0].dashboard.find("demo")
-    assert world.run(60, lambda: all(host.key in view.dead_since for host in hosts))
-    world.run(2)
+from tests.local.worlds import DAY, codes, days_pass, only_via, refusal
 
 
 def forget(admin: Host, **arguments: Any) -> list[str]:

@@ -1,0 +1,96 @@
+"""Finds the access rules, tags and DNS records that refer to members which an admin removes.
+
+They are bound to keys, not to names. So they do not pass to a rebuilt machine that has joined under the same name.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Sequence
+from itertools import islice
+
+from smeg.commands.values import ProblemRow, problem_row
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.domains import USUAL_ZONE
+from smeg.errors import Problem
+from smeg.local.directory import MemberDirectory
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings.given_names import GivenName, Machine, full_name
+from smeg.rules.entities import Kind, known_entities
+from smeg.rules.rebinding import command_to_rebind, stale_names
+from smeg.rules.signed_rules import rules_of
+
+MAX_LEFTOVERS = 20
+"""The most warnings about rules, tags and DNS records that one `forget` or `evict` gives."""
+
+
+def leftovers(directory: MemberDirectory, removed: Sequence[Member], wall: int) -> list[ProblemRow]:
+    if not removed:
+        return []
+    removal = _Removal(directory, removed)
+    found = (*removal.rules(directory.facts.at(wall)), *removal.tags(), *removal.dns_records())
+    return list(map(problem_row, islice(found, MAX_LEFTOVERS)))
+
+
+class _Removal:
+    def __init__(self, directory: MemberDirectory, removed: Sequence[Member]) -> None:
+        self._directory = directory
+        self._mesh = directory.mesh_name
+        self._settings = directory.facts.settings
+        self._removed = {member.key: member for member in removed}
+        self._staying = {each.record.name: each for key, each in directory.members.items() if key not in self._removed}
+
+    def rules(self, facts: MeshFacts) -> Iterator[Problem]:
+        """Also lists names that were stale before, because applying the rules again binds these, too."""
+        signed = rules_of(self._settings.rules.setting)
+        if not signed.names:
+            return
+        hosts = [each for each in known_entities(facts) if each.kind in (Kind.MEMBER, Kind.PHONE)]
+        staying = [each for each in hosts if each.via.isdisjoint(self._removed)]
+        stale = stale_names(signed, staying)
+        if stale == stale_names(signed, hosts):
+            return
+        taken = {name for each in staying for name in (each.name, each.alias)}
+        command = f"`{command_to_rebind(self._mesh)}`"
+        if missing := ", ".join(name for name in stale if name not in taken):
+            edit = f"`smeg-cli rules edit {self._mesh}`"
+            hint = f"remove {missing} from the rules with {edit}; or, once a replacement has joined, run {command} here"
+        else:
+            hint = f"to bind the rules to the new {', '.join(stale)}, run {command} here"
+        message = f"the access rules refer to the old {', '.join(stale)}, and do not apply to a replacement"
+        yield Problem("stale-rules", message, hint)
+
+    def tags(self) -> Iterator[Problem]:
+        for old in self._removed.values():
+            new = self._staying.get(name := old.record.name)
+            if new is not None and (lost := sorted(self._settings.tags_of(old) - self._settings.tags_of(new))):
+                command = f"smeg-cli grant {self._mesh} {name} --tag {' --tag '.join(lost)}"
+                message = f"the new {name} lacks tags that the old one had: {', '.join(lost)}"
+                yield Problem("stale-tags", message, f"to give it these tags, run `{command}` here")
+
+    def dns_records(self) -> Iterator[Problem]:
+        for record in self._settings.given_names.by_key.values():
+            hosts = (each.host for each in record.servers if not isinstance(each.host, Machine))
+            if not (old := [self._removed[key].record.name for key in hosts if key in self._removed]):
+                continue
+            name = full_name(record.key, f"{self._mesh}.{USUAL_ZONE}") if "." in record.key else record.key
+            kind = "split DNS domain" if record.is_forwarded else "DNS record"
+            command = f"`{self._command_to_replace(record, name)}`"
+            if all(each in self._staying for each in old):
+                hint = f"to point it to the new {old[0]}, run {command} here"
+            else:
+                remove = shlex.join(("smeg-cli", "name", "remove", self._mesh, name))
+                hint = f"remove it with `{remove}`; or, once a replacement has joined, run {command} here"
+            yield Problem("stale-name", f"the {kind} {name} still points to the old {old[0]}", hint)
+
+    def _command_to_replace(self, record: GivenName, name: str) -> str:
+        first, *others = (each.text(self._name_of) for each in record.servers)
+        words = ["smeg-cli", "name", "forward" if record.is_forwarded else "add", self._mesh, name, first]
+        words += ["--second", *others] if others else []
+        words += ["--site", record.forwarding.site] if record.forwarding.site else []
+        return shlex.join((*words, "--replace"))
+
+    def _name_of(self, key: NodeKey) -> str:
+        member = self._removed.get(key) or self._directory.with_hidden.get(key)
+        return member.record.name if member is not None else "SERVER"
