@@ -32,7 +32,7 @@ class Pinging(TypedDict):
 @operation(router, Http("POST /pings"))
 def ping(daemon: Daemon, arguments: Pinging) -> Pinged:
     """Ping a member or an address through the mesh, and show the path to it."""
-    return ping_along(daemon.ask(WHY({"destination": arguments["node"]})), arguments.get("count", 3))
+    return ping_along(daemon.ask(WHY({"destination": arguments["node"]})), arguments.get("count", 3), daemon.ask)
 
 
 @router.get(

@@ -20,7 +20,7 @@ from smeg.edges.system.argument_types import Whole
 from smeg.edges.underlay.pings import echoes
 from smeg.errors import LocalError
 from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
-from smeg.steps.pings import ping_along, ping_command
+from smeg.steps.pings import denial_of_ping, ping_along, ping_command
 from smeg.steps.polling import poll_for
 
 MAX_PINGED = 8
@@ -42,8 +42,13 @@ def ping(settings: CliSettings, node: str, count: int) -> int:
         (show_path_briefly if sys.stdout.isatty() else show_path)(path)
         command = ping_command(path, count)
         click.echo()
-        return FAILED if subprocess.run(command, check=False).returncode else 0
-    result = ping_along(path, count)
+        if not subprocess.run(command, check=False).returncode:
+            return 0
+        if denial := denial_of_ping(settings.ask, path):
+            report("problem", denial.message)
+            report("hint", denial.hint)
+        return FAILED
+    result = ping_along(path, count, settings.ask)
     settings.write(result)
     return 0 if result["received"] else FAILED
 

@@ -149,7 +149,7 @@ def _is_login_through_mesh(lists: list[MemberList]) -> bool:
     for listed in lists:
         for rows in (listed["members"], listed["statics"]):
             in_mesh |= {address for row in rows for address in (row["address"], row.get("ipv4")) if address}
-    return not in_mesh.isdisjoint(map(str, login))
+    return not in_mesh.isdisjoint((str(login.client), str(login.server)))
 
 
 def _blocks(config: Config) -> bool:

@@ -16,13 +16,13 @@ import click
 from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.rules_here import problem_here
+from smeg.cli.rules_preview import check_rules, offer_rollback, show_changes, warn_of_lockout
 from smeg.cli.settings import CliSettings
-from smeg.cli.tables import Cell, clean, coloured, print_labelled, show_rows
+from smeg.cli.tables import Cell, clean, print_labelled, show_rows
 from smeg.commands.rules import (
     LONGEST_TRIAL_SECONDS,
     RULES,
     RULES_APPLY,
-    RULES_CHECK,
     RULES_CONFIRM,
     RULES_REMOVE,
     RULES_UNDO,
@@ -39,16 +39,20 @@ from smeg.errors import LocalError
 from smeg.steps.errors import problem_fields
 
 _EXAMPLE = """\
-# Who may reach whom. `smeg-cli manual rules` explains everything.
-# groups:
-#   servers: tag:server
+# Access rules (ACL). Whatever no rule allows is denied; replies always pass.
+# `from` and `to` take members, devices, groups, tags (tag:web) and subnets.
+# Without `to` or `ports`, a rule allows every destination or port.
+# `smeg-cli manual rules` has the full syntax.
 allow:
+  # This rule allows everything. Replace it with your own, such as those below.
   - {from: all}
+  # - {from: laptop, to: server, ports: ssh}
+  # - {from: [laptop, phone], to: tag:web, ports: [80, 443, 53/udp]}
+  # - {from: all, to: all, ports: icmp}  # ping
+  # - {from: laptop, to: internet}  # through an exit node
 """
 """The text that the editor starts with in a mesh without rules. It allows everything."""
 NO_RULES = "the mesh has no rules; everybody reaches everything"
-_MAX_CHANGES = 20
-"""The most losses, and the most gains, that are listed."""
 
 _trial_option = click.option(
     "--confirm",
@@ -79,10 +83,11 @@ def rules() -> None:
 @with_settings
 def check(settings: CliSettings, mesh: str, file: str) -> int:
     """Validate the rules in FILE, without applying them."""
-    result = settings.ask(RULES_CHECK({"mesh": mesh, "text": _read_rules(file)}))
+    result = check_rules(settings, mesh, _read_rules(file))
     settings.show(result, lambda _: _show_mistakes(file, result))
     if result["mistakes"]:
         return UNHEALTHY
+    warn_of_lockout(result)
     if result.get("outdated"):
         report("problem", f"{Path(file).name}: {result['outdated']}")
         report("hint", "`smeg-cli rules apply` takes it only with --replace")
@@ -97,8 +102,9 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
 @with_settings
 def diff(settings: CliSettings, mesh: str, file: str) -> int:
     """Preview who would lose and gain access with the rules in FILE."""
-    result = settings.ask(RULES_CHECK({"mesh": mesh, "text": _read_rules(file)}))
+    result = check_rules(settings, mesh, _read_rules(file))
     settings.show(result, lambda _: _show_difference(file, result))
+    warn_of_lockout(result)
     return UNHEALTHY if result["mistakes"] else 0
 
 
@@ -122,23 +128,26 @@ def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replac
 def _apply(settings: CliSettings, name: str, arguments: ApplyingRules, yes: bool) -> int | None:
     """Returns the exit status, or None if the text has mistakes. `name` is the name of its file."""
     mesh = arguments["mesh"]
-    result = settings.ask(RULES_CHECK({"mesh": mesh, "text": arguments["text"]}))
+    result = check_rules(settings, mesh, arguments["text"])
     if result["mistakes"]:
         settings.show(result, lambda _: _show_mistakes(name, result))
         return None
     if settings.machine_format is None:
         _show_mistakes(name, result)
-        _show_changes(result)
+        show_changes(result)
     for row in result["unable"]:
         report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
+    is_asked = not yes and sys.stdin.isatty() and name != "-"
     risks = [f"{each} is another machine than in the present rules" for each in result["moved"]]
     if result["blocks_everything"]:
         risks.append("these rules allow nothing")
     if risks and not yes:
-        if not sys.stdin.isatty() or name == "-":
+        if not is_asked:
             raise LocalError("unconfirmed", risks[0], "add --yes if that is intended")
         for risk in risks:
             click.confirm(f"{risk}. Is that intended?", abort=True, err=True)
+    if warn_of_lockout(result) and is_asked and sys.stderr.isatty() and not arguments.get("trial"):
+        arguments = {**arguments, "trial": offer_rollback(mesh)}
     return _show_when_loaded(settings, mesh, settings.ask(RULES_APPLY(arguments)), _show_applied)
 
 
@@ -186,7 +195,8 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
     while True:
         click.edit(filename=name)
         text = _read_rules(name)
-        if text == before:
+        # Saving the same text binds its names to machines that were rebuilt.
+        if text == before and not (present.get("gone") and check_rules(settings, mesh, text)["moved"]):
             os.unlink(name)
             report("done", "nothing was changed")
             return 0
@@ -298,6 +308,11 @@ def _show_status(result: RulesInForce) -> None:
         print_labelled(
             "note", f"the rules name {name}, which has left; a new member with this name has no rights", "yellow"
         )
+    if result["gone"]:
+        command = f"smeg-cli rules edit {result['mesh']['name']}"
+        print_labelled(
+            "hint", f"run `{command}` on an admin: remove the name, or save to bind it to a new member", "cyan"
+        )
     for sentence in result["unproven"]:
         print_labelled("note", sentence, "yellow")
     columns: dict[str, Cell[EnforcingMember]] = {
@@ -334,16 +349,4 @@ def _read_rules(file: str) -> str:
 def _show_difference(file: str, result: CheckedRules) -> None:
     _show_mistakes(file, result)
     if not result["mistakes"]:
-        _show_changes(result)
-
-
-def _show_changes(result: CheckedRules) -> None:
-    changes = result["changes"]
-    for gained, verb, kind, colour in ((False, "lose", "losses", "red"), (True, "gain", "gains", "green")):
-        rows = [row for row in changes if row["gained"] == gained]
-        for row in rows[:_MAX_CHANGES]:
-            click.echo(coloured(clean(f"{verb}  {row['from']}: {row['services']} on {row['to']}"), colour))
-        if len(rows) > _MAX_CHANGES:
-            click.echo(coloured(f"that is {_MAX_CHANGES} of {len(rows)} {kind}; `rules diff --json` lists all", colour))
-    if not changes:
-        click.echo("nothing changes for anybody")
+        show_changes(result)

@@ -7,10 +7,15 @@ import shutil
 import subprocess
 from typing import TypedDict
 
+from smeg.commands.declaration import Ask
 from smeg.commands.routes import Trace
+from smeg.commands.rules import ALLOWED
 from smeg.edges.system.commands import untranslated
-from smeg.errors import LocalError
+from smeg.errors import LocalError, Problem
+from smeg.steps.granting import with_admins
 
+_NO_VERDICT = ("unknown-node", "ambiguous-node", "documents-lost", "unknown-command")
+"""The errors with which the daemon says that it cannot judge an address by the rules."""
 _SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) received")
 _TIMES = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)/")
 
@@ -27,11 +32,32 @@ class Pinged(Trace, PingSummary):
     pass
 
 
-def ping_along(path: Trace, count: int) -> Pinged:
+def ping_along(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
     """The answer of `why`, and the result of pinging its destination `count` times. Raises `LocalError`: `no-ping`,
-    `not-reached`."""
+    `not-reached`. With `ask`, the notes say if the access rules block the pings."""
     done = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=untranslated())
-    return {**path, **parse_ping_summary(done.stdout.decode(errors="replace"))}
+    result: Pinged = {**path, **parse_ping_summary(done.stdout.decode(errors="replace"))}
+    if ask is not None and not result["received"] and (denial := denial_of_ping(ask, path)):
+        result["notes"] = [*path.get("notes", ()), denial.message, denial.hint]
+    return result
+
+
+def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
+    """None unless the access rules of a mesh on the path deny pings from this node."""
+    try:
+        verdict = ask(ALLOWED({"destination": path["destination"], "port": "icmp"}))
+    except LocalError as error:
+        if error.problem.code not in _NO_VERDICT:
+            raise
+        return None
+    if verdict.get("allowed", True) or all(step["mesh"] != verdict["mesh"] for step in path["steps"]):
+        return None
+    source, mesh = verdict["from"], verdict["mesh"]
+    others = "" if verdict["services"] == "nothing" else f"; they allow only {verdict['services']}"
+    message = f"the access rules (ACL) of {mesh} block ping from {source} to {verdict['to']}{others}"
+    rule = f"- {{from: {source}, to: {verdict['to']}, ports: icmp}}"
+    hint = f"to allow ping, run `smeg-cli rules edit {mesh}` on an admin, and add `{rule}`"
+    return Problem("denied", "; ".join((message, *verdict.get("notes", ()))), with_admins(ask, mesh, hint))
 
 
 def ping_command(path: Trace, count: int) -> list[str]:

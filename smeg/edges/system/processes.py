@@ -19,6 +19,8 @@ _MAX_ANCESTORS = 64
 class SshLogin(NamedTuple):
     client: IPv4Address | IPv6Address
     server: IPv4Address | IPv6Address
+    port: int = 22
+    """The port of the server."""
 
 
 def ssh_login() -> SshLogin | None:
@@ -29,9 +31,9 @@ def ssh_login() -> SshLogin | None:
     pid = os.getpid()
     for _ in range(_MAX_ANCESTORS):
         for variable in _words(pid, "environ"):
-            if found := re.fullmatch(r"SSH_CONNECTION=(\S+) \d+ (\S+) \d+", variable):
-                client, server = map(parse_address, found.groups())
-                return SshLogin(client, server) if client and server else None
+            if found := re.fullmatch(r"SSH_CONNECTION=(\S+) \d+ (\S+) (\d+)", variable):
+                client, server = map(parse_address, found.group(1, 2))
+                return SshLogin(client, server, int(found[3])) if client and server else None
         parent = re.search(r"^PPid:\s*([1-9]\d*)", read_kernel_file(f"/proc/{pid}/status"), re.MULTILINE)
         if parent is None:
             break
