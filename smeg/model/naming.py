@@ -113,7 +113,7 @@ def ambiguous(text: str, candidates: Sequence[str]) -> LocalError:
 
 
 def describe_member(member: Member, is_dead: bool) -> str:
-    return f"{member.record.name} {node_id(member.key)[:ID_SHOWN]} ({'dead' if is_dead else 'alive'})"
+    return f"{member.record.name} {node_id(member.key)[:ID_SHOWN]} ({'offline' if is_dead else 'online'})"
 
 
 def unknown_node(text: str, hint: str = "`smeg-cli members` lists them", names: Iterable[str] = ()) -> LocalError:

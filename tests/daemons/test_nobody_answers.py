@@ -147,7 +147,7 @@ def outcomes(joiner: Daemon, other: Daemon) -> dict[str, tuple[str, Problem]]:
         ("nobody", "nobody listens there"),
         ("ssh", "connection closed"),
         ("noise", "not smegmesh"),
-        ("silence", "does not let us in"),
+        ("silence", "the handshake timed out"),
         ("closed", ""),
         ("itself", "not this node"),
         ("elsewhere", "connected, but the request to join got no answer"),

@@ -145,7 +145,7 @@ def test_a_joiner_that_tried_only_private_addresses_learns_how_to_join_from_anot
 def test_a_contact_that_refuses_connections_is_not_blamed_on_a_firewall() -> None:
     asked = joining()
     asked.link_changed(
-        m.LinkFailed(MESH.id, CURVE, CONTACT.endpoints[0], "does not let us in yet", handshake_timed_out=True), 3.0
+        m.LinkFailed(MESH.id, CURVE, CONTACT.endpoints[0], "the handshake timed out", handshake_timed_out=True), 3.0
     )
     assert "busy" in problem_of(asked).hint
 

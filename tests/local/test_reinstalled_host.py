@@ -52,8 +52,8 @@ def test_an_evict_by_name_says_which_of_the_two_is_dead(world: World) -> None:
     admin, old, new = world.hosts
     problem = refusal(admin, "evict", node=old.name)
     assert problem.code == "ambiguous-node"
-    assert f"{node_id(old.key)[:12]} (dead)" in problem.message
-    assert f"{node_id(new.key)[:12]} (alive)" in problem.message
+    assert f"{node_id(old.key)[:12]} (offline)" in problem.message
+    assert f"{node_id(new.key)[:12]} (online)" in problem.message
 
 
 def test_why_finds_the_living_node_of_a_name(world: World) -> None:

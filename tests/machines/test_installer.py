@@ -88,7 +88,7 @@ def test_an_upgrade_is_undone_unless_it_is_confirmed(members: list[Machine]) -> 
         one.run(f"{second} upgrade --confirm-within 1")
         one.eventually(NO_TIMER)
         assert running_build(one) == "first"
-        assert "no upgrade waits" in refusal(one, f"{INSTALLED} confirm")
+        assert "no upgrade is pending" in refusal(one, f"{INSTALLED} confirm")
 
         one.run(f"{second} upgrade")
         assert "pending=yes" in check(one)
@@ -128,7 +128,7 @@ def test_a_version_that_does_not_start_is_undone_at_once(members: list[Machine])
     broken = another_build(one, hash="broken")
     one.run(f"echo 'raise SystemExit(1)' >$(dirname {broken})/libexec/smeg-node")
     with no_ping_lost(two, one):
-        assert "has gone back" in refusal(one, f"{broken} upgrade")
+        assert "has rolled back" in refusal(one, f"{broken} upgrade")
         # Nobody reads the output, as after a lost ssh connection.
         one.run(f"{broken} upgrade 2>&1 | true")
     assert running_build(one) == "first"
@@ -169,7 +169,7 @@ def test_what_cannot_work_is_refused_before_anything_changes(bed: Bed) -> None:
     for command, reason in {
         f"setarch --uname-2.6 {installer}": "needs Linux 5.10",
         f"{ANYBODY} sh <{installer}": "only root",
-        another_build(one, processor="aarch64"): "for the processor aarch64",
+        another_build(one, processor="aarch64"): "for the architecture aarch64",
         f"{installer} --prefix /etc": "is not an installation",
         f"{installer} --prefix /home/ada/smegmesh": "systemd hides home folders",
         f"{installer} --prefix '/opt/my mesh'": "cannot be the prefix",

@@ -20,13 +20,13 @@ class Reason(StrEnum):
     CLOSED = "connection closed"
     NO_HANDSHAKE = "not this node, or not smegmesh"
     """The host accepts connections, but the program there holds another key or speaks another protocol."""
-    HANDSHAKE_TIMEOUT = "does not let us in yet"
+    HANDSHAKE_TIMEOUT = "the handshake timed out"
     """The host accepts connections, but did not finish the handshake. The node is busy, hangs, or takes no strangers
     now."""
-    DENIED = "refuses us"
+    DENIED = "the handshake was rejected"
     """The node ended the handshake with a denial."""
-    NO_ANSWER = "lets us in, but does not answer"
-    ENDPOINT_IN_USE = "another key is dialled at this endpoint"
+    NO_ANSWER = "no answer after the handshake"
+    ENDPOINT_IN_USE = "this endpoint is in use for another key"
     BAD_ENDPOINT = "not a literal address and port"
     TOO_MANY = "too many connections are kept already"
 

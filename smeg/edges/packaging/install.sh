@@ -25,9 +25,9 @@ Usage: install [COMMAND] [OPTIONS]
 
 Commands:
   install       Install this folder, and restart the service if it runs. This is the default.
-  upgrade       The same, but the machine goes back by itself unless `confirm` follows in time.
+  upgrade       The same, but the machine rolls back unless `confirm` follows in time.
   confirm       Keep the version that `upgrade` has installed.
-  go-back       Return to the version before.
+  go-back       Roll back to the previous version.
   uninstall     Remove the service and all versions. The configuration and the keys stay.
   check         Print what is installed and what is missing. It changes nothing.
   check-prefix  Fail if nothing can be installed at the prefix. It changes nothing.
@@ -193,7 +193,7 @@ ensure_nftables() {
   elif install_nftables; then
     echo "nftables was installed."
   elif [ "$nftables" = optional ]; then
-    echo "note: nftables could not be installed. Rules, exits and shared networks need it." >&2
+    echo "note: nftables could not be installed. Access rules, exit nodes and subnet routers need it." >&2
   else
     fail "nftables could not be installed, and so smegmesh was not installed" "install nftables, and try again"
   fi
@@ -440,7 +440,7 @@ check_prefix() {
     ;;
   esac
   ! is_pending || fail "the last upgrade is not confirmed yet" \
-    "run \`sh $versions/go-back confirm\`, or wait until the machine has gone back"
+    "run \`sh $versions/go-back confirm\`, or wait until the machine has rolled back"
 }
 
 check_folder() {
@@ -449,7 +449,7 @@ check_folder() {
   name=$(name_of "$here")
   is_self_contained || return 0
   [ "$(field "$here" processor)" = "$(processor)" ] ||
-    fail "this folder is for the processor $(field "$here" processor), and this machine has $(processor)" \
+    fail "this folder is for the architecture $(field "$here" processor), and this machine has $(processor)" \
       "use the tar file for $(processor) if there is one, or run \`make install\` in the repository"
   problem=$(kernel_problem && libc_problem)
   [ -z "$problem" ] || fail "$problem"
@@ -483,7 +483,7 @@ install_folder() {
   add_public_links
   if [ $outdated = yes ] && ! restart_if_started; then
     set --
-    [ ! -d "$versions/previous" ] || set -- "to return to the version before, run \`sudo $prefix/install go-back\`"
+    [ ! -d "$versions/previous" ] || set -- "to roll back, run \`sudo $prefix/install go-back\`"
     fail "smegmesh $name is installed, but restarting the service has failed" "$@"
   fi
   delete_unused_versions
@@ -500,8 +500,8 @@ END
 upgrade() {
   check_prefix
   check_folder
-  plainly="to install without a way back, run the installer without \`upgrade\`"
-  has_systemd || fail "this machine has no systemd, and so could not go back by itself" "$plainly"
+  plainly="to install without automatic rollback, run the installer without \`upgrade\`"
+  has_systemd || fail "this machine has no systemd, and so cannot roll back automatically" "$plainly"
   is_installation "$prefix" || fail "smegmesh is not installed in $prefix" "$plainly"
   require_same_state_format "$here" "$plainly"
   nftables=optional
@@ -515,14 +515,14 @@ upgrade() {
   add_public_links
   if ! restart_if_started; then
     go_back
-    fail "restarting the service with $name has failed, so the machine has gone back to ${before##*/}" \
+    fail "restarting the service with $name has failed, so the machine has rolled back to ${before##*/}" \
       "see \`journalctl --unit smeg-node\`"
   fi
   echo "smegmesh $name is installed. To keep it, run \`sudo $prefix/install confirm\` within $seconds seconds."
 }
 
 confirm() {
-  is_pending || fail "no upgrade waits for a confirmation" "\`journalctl --unit smeg-go-back\` shows whether one was undone"
+  is_pending || fail "no upgrade is pending" "\`journalctl --unit smeg-go-back\` shows whether one was rolled back"
   remove_timer
   delete_unused_versions
   echo "smegmesh $(name_of "$prefix") stays installed."
