@@ -137,7 +137,7 @@ class ControlActor(Actor):
     def close(self) -> None:
         self.address.watch(())
         if self._server is not None:
-            problem = Problem("daemon-stopping", "smeg-node is stopping", "start it again")
+            problem = Problem("daemon-stopping", "smeg-node is stopping", "start it again with `smeg-cli up`")
             for pending in (*self._forwarded.values(), *self._deferred):
                 self._reply(pending.client, problem)
             self._server.close()

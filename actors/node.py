@@ -284,7 +284,7 @@ class Node(Actor):
     def _request(self, request: m.Request, now: float) -> list[Message]:
         try:
             if self._stop is not None:
-                raise LocalError("not-ready", "smeg-node is stopping", "start it again")
+                raise LocalError("not-ready", "smeg-node is stopping", "start it again with `smeg-cli up`")
             if self._factory.keys is None or not self._is_ready:
                 self._deferred.append(request)
                 return []

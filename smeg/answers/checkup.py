@@ -47,7 +47,7 @@ def _daemon(facts: Facts, config: Config) -> Iterable[Finding]:
             "version",
             State.WARNING,
             message,
-            "restart smeg-node after an upgrade, and install both from the same release",
+            "run `smeg-cli service restart`; if they still differ, install both from the same release",
         )
     else:
         yield Finding("version", State.GOOD, f"smeg-node and smeg-cli are version {facts.version}")

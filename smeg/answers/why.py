@@ -246,7 +246,7 @@ class Tracer:
         at, mesh_name = self._routes.bridge_name(view, last), self._routes.mesh_name(last)
         for hop in reversed(before):
             following = self._routes.bridge_name(view, hop)
-            steps.append(_step(mesh_name, at, following, f"{at} advertises this route, signed"))
+            steps.append(_step(mesh_name, at, following, f"{at} has signed and advertised this route"))
             at, mesh_name = following, self._routes.mesh_name(hop)
         origin = candidate.route.hops[0]
         if origin.mesh:

@@ -62,7 +62,7 @@ def _from_members(layout: Layout) -> Iterator[Expected]:
         if members and network not in mesh.forbidden and link_at(sample_of(network), layout.facts):
             mark = DIRECT_MARK if network.version in layout.kept_in else 0
             packet = Packet(sample_of(network), USUAL_PORT, mark, sample_of(members), mesh.interface)
-            yield Expected(f"the shared network {network}", packet, Goal.OWN_NETWORK, network)
+            yield Expected(f"the shared subnet {network}", packet, Goal.OWN_NETWORK, network)
 
 
 def _senders(layout: Layout) -> Iterator[_Sender]:

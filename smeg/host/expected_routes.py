@@ -76,7 +76,7 @@ def expected_routes(layout: Layout) -> Iterator[Expected]:
                 yield Expected(f"members, such as {address},", Packet(address, USUAL_PORT), Goal.MESH, network)
         for network in mesh.shared[:MAX_NETWORKS]:
             for address in (each for each in _samples(network, facts) if each not in facts.servers):
-                yield Expected(f"the shared network {network}", Packet(address, USUAL_PORT), Goal.SHARE, network)
+                yield Expected(f"the shared subnet {network}", Packet(address, USUAL_PORT), Goal.SHARE, network)
     for address in _INTERNET:
         if address.version in layout.kept_in and not any(address in each for each in layout.near):
             yield Expected(f"the internet over IPv{address.version}", Packet(address, USUAL_PORT), Goal.EXIT)

@@ -17,7 +17,7 @@ STORE_FAILED = ProblemKind(
     no_folder="choose another folder, or move that file away",
     remove="remove it by hand",
     rewritten="smeg-node writes it again",
-    closed="restart the daemon",
+    closed="run `smeg-cli service restart`",
 )
 DATABASE_DAMAGED = ProblemKind(
     "database-damaged",

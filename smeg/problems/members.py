@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from smeg.problems.kind import Gravity, ProblemKind
 
-_JOIN_AGAIN = "ask an admin for a new token, then `smeg-cli leave-mesh {mesh}` and `smeg-cli join-mesh`"
+_JOIN_AGAIN = (
+    "run `smeg-cli leave-mesh {mesh}` here, then `smeg-cli invite` on an admin's machine, and here the command that "
+    "it prints"
+)
 
 NOT_JOINED = ProblemKind(
     "not-joined",
@@ -17,13 +20,13 @@ EVICTED = ProblemKind(
     "evicted",
     Gravity.PROBLEM,
     "An admin has removed the node from a mesh.",
-    "ask an admin of the mesh for a new token if this was a mistake",
+    "if this was a mistake, an admin can create a new token with `smeg-cli invite`",
 )
 STAYS_OUT = ProblemKind(
     "stays-out",
     Gravity.PROBLEM,
     "The node does not join with its configured token, because it has left that mesh or was evicted from it.",
-    "to return, run `smeg-cli join-mesh` with a token; or remove the setting",
+    "to rejoin, run `smeg-cli join-mesh FILE` with a token from `smeg-cli invite`; or remove the setting",
 )
 REPLACED = ProblemKind(
     "replaced",
@@ -35,7 +38,7 @@ MEMBERSHIP_ENDED = ProblemKind(
     "membership-ended",
     Gravity.PROBLEM,
     "The node was an ephemeral member, and was offline for so long that its membership has ended.",
-    "join again with a token; with `tokenFile` that is automatic",
+    "join again with a token: `smeg-cli join-mesh FILE`; with `tokenFile` that is automatic",
 )
 MEMBERSHIP_EXPIRED = ProblemKind(
     "membership-expired",
@@ -59,7 +62,7 @@ MEMBERSHIP_QUARANTINED = ProblemKind(
     "membership-quarantined",
     Gravity.PROBLEM,
     "More nodes have joined with the node's token than the token allows, so the node gets no traffic.",
-    "ask an admin to evict the extra nodes",
+    "ask an admin to evict the extra nodes: `smeg-cli status` there lists them",
 )
 MEMBERSHIP_ENDING = ProblemKind(
     "membership-ending",

@@ -91,11 +91,11 @@ HARMLESS_BY_SOURCE = (
 )
 HARMFUL_BY_SOURCE = {
     f"{MAIN_FIRST}; ip rule add priority 9 from 192.168.1.0/24 table 7": (
-        "misrouted-by-source: packets from 192.168.1.0/24 for the shared network 192.168.7.0/24 go to wan2.*rule 9"
+        "misrouted-by-source: packets from 192.168.1.0/24 for the shared subnet 192.168.7.0/24 go to wan2.*rule 9"
     ),
     "ip rule add priority 9 from 192.168.1.32/27 table 7": "misrouted.*from 192.168.1.32/27 for members.* and for the",
     "ip rule add priority 30000 iif lan table 7": "misrouted.*from lan for members, such as [0-9.]*, go to wan2",
-    f"{MAIN_FIRST}; ip rule add priority 9 not iif lo table 7": "misrouted.*for the shared network",
+    f"{MAIN_FIRST}; ip rule add priority 9 not iif lo table 7": "misrouted.*for the shared subnet",
     "ip -6 rule add priority 9 from fd01::/64 table 7": "misrouted.*from fd01::/64 for members.*2001:db8:7::/64",
     "ip rule add priority 9 from 10.0.0.0/8 table 7": "misrouted.*from 10.0.0.0/8 for members",
     "ip rule add priority 9 from 192.168.1.0/24 prohibit": "refused-by-source.*are not sent.*rule 9",
@@ -103,7 +103,7 @@ HARMFUL_BY_SOURCE = {
 SHARING = Case(shared=SharedHere((Share(LAN, "oslo"),)))
 HARMFUL_FOR_SHARING = {
     "ip rule add priority 9 from 192.168.1.0/24 table 7": "misrouted.*from 192.168.1.0/24 for members",
-    "ip rule add priority 9 iif smeg-home table 7": "misrouted.*from smeg-home for the shared network 192.168.1.0/24",
+    "ip rule add priority 9 iif smeg-home table 7": "misrouted.*from smeg-home for the shared subnet 192.168.1.0/24",
 }
 UNDO = """
 for family in 4 6; do

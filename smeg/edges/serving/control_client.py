@@ -108,7 +108,7 @@ def _check_still_running(path: Path) -> None:
         _check_listening(path)
     except LocalError as error:
         message = "smeg-node stopped before it answered"
-        raise LocalError("daemon-stopped", message, "see its log, and start it again") from error
+        raise LocalError("daemon-stopped", message, "see its log, and start it again with `smeg-cli up`") from error
 
 
 def _check_listening(path: Path) -> None:

@@ -60,4 +60,4 @@ def late_imports() -> Iterator[None]:
         yield
     except (ImportError, SyntaxError, OSError) as error:
         message = f"smeg-node cannot load the code for this, probably because it was upgraded while it ran: {error}"
-        raise LocalError("restart-needed", message, "restart smeg-node") from error
+        raise LocalError("restart-needed", message, "run `smeg-cli service restart`") from error

@@ -162,7 +162,7 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
         certified.admin in certificates and certified.signed_by_admin[:PREFIX_BYTES] not in still_valid
         for certified in own.certified.with_ancestors()
     ):
-        hint = "undo less, and evict the other nodes"
+        hint = "give a shorter time with --undo, and remove the other nodes with `smeg-cli evict`"
         raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
     changes = seal_admin_removal(context.mesh, admin, by.document, seed, wall, still_valid)
     return (by.document.raw, *(change.raw for change in changes)), len(in_use) - len(still_valid)

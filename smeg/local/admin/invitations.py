@@ -200,7 +200,7 @@ def _sign_end(context: MeshContext, key: bytes, staying: Collection[NodeKey]) ->
             f"{len(staying)} members have joined with this token; a token with more than {MAX_ADMITTED} members "
             "cannot be cancelled, and only expires"
         )
-        raise LocalError("too-many-admitted", message, "evict those who should not be in the mesh")
+        raise LocalError("too-many-admitted", message, "remove unwanted members with `smeg-cli evict`")
     token = TokenFacts.of(_invites(context.directory)[key])
     end = seal_invite_end(context.mesh, key, admin.document, seed, staying, context.wall(), token)
     return admin.document.raw, end.raw

@@ -198,7 +198,7 @@ class Renewing(Behaviour):
         """Offer a member a certificate with other rights. Raises `LocalError`."""
         certificate = self._sign(member, grant)
         if len(certificate.document.raw) + self._bytes_for_others(member.key) > ANNEX_BYTES:
-            hint = "wait until the nodes that you changed before are running"
+            hint = "try again when the nodes that you changed earlier are online"
             raise LocalError("busy", "too many nodes have not received their new certificates yet", hint)
         self._pending[member.key] = certificate
         self._check_at = 0.0
