@@ -15,7 +15,7 @@ import orjson
 from smeg.cli.parameters import MESH
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings, write_yaml
-from smeg.cli.tables import EVERYDAY_STATES, clean, coloured
+from smeg.cli.tables import EVERYDAY_STATES, clean, coloured, print_message
 from smeg.commands.node import EVENTS, EventRow, Watching
 from smeg.edges.system.argument_types import Whole, seconds
 from smeg.errors import LocalError
@@ -81,5 +81,5 @@ def _show(settings: CliSettings, event: EventRow) -> None:
             kind = str(event.get("kind", "-"))
             text = "  ".join(str(event.get(name)) for name in ("mesh", "name", "text") if event.get(name))
             word = EVERYDAY_STATES.get(kind, kind) if sys.stdout.isatty() else kind
-            click.echo(f"{at}  {coloured(clean(word.ljust(11)), _COLOURS.get(kind, 'cyan'))}  {clean(text)}")
+            print_message(clean(text), f"{at}  {coloured(clean(word.ljust(11)), _COLOURS.get(kind, 'cyan'))}  ")
     sys.stdout.flush()
