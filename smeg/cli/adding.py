@@ -17,7 +17,7 @@ import click
 from smeg.cli import remote
 from smeg.cli.first_mesh import bring_up, needs_up
 from smeg.cli.names_ready import await_names
-from smeg.cli.network_parameters import prefix, tag
+from smeg.cli.network_parameters import member_ipv4, prefix, tag
 from smeg.cli.parameters import name as name_type
 from smeg.cli.parameters import one_of, only_mesh
 from smeg.cli.program import FAILED, report, with_settings
@@ -46,6 +46,8 @@ _Results = dict[str, Mapping[str, object]]
 @remote.port_option
 @remote.mesh_option
 @click.option("--name", type=name_type, metavar="NAME", help="The name of the new member. Default: its host name.")
+@click.option("--ipv4-address", type=member_ipv4, metavar="ADDRESS",
+              help="The IPv4 address of the new member. Only the last two octets count.")  # fmt: skip
 @click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for the new members; can be repeated.")
 @click.option(
     "--role",
@@ -72,6 +74,7 @@ def add(
     exit_: bool,
     ephemeral: bool,
     packages: tuple[Path, ...],
+    ipv4_address: str | None = None,
 ) -> int:
     """Install smegmesh on other machines over ssh, and add them to the mesh.
 
@@ -84,6 +87,8 @@ def add(
     """
     if name is not None and len(hosts) > 1:
         raise click.UsageError("--name is for one host")
+    if ipv4_address is not None and len(hosts) > 1:
+        raise click.UsageError("--ipv4-address is for one host")
     destinations = {host: with_default_port(host, port) for host in hosts}
     results: _Results = {host: {} for host in hosts}
     own = remote.own_node(settings)
@@ -105,7 +110,7 @@ def add(
             )
             if role is not None:
                 rights["role"] = role
-            request = AddRequest(own, chosen, rights, name)
+            request = AddRequest(own, chosen, rights, name, ipv4_address)
             results |= _run_all({host: Addition(request, newcomer) for host, newcomer in newcomers.items()})
             _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
         else:

@@ -45,6 +45,11 @@ def address(text: str) -> str:
     return str(parse_argument(values.address, notation.single_spaced(text)))
 
 
+def member_ipv4(text: str) -> str:
+    """A value of `ipv4Address`."""
+    return str(parse_argument(values.member_ipv4, text) or "auto")
+
+
 def mesh_range(text: str) -> str:
     """The IPv4 network of a mesh."""
     try:

@@ -17,6 +17,7 @@ from typing import Any
 
 import click
 
+from smeg.cli.chosen_address import await_address
 from smeg.cli.config_update import update_config
 from smeg.cli.connectivity import MAX_PINGED, ping_all
 from smeg.cli.daemon_process import NOT_AT_BOOT, check_may_start, daemon_answers, ensure_running, restart_daemon
@@ -24,6 +25,7 @@ from smeg.cli.entering import DEFAULT_MESH, check_not_evicted, find_or_create_me
 from smeg.cli.joining import read_invitation, report_other_tags
 from smeg.cli.kept_tokens import forget_token
 from smeg.cli.names_ready import await_names
+from smeg.cli.network_parameters import member_ipv4
 from smeg.cli.parameters import FileOrText, one_of
 from smeg.cli.parameters import name as name_type
 from smeg.cli.program import UNHEALTHY, report, with_settings
@@ -33,7 +35,7 @@ from smeg.cli.tables import clean
 from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.node import RELOAD, STATUS
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import ID_SHOWN, MeshName
 from smeg.config.values import public_endpoint as read_endpoint
 from smeg.dns_labels import label_or_text
 from smeg.edges.serving.control_group import VIEWERS, is_listed
@@ -79,6 +81,8 @@ def _endpoint(text: str) -> str:
                    "which is peer if others can reach this machine.")  # fmt: skip
 @click.option("--public-endpoint", type=_endpoint, metavar="HOST[:PORT]",
               help="This machine's public address, if it is behind 1:1 NAT or port forwarding.")  # fmt: skip
+@click.option("--ipv4-address", type=member_ipv4, metavar="ADDRESS",
+              help="This machine's IPv4 address in the mesh. Only the last two octets count.")  # fmt: skip
 @click.option("--no-invite", is_flag=True, help="Do not print a join code for the next machine.")
 @click.option("--no-ping", is_flag=True, help="Do not test whether other members answer.")
 @with_settings
@@ -91,6 +95,7 @@ def up(
     no_invite: bool,
     public_endpoint: str | None = None,
     no_ping: bool = False,
+    ipv4_address: str | None = None,
 ) -> int:
     """Start smeg-node, create or join a mesh, and test it.
 
@@ -119,6 +124,11 @@ def up(
     else:
         membership = join(settings, code_or_token, deadline)
     mesh_id = str(membership["mesh"]["id"])
+    chosen: dict[str, Any] = {}
+    if ipv4_address is not None:
+        is_named = code_or_token is not None or mesh is not None
+        service["changed"] |= _set_address(settings, membership["mesh"], is_named, ipv4_address)
+        chosen = await_address(settings, mesh_id, ipv4_address)
     has_joined = membership.get("did") == "joined"
     try:
         reached, silent = ([], []) if no_ping else _ping_members(settings, mesh_id, has_joined, deadline)
@@ -132,6 +142,7 @@ def up(
     result = {
         **membership,
         **service,
+        **chosen,
         "changed": service["changed"] or not membership.get("already"),
         "reached": reached,
         "silent": silent,
@@ -157,7 +168,23 @@ def start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str, 
         return ensure_running(settings)
     if settings.socket is None:
         _check_ipv6(is_running=True)
-    is_updated = bool(values) and update_config(values)
+    is_updated = bool(values) and _reconfigure(settings, values)
+    service = ensure_running(settings)
+    return {**service, "changed": service["changed"] or is_updated}
+
+
+def _set_address(settings: CliSettings, mesh: MeshName, is_named: bool, address: str) -> bool:
+    """Set `ipv4Address` for this mesh alone. Returns whether that changes the configuration."""
+    names = [row.get("name") for row in settings.ask(LIST_MESHES({})).get("meshes", [])]
+    if len(names) > 1 and not is_named:
+        raise click.UsageError("this machine is in several meshes, so --ipv4-address needs --mesh NAME")
+    name = mesh["name"] if names.count(mesh["name"]) == 1 else mesh["id"]
+    return _reconfigure(settings, {"ipv4Address": address}, {"id": mesh["id"], "name": name})
+
+
+def _reconfigure(settings: CliSettings, values: Mapping[str, str], mesh: MeshName | None = None) -> bool:
+    """Make a running smeg-node use these values. Returns whether its configuration had to be changed."""
+    is_updated = update_config(values, mesh)
     if is_updated:
         reloaded = settings.ask(RELOAD({}))
         if reloaded.get("restart"):
@@ -165,8 +192,7 @@ def start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str, 
         elif not reloaded.get("changed"):
             hint = "change the setting in that file, then run `smeg-cli reload`"
             raise LocalError("other-configuration", "smeg-node is running with another configuration file", hint)
-    service = ensure_running(settings)
-    return {**service, "changed": service["changed"] or is_updated}
+    return is_updated
 
 
 def _check_ipv6(is_running: bool) -> None:
@@ -259,6 +285,10 @@ def _show_result(result: Mapping[str, Any], invites: bool) -> None:
     mesh = str(result["mesh"]["name"])
     headline = "This machine is in" if result.get("already") else _HEADLINES[result["did"]]
     click.echo(clean(f"{headline} the mesh {mesh}. Its address is {result.get('address')}"))
+    if result.get("ipv4"):
+        click.echo(clean(f"Its IPv4 address is {result['ipv4']}"))
+    if result.get("ipv4_refusal"):
+        report("problem", clean(result["ipv4_refusal"]))
     if result["reached"]:
         click.echo(clean(f"{', '.join(result['reached'])} answered."))
     if result["silent"]:

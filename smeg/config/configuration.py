@@ -163,7 +163,8 @@ def _mesh_policy(config: Config) -> MeshPolicy:
     exports = PrefixFilter(config.export_routes)
     switch = config.exit_in_force
     uses_exit = config.accept_defaults if switch.use_now is None else switch.use_now
-    return MeshPolicy(config.advertise_routes, uses_exit, imports, exports, switch.node if switch.use else "")
+    exit_node = switch.node if switch.use else ""
+    return MeshPolicy(config.advertise_routes, uses_exit, imports, exports, exit_node, config.ipv4_address)
 
 
 def defaults(hostname: str, root: bool, environ: Mapping[str, str]) -> Config:

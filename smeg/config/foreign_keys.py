@@ -33,6 +33,7 @@ NO_LONGER_USED: Mapping[str, str] = {
 
 OF_OTHER_PROGRAMS: Mapping[str, str] = {
     "acceptroutes": "importRoutes",
+    "address": "ipv4Address",
     "advertiseexitnode": "exitOffer",
     "advertiseroutes": "advertise",
     "allowedips": "advertise",

@@ -31,6 +31,7 @@ from smeg.config.values import (
     group,
     label,
     listening_endpoint,
+    member_ipv4,
     optional_file,
     power_of_two,
     prefix_to_advertise,
@@ -147,6 +148,10 @@ class FileConfig:
         number_in(MIN_MTU, MAX_MTU, size, "bytes"),
         "The MTU of the WireGuard interfaces.",
     )] = 1420
+    ipv4_address: Annotated[IPv4Address | None, Key(
+        ValueType("an IPv4 address, or auto", member_ipv4),
+        "This node's IPv4 address in the mesh. Only the last two octets count, from 0.1 to 127.255.",
+        default="auto", each_mesh=True)] = field(default=None, kw_only=True)
     forwarding: Annotated[Literal["mesh", "host", "none"], Key(
         choice("mesh", "host", "none"),
         "Where a peer may turn on IPv6 forwarding: only on the interfaces of its meshes (needs Linux 6.17), on the "

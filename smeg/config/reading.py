@@ -48,6 +48,8 @@ class ParsedFile(YamlReader):
         """The line of each key."""
         self.mesh_lines: dict[str, int] = {}
         """The line of each mesh."""
+        self.lines_in_mesh: dict[str, dict[str, int]] = {}
+        """The line of each key of each mesh."""
         self._suggestions_left = _MAX_SUGGESTIONS
         root = self._root(MAX_TEXT, _EXPECTED_SYNTAX)
         if root is not None:
@@ -90,7 +92,8 @@ class ParsedFile(YamlReader):
                 continue
             self.mesh_lines[name] = line
             if isinstance(item, MappingNode):
-                self._read_mapping(item, f"{path}.", _OF_ONE_MESH, self.meshes.setdefault(name, {}))
+                values = self.meshes.setdefault(name, {})
+                self.lines_in_mesh[name] = self._read_mapping(item, f"{path}.", _OF_ONE_MESH, values)
             elif not is_empty(item):
                 names = ", ".join(key.name for key in FOR_ONE_MESH)
                 self._no_mapping(item, path, f"a mapping of some of {names}")

@@ -228,6 +228,17 @@ def private_address(value: str | None) -> IPv4Address | IPv6Address:
     return found
 
 
+def member_ipv4(value: str | None) -> IPv4Address | None:
+    """An IPv4 address, or None for `auto`. A prefix length, as in a file of wg-quick, is ignored."""
+    text = normalised_text(value) if value != "" else "auto"
+    if text.lower() in ("auto", "none"):
+        return None
+    found = address(re.sub(r"/([12]?[0-9]|3[0-2])$", "", text))
+    if isinstance(found, IPv6Address):
+        raise ValueError(f"{short_repr(text)} is an IPv6 address, and those cannot be chosen")
+    return found
+
+
 def endpoint(value: str | None) -> PublicEndpoint:
     return public_endpoint(normalised_text(value))
 

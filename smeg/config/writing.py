@@ -91,3 +91,28 @@ def with_keys(text: str, values: Mapping[str, Any]) -> str:
         else:
             lines.append(line)
     return "\n".join([*lines, ""])
+
+
+def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
+    """Like `with_keys`, for a key of one entry of `meshes`. The result is valid only if that is in block style."""
+    lines, parsed = text.splitlines(), ParsedFile(text)
+    line = f"{name}: {value_text(value)}"
+    keys = parsed.lines_in_mesh.get(mesh, {})
+
+    def indent(siblings: Mapping[str, int], otherwise: str) -> str:
+        return " " * next(
+            (len(lines[at - 1]) - len(lines[at - 1].lstrip()) for at in siblings.values()), len(otherwise)
+        )
+
+    outer = indent(parsed.mesh_lines, "  ")
+    inner = indent(keys, outer + "  ")
+    if name in keys:
+        lines[keys[name] - 1] = inner + line
+    elif mesh in parsed.mesh_lines:
+        lines.insert(parsed.mesh_lines[mesh], inner + line)
+    else:
+        at = parsed.lines.get(MESHES, len(lines) + 1) - 1
+        if at == len(lines) or lines[at].replace(" ", "") == f"{MESHES}:{{}}":
+            lines[at : at + 1] = [f"{MESHES}:"]
+        lines[at + 1 : at + 1] = [f"{outer}{value_text(mesh)}:", inner + line]
+    return "\n".join([*lines, ""])

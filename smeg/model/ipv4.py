@@ -151,6 +151,12 @@ def choose(node: NodeKey, held: int, taken: Collection[int]) -> int:
     return next((number for number in chain(drawn, in_order) if number not in unavailable), 0)
 
 
+def number_of(address: IPv4Address) -> int:
+    """The last two octets of an address in any network. 0 if no member can have them."""
+    number = int(address) & 0xFFFF
+    return number if number < _NUMBERS else 0
+
+
 def _draw(node: NodeKey, attempt: int) -> int:
     drawn = blake2b(node, digest_size=2, salt=attempt.to_bytes(4, "big"), person=b"smeg-ipv4").digest()
     return int.from_bytes(drawn, "big") % _NUMBERS

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from ipaddress import IPv4Network, IPv6Network
+from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 from smeg.model.ipv4 import mapped
 from smeg.model.load_sharing import DEFAULT
@@ -53,6 +53,8 @@ class MeshPolicy:
     exports: PrefixFilter = PrefixFilter()
     exit: str = ""
     """The only node whose default route is used: see `names_exit`. Empty for any."""
+    ipv4_address: IPv4Address | None = None
+    """The address that the user has chosen for this node. Only its last two octets count."""
 
     def accepts_exit(self, node: str, name: str = "") -> bool:
         """Whether this node is set to use the exit with this id and name."""

@@ -4,6 +4,8 @@ While that lasts, each says in an annex for how many seconds it has had the *cla
 clocks are compared. The longer one wins, and then the lower key. Release 3 knows only the lower key. While a member
 runs it, all members follow that rule, and the durations only tell the two which of them has to give way
 (`smeg/routing/claims.py`).
+
+A member also notes there when it took a number that its user chose. Only that member reads this, after a restart.
 """
 
 from __future__ import annotations
@@ -30,6 +32,11 @@ def number_claim(number: int) -> str:
 
 def range_claim(part: int | IPv4Network) -> str:
     return f"range {part}"
+
+
+def start_of(claim: str) -> str:
+    """The entry with the time at which a claim began, in seconds since 1970."""
+    return f"{claim} since"
 
 
 def body(seconds: Mapping[str, int]) -> bytes:

@@ -34,6 +34,24 @@ IPV4_CHANGED = ProblemKind(
     "The node has lost its IPv4 address to another member.",
     "`smeg-cli members` shows the new one; names lead there already",
 )
+IPV4_TAKEN = ProblemKind(
+    "ipv4-taken",
+    Gravity.PROBLEM,
+    "Another node has the address in `ipv4Address`.",
+    "this node takes it once {holder} moves or is evicted; or run `smeg-cli up --ipv4-address ADDRESS` here",
+)
+IPV4_UNFIT = ProblemKind(
+    "ipv4-unfit",
+    Gravity.PROBLEM,
+    "`ipv4Address` is outside the addresses for members.",
+    "run `smeg-cli up --ipv4-address ADDRESS` here, with an address from {first} to {last}",
+)
+IPV4_UNUSED = ProblemKind(
+    "ipv4-unused",
+    Gravity.NOTE,
+    "`ipv4Address` is set, but IPv4 is off in the mesh.",
+    "run `smeg-cli ipv4 on` on an admin's machine",
+)
 RANGE_CHANGED = ProblemKind(
     "range-changed",
     Gravity.PROBLEM,

@@ -39,6 +39,8 @@ class _Claim(Struct):
     """The duration that this node publishes; 0 without a rival."""
     outranked_since: float | None = None
     """Since when the members count a rival as the holder."""
+    began: int = 0
+    """When the user chose it, in seconds since 1970; 0 if the node has drawn it."""
 
 
 class Contest(Struct, frozen=True):
@@ -55,13 +57,21 @@ class OwnClaims:
         self._own = own
         self._claims: dict[str, _Claim] = {}
 
-    def inherit(self, claim: str, members: Members, wall: int, now: float) -> None:
-        """Note a claim that is published. If it is from before the start, it is taken to be as old as the membership,
-        by this host's clock. A certificate from an admin does not say when that began."""
+    def begin(self, claim: str, wall: int) -> None:
+        """Note a claim that the user has chosen. It may be much younger than the membership, so its start is kept."""
+        self._claims[claim] = _Claim(None, began=wall)
+
+    def inherit(self, claim: str, members: Members, own: Mapping[str, Annex], wall: int, now: float) -> None:
+        """Note a claim that is published in the annexes `own`. If it is from before the start and was not chosen, it is
+        taken to be as old as the membership, by this host's clock. A certificate from an admin does not say when that
+        began."""
         if claim not in self._claims:
             certified = members[self._own].certified
             age = wall - certified.serial if certified.invite is not None else 0
-            self._claims[claim] = _Claim(now - (max(age, FRESH) if age > 0 else LONG_AGO))
+            began = seniority.held_for(own, seniority.start_of(claim))
+            if 0 < began <= wall:
+                age = max(wall - began, 1)
+            self._claims[claim] = _Claim(now - (max(age, FRESH) if age > 0 else LONG_AGO), began=began)
 
     def hold(self, claims: Collection[str], knows_all: bool, now: float) -> None:
         """Set all claims that this node has now. `knows_all`: whether it has all documents of the mesh."""
@@ -98,8 +108,9 @@ class OwnClaims:
         return not seniority.knows_only_keys(members[contest.holder]) and now < held.outranked_since + PATIENCE
 
     def contested(self) -> dict[str, int]:
-        """The seconds to publish, by claim."""
-        return {claim: held.seconds for claim, held in self._claims.items() if held.seconds}
+        """The seconds to publish, by claim, and the start of each chosen claim."""
+        starts = {seniority.start_of(claim): held.began for claim, held in self._claims.items() if held.began}
+        return starts | {claim: held.seconds for claim, held in self._claims.items() if held.seconds}
 
     def next_check(self) -> float | None:
         """When to call `keeps` again, even if nothing changes."""

@@ -85,6 +85,7 @@ class RoutingTable(Scheduled):
                 routed = self._mark_changed(mesh)
                 routed.facts, routed.received.members, routed.received.annexes = facts, facts.members, facts.annexes
                 routed.ipv4.arrival, routed.ipv4.taken_numbers = members.arrival, members.taken_numbers
+                routed.ipv4.chosen.nodes = members
                 if facts.annexes and not routed.has_restored_distances:
                     routed.has_restored_distances = True
                     routed.offers.inherit(facts.annexes.get(self._own, {}))

@@ -26,6 +26,7 @@ from smeg.model.shares import Location, Range, Share
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
 from smeg.routing import problems
+from smeg.routing.chosen_address import ChosenAddress
 from smeg.routing.claims import Contest, OwnClaims
 
 TAKEOVER_DELAY = 3.0
@@ -44,6 +45,9 @@ class MeshIpv4:
         self._network = ipv4.derived_network(mesh)
         self.number = 0
         """The number of this node's address; 0 if it needs none."""
+        self.chosen = ChosenAddress(mesh, own)
+        self._former_number = 0
+        """The number from before it took the chosen one. It returns there if it has to give way."""
         self.shares: tuple[Share, ...] = ()
         """The networks that this node is to share, with their ranges."""
         self.offered: tuple[Share, ...] = ()
@@ -102,10 +106,12 @@ class MeshIpv4:
         self._choose_ranges(members, annexes, shared, wanted, now)
         is_needed = needed or bool(self.shares) or facts.has_ipv4_for_all
         if is_needed or (self.number and self.arrival.is_awaited):
-            self._choose_number(facts, now)
+            self._choose_number(facts, wall, now)
         else:
             self.number = 0
             self._numbers = {}
+        if not self.arrival.is_awaited and (unmet := self.chosen.problem(self.number, facts)):
+            self._lacks.append(unmet)
         self._claims.hold(_claims(self.number, self.shares), self.arrival is Arrival.COMPLETE, now)
         self.held_for = self._claims.contested()
         self._losses = [loss for loss in self._losses if loss[0] > now]
@@ -118,7 +124,8 @@ class MeshIpv4:
     ) -> None:
         takeovers = {node: since + TAKEOVER_DELAY for node, since in self._down_since.items() if node in shared}
         stopped = {node for node, at in takeovers.items() if at <= now}
-        times = (*takeovers.values(), self._claims.next_check(), *(until for until, _ in self._losses))
+        reports_end = (until for until, _ in self._losses)
+        times = (*takeovers.values(), self._claims.next_check(), self.chosen.retry_at, *reports_end)
         self.next_check = min((at for at in times if at is not None and at > now), default=None)
         found = shares.routes(
             self._network, self._own, shared, lambda node: node not in pruned, self._gateways, stopped
@@ -145,16 +152,16 @@ class MeshIpv4:
         claims = _claims(number, published)
         self._given_up &= claims
         for claim in claims - self._given_up:
-            self._claims.inherit(claim, members, wall, now)
+            self._claims.inherit(claim, members, annexes.get(self._own, {}), wall, now)
         if number and not self.number and number_claim(number) not in self._given_up:
             self.number = number
 
-    def _gives_up(self, contest: Contest, members: Members, annexes: Annexes, loss: Problem, now: float) -> bool:
+    def _gives_up(self, contest: Contest, members: Members, annexes: Annexes, loss: Problem | None, now: float) -> bool:
         """Whether this node has to give up a claim. Then `loss` is reported, unless the claim was new."""
         if self._claims.keeps(contest, members, annexes, now):
             return False
         self._given_up.add(contest.claim)
-        if not self._claims.is_fresh(contest.claim, now):
+        if loss is not None and not self._claims.is_fresh(contest.claim, now):
             self._losses.append((now + REPORTED_FOR, loss))
         return True
 
@@ -224,17 +231,27 @@ class MeshIpv4:
         self._lacks.append(problems.range_taken(share.network, share.range, ranges[share.range][0]))
         return replace(share, range=0)
 
-    def _choose_number(self, facts: MeshFacts, now: float) -> None:
+    def _choose_number(self, facts: MeshFacts, wall: int, now: float) -> None:
         kept = facts.numbers.kept
         if self.number and not self._keeps_number(facts, now):
+            if self.number == self.chosen.number:
+                self.chosen.back_off(self._rivals(facts), now)
             self.number = 0
-        if not self.number and (self.taken_numbers is not None or not self.arrival.is_awaited):
-            # A node in quarantine, or one whose certificate has ended, may become a member again.
-            avoided = {*facts.numbers.publishers, *(self.taken_numbers or ())}
-            self.number = ipv4.choose(self._own, 0, avoided) or ipv4.choose(self._own, 0, {*kept.values()})
+        knows_taken = self.taken_numbers is not None or not self.arrival.is_awaited
+        if knows_taken and self.number != self.chosen.number and self.chosen.is_free(self._taken(facts), now):
+            self._former_number, self.number = self.number, self.chosen.number
+            self._claims.begin(number_claim(self.number), wall)
+        if knows_taken and not self.number:
+            drawn = ipv4.choose(self._own, self._former_number, self._taken(facts))
+            self.number = drawn or ipv4.choose(self._own, 0, {*kept.values()})
             self._lacks += [] if self.number else [problems.ipv4_full(self._network)]
         # A rival that has the number for the moment gets no route, because the address is still this host's.
         self._numbers = kept.change(dict.fromkeys((self._own, *self._rivals(facts))))
+
+    def _taken(self, facts: MeshFacts) -> Collection[int]:
+        """The published numbers. A node in quarantine, or one whose certificate has ended, may be a member again."""
+        publishers = facts.numbers.publishers
+        return {*publishers, *self.taken_numbers} if self.taken_numbers else publishers
 
     def _rivals(self, facts: MeshFacts) -> list[NodeKey]:
         """The other members that have published this node's number."""
@@ -249,7 +266,8 @@ class MeshIpv4:
         if not rivals:
             return self._claims.keeps(contest, members, annexes, now)
         loss = problems.address_lost(self._network[self.number], members[holder or min(rivals)].record.name)
-        return not self._gives_up(contest, members, annexes, loss, now)
+        # A chosen address is reported as taken, for as long as it is.
+        return not self._gives_up(contest, members, annexes, None if self.number == self.chosen.number else loss, now)
 
     @property
     def address(self) -> IPv4Interface | None:

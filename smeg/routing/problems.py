@@ -15,6 +15,9 @@ from smeg.problems.routes import (
     IPV4_CHANGED,
     IPV4_CLASH,
     IPV4_FULL,
+    IPV4_TAKEN,
+    IPV4_UNFIT,
+    IPV4_UNUSED,
     NAME_DOUBLED,
     NETWORK_LOST,
     OFFER_LIMITED,
@@ -69,6 +72,21 @@ def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
 def address_lost(address: IPv4Address, rival: str) -> Problem:
     message = f"this node has another IPv4 address now: {rival} had taken {address}, too, and keeps it"
     return IPV4_CHANGED.problem(message)
+
+
+def address_taken(address: IPv4Address, holder: str, state: str) -> Problem:
+    """`state` says why the holder is not listed as a member; empty if it is."""
+    who = f"{holder} ({state})" if state else holder
+    return IPV4_TAKEN.problem(f"this node cannot take the IPv4 address {address}, because {who} has it", holder=holder)
+
+
+def address_unfit(chosen: IPv4Address, mesh: IPv4Network) -> Problem:
+    message = f"this node cannot take the IPv4 address {chosen}, because its last two octets are not for members"
+    return IPV4_UNFIT.problem(message, first=mesh[1], last=mesh[mesh.num_addresses // 2 - 1])
+
+
+def address_unused(chosen: IPv4Address) -> Problem:
+    return IPV4_UNUSED.problem(f"this node does not use the IPv4 address {chosen}, because IPv4 is off in the mesh")
 
 
 def range_lost(network: IPv4Network, part: IPv4Network | None, rival: str) -> Problem:

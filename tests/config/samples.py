@@ -66,6 +66,7 @@ WRONG = {
     "wireguardProgram": "./here",
     "wireguardPort": "0",
     "mtu": "1279",
+    "ipv4Address": "fd00::5",
     "forwarding": "true",
     "packetFilter": "open",
     "presharedKeys": "ml-kem",

@@ -67,6 +67,7 @@ class _Up(Struct):
     at_boot: bool
     already: bool = False
     closed: tuple[str, ...] = ()
+    ipv4: str | None = None
 
 
 class _Gossip(Struct):
@@ -114,6 +115,7 @@ class AddRequest:
     mesh: MeshName
     rights: Admitting
     name: str | None
+    ipv4_address: str | None = None
 
     @property
     def is_for_clients(self) -> bool:
@@ -143,6 +145,7 @@ class Addition:
         """Raises `SmegError`. After a success the ssh connection is closed."""
         was_installed = self._newcomer.install()
         up = self._start_as_member() if self._is_member() else self._join()
+        has_moved = self._set_ipv4_address()
         has_answered = self._await_first_answer()
         daemon = self._status()
         login = read_login(self._machine.connection)
@@ -159,7 +162,7 @@ class Addition:
             name=member["name"],
             node=member["node"],
             address=member["address"],
-            changed=up.changed or was_installed,
+            changed=up.changed or was_installed or has_moved,
             problems=with_hints(found.problems),
             notes=[*with_hints(found.notes), *self._notes, *self._remarks(member, up)],
         )
@@ -234,6 +237,20 @@ class Addition:
         if address:
             self._notes.append(f"it is behind NAT, so its publicEndpoint is now {address}")
         return up
+
+    def _set_ipv4_address(self) -> bool:
+        """Returns whether the configuration has changed. The newcomer's `status` says why an address is refused."""
+        if (address := self._request.ipv4_address) is None:
+            return False
+        options = f"--mesh={self._request.mesh['name']}", f"--ipv4-address={address}"
+        try:
+            up = self._machine.cli(_Up, "up", "--no-invite", "--no-ping", *options, seconds=_UP_SECONDS)
+        except LocalError as error:
+            why = "its smegmesh is too old: run `smeg-cli upgrade`" if error.problem.code == "usage" else error
+            self._notes.append(f"its IPv4 address is not set to {address}: {why}")
+            return False
+        self._notes += [f"its IPv4 address is {up.ipv4}"] if up.ipv4 else []
+        return up.changed
 
     def _status(self) -> _Daemon:
         return self._machine.cli(_Daemon, "status", self._mesh)

@@ -1,0 +1,65 @@
+"""Decides when this node may take the IPv4 address that its user has chosen (`ipv4Address`).
+
+It takes the address only while no node publishes that number, not even one that is quarantined or has expired. Two
+nodes that take it at the same time both give way (`claims.py`), and then try again in the order of their keys.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from ipaddress import IPv4Address
+
+from smeg import messages as m
+from smeg.documents.keys import NodeKey, base32
+from smeg.errors import Problem
+from smeg.model import ipv4
+from smeg.model.members import Members
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.mesh_settings import SHORT_ID
+from smeg.routing import problems
+from smeg.routing.claims import FRESH
+
+BACKOFF = 2 * FRESH
+"""Seconds that a node waits for each rival with a lower key, after it has given way."""
+
+
+class ChosenAddress:
+    """`own` is this node."""
+
+    def __init__(self, mesh: str, own: NodeKey) -> None:
+        self._own = own
+        self.address: IPv4Address | None = None
+        self.nodes = m.MembersChanged(mesh, Members())
+        """For the name of a holder that is not a member."""
+        self.retry_at = 0.0
+
+    @property
+    def number(self) -> int:
+        """0 if no address is chosen, or an unfit one."""
+        return 0 if self.address is None else ipv4.number_of(self.address)
+
+    def back_off(self, rivals: Collection[NodeKey], now: float) -> None:
+        self.retry_at = now + BACKOFF * sum(rival < self._own for rival in rivals)
+
+    def is_free(self, taken: Collection[int], now: float) -> bool:
+        return bool(self.number) and self.number not in taken and now >= self.retry_at
+
+    def problem(self, held: int, facts: MeshFacts) -> Problem | None:
+        """Why this node has the number `held` instead. That is 0 if it needs no address."""
+        if self.address is None or 0 < held == self.number:
+            return None
+        if not self.number:
+            return problems.address_unfit(self.address, facts.network)
+        if not held and not facts.has_ipv4_for_all:
+            return problems.address_unused(facts.network[self.number])
+        if not (others := facts.numbers.publishers.get(self.number, frozenset()) - {self._own}):
+            return None
+        holder = min(others, key=lambda node: (node not in facts.numbers.kept, node))
+        return problems.address_taken(facts.network[self.number], *self._name_and_state(holder))
+
+    def _name_and_state(self, node: NodeKey) -> tuple[str, str]:
+        nodes = self.nodes
+        for state, known in (("", nodes.members), ("offline", nodes.with_hidden), ("quarantined", nodes.quarantined)):
+            if node in known:
+                return known[node].record.name, state
+        return f"the node {base32(node)[:SHORT_ID]}", "expired" if node in nodes.expired else "not a member now"
