@@ -89,7 +89,7 @@ def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
 def _show_convergence(answer: Convergence) -> None:
     checked, alive, agreeing = answer.get("heard"), answer.get("alive"), answer.get("agreeing")
     unchecked_note = (
-        "" if answer.get("whole") is True else f"; {alive} members are alive, and the rest were not checked"
+        "" if answer.get("whole") is True else f"; {alive} members are online, and the rest were not checked"
     )
     if answer.get("converged") is True:
         report("done", f"all {checked} members that were checked are up to date{unchecked_note}")

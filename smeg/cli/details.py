@@ -19,14 +19,14 @@ from smeg.errors import LocalError
 
 Fields = Mapping[str, str | None]
 _NAME_STATES = {
-    "active": "programs find the name",
+    "active": "resolves",
     "not-accepted": "its domain is not accepted",
-    "needs-dns": "programs do not find the name, because it needs DNS",
-    "not-served": "programs do not find the name, because neither dnsAddress nor hostsFile is set",
+    "needs-dns": "does not resolve: it needs DNS, but this host uses only a hosts file",
+    "not-served": "does not resolve: neither dnsAddress nor hostsFile is set",
     "no-target": "its target is gone",
-    "endpoint": "the name keeps its public meaning, because it is the endpoint of a member",
+    "endpoint": "public DNS answers instead, because it is the endpoint of a member",
     "not-found": "a lookup of the name has failed",
-    "unchecked": "the name is not checked yet",
+    "unchecked": "not checked yet",
 }
 _mesh_option = click.option("--mesh", type=MESH, metavar="MESH", help="Look only in this mesh.")
 
@@ -79,7 +79,7 @@ def show_details(found: Details) -> None:
         "ipv4": found["ipv4"],
         "ipv6": found["address"],
         "no address": f"{problem['message']}; {problem['hint']}" if problem else None,
-        "given names": ", ".join(found["names"]),
+        "dns records": ", ".join(found["names"]),
         **(_member_fields(found["member"]) if found["member"] else {}),
         **(_device_fields(found["device"]) if found["device"] else {}),
         **(_tunnel_fields(row) if row else {}),
@@ -90,8 +90,8 @@ def show_details(found: Details) -> None:
 def _name_fields(row: NameRow) -> Fields:
     site = f" at {row['site']}" if row["site"] else ""
     return {
-        "given name": row["name"],
-        "leads to": None if row["forwarded"] else row["target"] + site,
+        "dns record": row["name"],
+        "points to": None if row["forwarded"] else row["target"] + site,
         "forwarded to": " and ".join(row["servers"]) + site if row["forwarded"] else None,
         "on this host": _NAME_STATES.get(row["state"], row["state"]),
     }
@@ -101,7 +101,7 @@ def _member_fields(row: MemberRow) -> Fields:
     former = f"{row['former_address']} until {local_time(row.get('former_until'))}" if "former_address" in row else None
     services = (f"{each['name']} {each['port']}/{each['protocol']}" for each in row["services"])
     marks = (("this machine", row["self"]), ("leader", row["leader"]), ("ephemeral", row["ephemeral"]))
-    rights = [*(["be an exit"] if row["rights"]["exit"] else []), *map(_sharing_right, row["rights"]["prefixes"])]
+    rights = [*(["be an exit node"] if row["rights"]["exit"] else []), *map(_sharing_right, row["rights"]["prefixes"])]
     return {
         "former address": former,
         "alias": row["alias"],
@@ -109,7 +109,7 @@ def _member_fields(row: MemberRow) -> Fields:
         "tags": ", ".join(row["tags"]),
         "services": ", ".join(services),
         "shares": ", ".join(row["shares"]),
-        "offers": "an exit" if row["exit"] else None,
+        "offers": "an exit node" if row["exit"] else None,
         "may": ", ".join(rights),
         "role": f"{row['role']}: {row['role_reason']}" if row["role_reason"] else row["role"],
         "is": ", ".join(mark for mark, applies in marks if applies),
@@ -122,7 +122,7 @@ def _member_fields(row: MemberRow) -> Fields:
 
 
 def _sharing_right(prefix: str) -> str:
-    return "share any network" if prefix == "::/0" else f"share {prefix}"
+    return "share any subnet" if prefix == "::/0" else f"share {prefix}"
 
 
 def _device_fields(row: DeviceRow) -> Fields:

@@ -141,7 +141,9 @@ def _hand_over(
         options |= {"expires": None, "never_expires": True}
     wishes = msgspec.convert({name: value for name, value in options.items() if value not in (None, ())}, DeviceWishes)
     if qr and public_key is not None:
-        raise click.UsageError("the apps cannot read a code without a private key: leave out --qr or --public-key")
+        raise click.UsageError(
+            "the WireGuard apps cannot import a QR code without a private key: leave out --qr or --public-key"
+        )
     has_file, has_spare = output is not None or settings.machine_format is not None, bool(wishes.get("spare"))
     if has_spare and not (has_file or qr or sys.stdout.isatty()):
         raise click.UsageError(
@@ -168,7 +170,11 @@ def _hand_over(
         settings.show(_with_paths(made, paths), lambda _: _show_files(made, shows_codes, bool(paths)))
         sys.stdout.flush()
     if settings.machine_format is None:
-        outcome = "has a new key, and its old file has ended; it is" if is_renewal else f"is now in {wishes['mesh']} as"
+        outcome = (
+            ("has a new key, and its old file no longer works; it is")
+            if is_renewal
+            else f"is now in {wishes['mesh']} as"
+        )
         report("done", f"{made['name']} {outcome} {made['dns_name']}, at {made['ipv4']} and {made['address']}")
         _explain(made, paths, shows_codes)
 
@@ -178,7 +184,7 @@ def _confirm(warnings: list[str], asks: bool) -> None:
     for warning in warnings:
         report("warning", warning)
     if asks and all(os.isatty(descriptor) for descriptor in (0, 1, 2)):
-        click.confirm("Go on all the same?", abort=True, err=True)
+        click.confirm("Continue anyway?", abort=True, err=True)
 
 
 def _spare_path(path: Path) -> Path:
@@ -188,10 +194,10 @@ def _spare_path(path: Path) -> Path:
 
 def _texts(made: NewFiles) -> dict[str, str]:
     """The files, by their headings."""
-    first = {f"the usual tunnel, by way of {made['via']}": made["configuration"]}
+    first = {f"the main tunnel, via {made['via']}": made["configuration"]}
     if "spare_configuration" not in made:
         return first
-    return {**first, f"the spare tunnel, by way of {made['spare']}": made["spare_configuration"]}
+    return {**first, f"the spare tunnel, via {made['spare']}": made["spare_configuration"]}
 
 
 def _with_paths(made: NewFiles, paths: list[Path]) -> Mapping[str, object]:
@@ -216,7 +222,8 @@ def _explain(made: NewFiles, paths: list[Path], shows_codes: bool) -> None:
         report("note", f"{path} is {heading}" if len(paths) > 1 else f"its file is {path}")
     if paths and not is_accepted(paths[0].name):
         report(
-            "warning", f"the apps may refuse the name {paths[0].name} for a tunnel: call the file {made['file_name']}"
+            "warning",
+            f"the apps may refuse the name {paths[0].name} for a tunnel: rename the file to {made['file_name']}",
         )
     if not made["has_private_key"]:
         report("hint", "the private key is missing: in the app, paste the other lines below the device's PrivateKey")
@@ -294,7 +301,7 @@ def remove(settings: CliSettings, mesh: str, name: str) -> None:
     show_done(settings, result, f"{name} is no longer in {mesh}")
     if result["evicted"] and settings.machine_format is None:
         found = f"{result['name']} ({result.get('address')}) was a device of {result.get('peer')}"
-        report("note", f"{found}, so it is evicted: its key never counts again")
+        report("note", f"{found}, so it is evicted: its key is banned permanently")
 
 
 @devices_group.command()
@@ -309,7 +316,7 @@ def disable(settings: CliSettings, mesh: str, name: str) -> None:
     result = settings.ask(DISABLE_DEVICE({"mesh": mesh, "name": own_device_name(settings.ask, mesh, name)}))
     show_done(settings, result, f"{name} is disabled" if result["changed"] else f"{name} was disabled already")
     if result["spare"] and settings.machine_format is None:
-        report("note", f"the spare peer {result['spare']} ends its tunnel, too, as soon as it learns of this change")
+        report("note", f"the spare peer {result['spare']} also closes its tunnel once it receives this change")
 
 
 @devices_group.command()

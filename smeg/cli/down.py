@@ -38,7 +38,7 @@ from smeg.steps.dependents import dependents
 
 _CLEAN_UP_SECONDS = 60.0
 _MARKER_TEXT = b"`smeg-cli down` has written this file. smeg-node does not run until `smeg-cli up` removes it.\n"
-_CHOICES = "--direct lets the traffic leave directly, and --keep-block leaves this machine without the internet"
+_CHOICES = "`smeg-cli down --direct` lifts the kill switch, and `smeg-cli down --keep-block` keeps the internet blocked"
 
 
 @click.command()
@@ -88,9 +88,9 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     result = {"down": True, "changed": changed, "blocked": blocked, "dependents": warnings}
     show_done(settings, result, "this machine is down, and stays a member; `smeg-cli up` connects it again")
     if blocked:
-        report("note", "internet traffic is blocked; `smeg-cli down --direct` lets it leave directly")
+        report("note", "internet traffic is blocked by the kill switch; `smeg-cli down --direct` lifts it")
         if not node_service().at_boot:
-            report("warning", "a reboot ends the block; run `smeg-cli down --keep-block` at boot to restore it")
+            report("warning", "a reboot lifts the kill switch; run `smeg-cli down --keep-block` at boot to restore it")
 
 
 def end_down() -> None:
@@ -111,7 +111,7 @@ def _restore_block(config: Config) -> bool:
     try:
         as_owner(folder, lambda: restore_routing(config), object)
     except LocalError as error:
-        report("warning", f"the routing half of the kill switch is incomplete: {error.problem.message}")
+        report("warning", f"the kill switch's routing rules are incomplete: {error.problem.message}")
     return was_lifted
 
 
@@ -125,11 +125,11 @@ def _running_meshes(settings: CliSettings) -> list[MeshRow]:
         return []
     pid = listener_at(SOCKET).pid
     if not pid or any(Path(word).name == NAME for word in arguments_of(1)):
-        raise LocalError("not-the-service", "smeg-node is the main program of a container", "stop the container")
+        raise LocalError("not-the-service", "smeg-node is the main process of a container", "stop the container")
     arguments = arguments_of(pid)
     if not is_daemon_of_machine(path_option(arguments, "--config"), path_option(arguments, "--state-dir")):
         message = "smeg-node was started with its own --config or --state-dir, so `up` could not start it again"
-        raise LocalError("not-the-service", message, "stop it in the way in which you have started it")
+        raise LocalError("not-the-service", message, "stop it the same way you started it")
     return meshes
 
 
@@ -165,18 +165,18 @@ def _blocks(config: Config) -> bool:
 def _confirm_losing_login(settings: CliSettings) -> None:
     message = "you are logged in through the mesh, and need another way to this machine to run `up`"
     if not _may_ask(settings):
-        raise LocalError("login-through-mesh", message, "to disconnect all the same, add --yes")
+        raise LocalError("login-through-mesh", message, "to disconnect anyway, add --yes")
     report("warning", message)
-    click.confirm("Disconnect all the same?", abort=True, err=True)
+    click.confirm("Disconnect anyway?", abort=True, err=True)
 
 
 def _confirm_lifting(settings: CliSettings) -> None:
-    message = "this machine uses an exit, and blocks internet traffic that would leave directly"
+    message = "this machine uses an exit node, and its kill switch blocks direct internet traffic"
     if not _may_ask(settings):
         raise LocalError("exit-in-use", message, f"choose: {_CHOICES}")
     report("warning", message)
-    report("hint", "to keep the block, answer no, and run `smeg-cli down --keep-block`")
-    click.confirm("Let internet traffic leave directly until `up`?", abort=True, err=True)
+    report("hint", "to keep the kill switch on, answer no, and run `smeg-cli down --keep-block`")
+    click.confirm("Lift the kill switch until `up`?", abort=True, err=True)
 
 
 def _may_ask(settings: CliSettings) -> bool:
@@ -202,8 +202,8 @@ def _stop(meshes: list[MeshRow]) -> None:
     node_service().stop()
     with suppress(OSError):
         pid = listener_at(SOCKET).pid
-        message = f"smeg-node (process {pid}) is still running, because systemd has not started it"
-        raise LocalError("stop-failed", message, f"end it with `sudo kill -INT {pid}`, and run this command again")
+        message = f"smeg-node (process {pid}) is still running, because it was not started by systemd"
+        raise LocalError("stop-failed", message, f"stop it with `sudo kill -INT {pid}`, and run this command again")
 
     def left() -> set[str]:
         return mesh_interfaces() & {mesh["interface"] for mesh in meshes} if meshes else mesh_interfaces()

@@ -88,9 +88,12 @@ def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProg
     found = name_and_id(result.get("evicted") or node, result.get("node") or result.get("peer"), "peer" in result)
     report("done", f"evicted {found} from {mesh}")
     for token in result.get("ended_tokens", ()):
-        report("warning", f"this has ended the token {token}, which still had uses: nobody can join with it any more")
+        report("warning", f"this also cancelled the token {token}, which still had uses left")
     if result.get("ended_tokens"):
-        report("hint", "`smeg-cli invite` makes a new one; `smeg-cli forget` removes dead members and ends no token")
+        report(
+            "hint",
+            "`smeg-cli invite` creates a new one; `smeg-cli forget` removes offline members without cancelling tokens",
+        )
     if progress is not None:
         report("applied", f"after {round(seconds, 2):g} s by {names_of(progress['applied'])}")
         for kind, explanation in _NOT_APPLIED.items():
@@ -149,11 +152,11 @@ def _show_forgotten(arguments: ChoosingDead, result: Forgotten) -> None:
     elif "node" in arguments:
         report("note", f"{arguments['node']} is forgotten already")
     else:
-        report("note", "nobody was forgotten; `smeg-cli members --wide` shows since when members are dead")
+        report("note", "nobody was forgotten; `smeg-cli members --wide` shows how long members have been offline")
     if result["admins"]:
-        report("note", f"dead admins stay until `smeg-cli admin remove`: {_some_names(result['admins'])}")
+        report("note", f"offline admins stay until `smeg-cli admin remove`: {_some_names(result['admins'])}")
     if result["older"]:
-        report("note", f"older versions go on listing them as dead: upgrade {_some_names(result['older'])}")
+        report("note", f"older versions keep listing them as offline: upgrade {_some_names(result['older'])}")
     _show_warnings(result.get("warnings", ()))
 
 

@@ -194,7 +194,7 @@ def path_fields(row: PathFields) -> dict[str, str]:
         "lost earlier": _loss(row) and f"{_loss(row)} of the test pings that smeg-node sent recently",
         "reason": str(row.get("reason") or ""),
         "since": "" if age is None else ago(age),
-        "largest packet": f"{size} bytes" if size else "",
+        "path mtu": f"{size} bytes" if size else "",
         "preshared key": _preshared_key_text(row),
     }
 

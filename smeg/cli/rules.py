@@ -52,7 +52,7 @@ allow:
   # - {from: laptop, to: internet}  # through an exit node
 """
 """The text that the editor starts with in a mesh without rules. It allows everything."""
-NO_RULES = "the mesh has no rules; everybody reaches everything"
+NO_RULES = "the mesh has no rules; all traffic is allowed"
 
 _trial_option = click.option(
     "--confirm",
@@ -90,9 +90,9 @@ def check(settings: CliSettings, mesh: str, file: str) -> int:
     warn_of_lockout(result)
     if result.get("outdated"):
         report("problem", f"{Path(file).name}: {result['outdated']}")
-        report("hint", "`smeg-cli rules apply` takes it only with --replace")
+        report("hint", "`smeg-cli rules apply` accepts it only with --replace")
         return UNHEALTHY
-    report("done", f"{file} has no mistakes")
+    report("done", f"{file} is valid")
     return 0
 
 
@@ -138,7 +138,7 @@ def _apply(settings: CliSettings, name: str, arguments: ApplyingRules, yes: bool
     for row in result["unable"]:
         report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
     is_asked = not yes and sys.stdin.isatty() and name != "-"
-    risks = [f"{each} is another machine than in the present rules" for each in result["moved"]]
+    risks = [f"{each} now means a different machine than in the current rules" for each in result["moved"]]
     if result["blocks_everything"]:
         risks.append("these rules allow nothing")
     if risks and not yes:
@@ -170,14 +170,14 @@ def _show_applied(result: AppliedRules, is_loaded: bool) -> None:
     if result.get("already"):
         report("done", f"the mesh has these rules already: version {version}")
         return
-    state = "is in force now" if is_loaded else "is signed, and goes to the other members"
+    state = "is in force now" if is_loaded else "is signed, and is being sent to the other members"
     report("done", f"version {version} of the rules {state}")
     for name in result.get("lost_by", ()):
-        report("warning", f"these rules also replace those of {name}, which had lost a conflict")
+        report("warning", f"these rules also replace those of {name}, which a concurrent change had overwritten")
     if overwritten := result.get("overwritten"):
         report("note", f"these rules replace version {overwritten}, which is newer than the file's `# version:`")
     if result.get("trial_until"):
-        report("next", "run `smeg-cli rules confirm` in time, or the former rules come back")
+        report("next", "run `smeg-cli rules confirm` in time, or the rules are rolled back")
     report("hint", "`smeg-cli rules status` shows who enforces it")
 
 
@@ -204,13 +204,13 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
         try:
             status = _apply(settings, name, arguments, yes=False)
         except (LocalError, click.Abort):
-            report("hint", f"your text is in {name}")
+            report("hint", f"your edits are saved in {name}")
             raise
         if status is not None:
             os.unlink(name)
             return status
-        if not click.confirm("edit the text again?", default=True, err=True):
-            report("hint", f"your text is in {name}")
+        if not click.confirm("Edit the rules again?", default=True, err=True):
+            report("hint", f"your edits are saved in {name}")
             return UNHEALTHY
 
 
@@ -219,7 +219,7 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
 @with_settings
 def confirm(settings: CliSettings, mesh: str) -> None:
     """Keep the rules from `apply --confirm`, and cancel the rollback."""
-    show_done(settings, settings.ask(RULES_CONFIRM({"mesh": mesh})), "the rules stay")
+    show_done(settings, settings.ask(RULES_CONFIRM({"mesh": mesh})), "the rules are confirmed")
 
 
 @rules.command()
@@ -228,7 +228,7 @@ def confirm(settings: CliSettings, mesh: str) -> None:
 def undo(settings: CliSettings, mesh: str) -> int:
     """Roll back the rules from `apply --confirm` now."""
     result = settings.ask(RULES_UNDO({"mesh": mesh}))
-    return _show_when_loaded(settings, mesh, result, lambda *_: report("done", "the former rules are back"))
+    return _show_when_loaded(settings, mesh, result, lambda *_: report("done", "rolled back to the previous rules"))
 
 
 @rules.command()
@@ -256,7 +256,7 @@ def show(settings: CliSettings, mesh: str, lost: bool) -> None:
 
 def _show_lost(lost: list[LostRules]) -> None:
     if not lost:
-        report("note", "no rules have lost against the present ones")
+        report("note", "no rules were overwritten by a concurrent change")
     for each in lost:
         if each["text"] is None:
             report("note", f"{each['by']} removed all rules with version {each['version']}")
@@ -301,12 +301,15 @@ def _show_status(result: RulesInForce) -> None:
     )
     if result["trial_until"]:
         print_labelled(
-            "next", "these rules are on trial; run `smeg-cli rules confirm` to keep them, or `rules undo`", "cyan"
+            "next",
+            "these rules are on trial; run `smeg-cli rules confirm` to keep them, or `smeg-cli rules undo` to "
+            "roll back",
+            "cyan",
         )
     _show_conflict(result)
     for name in result["gone"]:
         print_labelled(
-            "note", f"the rules name {name}, which has left; a new member with this name has no rights", "yellow"
+            "note", f"the rules name {name}, which has left; they do not apply to a new member with this name", "yellow"
         )
     if result["gone"]:
         command = f"smeg-cli rules edit {result['mesh']['name']}"

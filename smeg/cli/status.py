@@ -111,7 +111,7 @@ def _everyday_fields(result: Status) -> Iterator[tuple[str, str]]:
         yield "exit", _exit_text(result["exit"])
     for offer in result.get("offers", []):
         network = cell_text(offer, "network")
-        label, text = ("offers", "an exit") if network == _EXIT else ("shares", network)
+        label, text = ("offers", "an exit node") if network == _EXIT else ("shares", network)
         yield label, text if offer.get("active") else f"{text} (not available to the members now)"
 
 
@@ -129,7 +129,7 @@ def _exit_text(exit_: ExitStatus | None) -> str:
         return f"paused until {local_time(exit_['paused_until'])}"
     if exit_["used"]:
         return ", ".join(exit_["used"])
-    return f"none is available; set to use {', '.join(exit_['chosen']) or 'any exit'}"
+    return f"none is available; set to use {', '.join(exit_['chosen']) or 'any exit node'}"
 
 
 def _daemon_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:

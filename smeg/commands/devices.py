@@ -59,14 +59,14 @@ MIN_DEVICE_MTU, MAX_DEVICE_MTU = 1280, 9000
 
 class FileChoices(TypedDict):
     networks: NotRequired[list[str]]
-    """Further shared networks that the device reaches at their own addresses. With the word `ranges`, the device
-    reaches shared IPv4 networks that are not listed here only at their ranges, and its file does not route all of
-    `fd00::/8`. An empty list or `auto` restores the default."""
+    """More shared subnets that the device reaches at their real addresses. With the word `ranges`, the device reaches
+    other shared IPv4 subnets only at their mapped addresses, and its file does not route all of `fd00::/8`. An empty
+    list or `auto` restores the default."""
     endpoint: NotRequired[Annotated[str, Value(high=300, example="192.0.2.1:443")]]
     """The address or host name at which the device reaches its first peer, with or without a UDP port. An empty text or
     `auto` restores the default."""
     mtu: NotRequired[Annotated[int, Value(low=MIN_DEVICE_MTU, high=MAX_DEVICE_MTU, example=1280)] | None]
-    """The size of the largest packet in the device's tunnel, in bytes. Default: 1280."""
+    """The MTU of the device's tunnel, in bytes. Default: 1280."""
     dns: NotRequired[list[str]]
     """The addresses of the device's DNS servers. The word `mesh` stands for its peer, and `none` leaves the DNS
     settings of the device unchanged. An empty list or `auto` restores the default."""
@@ -79,7 +79,7 @@ class DeviceWishes(InMesh, FileChoices):
     exit: NotRequired[bool]
     """Whether the device sends all its internet traffic through its peer."""
     tags: NotRequired[Tags]
-    """The tags by which rules can name the device. Only an admin can give tags."""
+    """The device's ACL tags. Only an admin can assign tags."""
     spare: NotRequired[str | None]
     """The name or id of another peer. The device gets a second file, which connects to that peer."""
     never_expires: NotRequired[bool]
@@ -125,7 +125,7 @@ class PeerHost(TypedDict):
     resolvers: list[str]
     search_domains: list[str]
     runs_dns_server: bool
-    """Whether another program listens at UDP port 53."""
+    """Whether another process listens on UDP port 53."""
     has_device_dns: bool
     """Whether the key `deviceDns` is set."""
     has_outside_domains: bool
@@ -215,12 +215,12 @@ class FileTemplate(TypedDict):
     """The DNS domain of the mesh, such as `home.smeg`."""
     ipv4_network: str
     networks: list[str]
-    """The networks outside the meshes that are reached through members. If a network has a range, the range is listed
-    instead."""
+    """The networks outside the meshes that are reached through members. If a subnet is mapped, the mapped subnet is
+    listed instead."""
     without_range: list[str]
-    """The entries of `networks` that are shared IPv4 networks without a range."""
+    """The entries of `networks` that are shared IPv4 subnets without a mapping."""
     shared_here: list[str]
-    """The networks that this node shares, by their own addresses."""
+    """The subnets that this node shares, by their real addresses."""
     shared_elsewhere: list[str]
     """The IPv4 networks that this node reaches through other members."""
     private_ipv6: list[str]

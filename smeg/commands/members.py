@@ -19,7 +19,7 @@ class MemberRights(TypedDict):
     prefixes: list[str]
     """The networks that the member may advertise. `::/0` stands for any network."""
     exit: bool
-    """Whether the member may be an exit."""
+    """Whether the member may be an exit node."""
 
 
 class ServiceRow(TypedDict):
@@ -64,7 +64,7 @@ class PathFields(TypedDict):
     loss: NotRequired[float]
     """The fraction of packets that is lost, from 0 to 1. It is measured only while there is traffic."""
     packet_size: NotRequired[int]
-    """The size of the largest packet that gets through, in bytes. It is measured only while there is traffic."""
+    """The path MTU in bytes. It is measured only while there is traffic."""
     preshared_key: NotRequired[Literal["used", "agreed", "none"]]
     """Whether the tunnel has a preshared key. `agreed` means that the key is used from the next handshake on."""
     preshared_key_age: NotRequired[int]
@@ -86,16 +86,16 @@ class OtherAddresses(TypedDict):
 
 class Offers(TypedDict):
     exit: bool
-    """Whether the member offers to be an exit now, even if nobody uses it."""
+    """Whether the member offers to be an exit node now, even if nobody uses it."""
     shares: list[str]
-    """The networks that the member shares now."""
+    """The subnets that the member shares now."""
 
 
 class MemberRow(NodeName, DnsName, Card, Traffic, PathFields, Offers, OtherAddresses):
     address: str
     """The member's IPv6 address in the mesh."""
     tags: list[str]
-    """The tags by which rules can name the member."""
+    """The member's ACL tags."""
     role: RoleName
     role_reason: str
     """The reason for the role, if it is known."""
@@ -111,11 +111,11 @@ class MemberRow(NodeName, DnsName, Card, Traffic, PathFields, Offers, OtherAddre
     """When an offline member was last seen, in seconds since 1970. It is null if the member is not offline, or if it
     went offline while this node was off or asleep."""
     dead_since: int | None
-    """When this node found the member dead, in seconds since 1970. It is null unless the state is `pruned`."""
+    """When this node detected the member's failure, in seconds since 1970. It is null unless the state is `pruned`."""
     version: str | None
     """The version of smegmesh that the member runs, or null if the member does not publish it."""
     ephemeral: bool
-    """Whether the member leaves when its daemon is stopped, and is hidden when it has been dead for a while."""
+    """Whether the member leaves when its daemon is stopped, and is hidden when it has been offline for a while."""
     leader: bool
     self: bool
     """Whether the member is this node."""
@@ -131,9 +131,9 @@ class MemberRow(NodeName, DnsName, Card, Traffic, PathFields, Offers, OtherAddre
     admitted_by: NodeName | None
     """The member that admitted this member, or null if an admin did."""
     expires: int
-    """When the member's certificate ends unless an admin renews it, in seconds since 1970."""
+    """When the member's certificate expires unless an admin renews it, in seconds since 1970."""
     rights: MemberRights
-    """The rights that the member's certificate gives it."""
+    """The permissions that the member's certificate gives it."""
 
 
 class ChosenOptions(TypedDict):
@@ -229,11 +229,11 @@ class Identifying(InMesh):
 
 class Identified(TypedDict):
     by_prefix: NodeName | None
-    """The other node that the text means, if it is only the beginning of that node's id. Null for a name."""
+    """The other node that the text means, if it is only a prefix of that node's id. Null for a name."""
 
 
 IDENTIFY = Command(
-    "identify", Identifying, Identified, "Whether a text means another node only because it begins its id.", by="mesh"
+    "identify", Identifying, Identified, "Whether a text means another node only as a prefix of its id.", by="mesh"
 )
 
 
@@ -262,7 +262,7 @@ class Evicted(Changed):
     tunnels: list[str]
     """The WireGuard keys of all evicted nodes."""
     ended_tokens: list[str]
-    """The ids of the tokens that still had uses, and have ended with this eviction."""
+    """The ids of the tokens that still had uses, and that this eviction has revoked."""
     warnings: list[ProblemRow]
     """The access rules, tags and DNS records that refer to a removed member, with the commands that update them."""
 
@@ -275,9 +275,9 @@ EVICT = Command(
 
 class ChoosingDead(InMesh):
     node: NotRequired[NodeText]
-    """The name or id of a dead member. Give either `node` or `dead_for`."""
+    """The name or id of an offline member. Give either `node` or `dead_for`."""
     dead_for: NotRequired[Annotated[int, Value("duration", 0, LIFETIME, example=604800)]]
-    """Forget all members that have been dead for at least this time."""
+    """Forget all members that have been offline for at least this time."""
     dry_run: NotRequired[bool]
     """List the members that would be forgotten, and change nothing."""
 
@@ -285,16 +285,16 @@ class ChoosingDead(InMesh):
 class Forgotten(Changed):
     forgotten: list[NodeName]
     admins: list[NodeName]
-    """Dead members that stay, because they are admins."""
+    """Offline members that stay, because they are admins."""
     older: list[NodeName]
-    """The members with an older release. They list the forgotten members as dead until they are upgraded."""
+    """The members with an older release. They list the forgotten members as offline until they are upgraded."""
     warnings: list[ProblemRow]
     """The access rules, tags and DNS records that refer to a removed member, with the commands that update them."""
 
 
 FORGET = Command(
     "forget", ChoosingDead, Forgotten,
-    "Remove dead members, without ending their tokens. Needs the mesh's admin key on this node.",
+    "Remove offline members, without revoking their tokens. Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/forgotten"),
 )  # fmt: skip
 

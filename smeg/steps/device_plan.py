@@ -88,13 +88,15 @@ class FilePlan(Struct, frozen=True, dict=True):
         elsewhere = parse_networks((*peer["networks"], *peer["shared_elsewhere"]))
         if str(network) != ALL_MESHES and not is_within(network, merged([*here, *elsewhere])):
             reason = f"{peer['name']} neither shares this network nor reaches it through a member"
-            hint = "`smeg-cli shares` lists the shared networks; for the internet, use --exit"
+            hint = "`smeg-cli shares` lists the shared subnets; for the internet, use --exit"
         elif not apart_from([network], self.avoided):
-            reason = "it contains an endpoint of the device, so the tunnel would lead through itself"
-            hint = "use the network's range, which `smeg-cli shares` shows, or give another --endpoint"
+            reason = "it contains an endpoint of the device, which would cause a routing loop"
+            hint = "use its mapped subnet, which `smeg-cli shares` shows, or give another --endpoint"
         elif not is_within(network, merged(here)) and not apart_from([network], parse_networks(self.host["routed"])):
-            reason = f"{peer['name']} has its own route to these addresses, which comes before the shared network"
-            hint = "use the network's range, which `smeg-cli shares` shows"
+            reason = (
+                f"{peer['name']} has its own route to these addresses, which takes precedence over the shared subnet"
+            )
+            hint = "use its mapped subnet, which `smeg-cli shares` shows"
         else:
             return
         raise LocalError("bad-argument", f"the file cannot route {network}: {reason}", hint)

@@ -18,8 +18,8 @@ def private_endpoint_warning(endpoint: Endpoint) -> str:
     if not is_private(endpoint.host):
         return ""
     return (
-        f"this node knows only a private address, and {endpoint} is reached only from its own network; for use on "
-        "the road, give the router's public address or host name with --endpoint, or set `publicEndpoint`"
+        f"this node knows only a private address, and {endpoint} is reached only from its own network; to connect "
+        "from elsewhere, give the router's public address or host name with --endpoint, or set `publicEndpoint`"
     )
 
 
@@ -44,7 +44,7 @@ def endpoint_warnings(plan: FilePlan) -> Iterator[str]:
             yield f"the spare peer at {endpoint} is reached only from its own network; set `publicEndpoint` there"
     for endpoint, addresses in plan.addresses.items():
         if not addresses:
-            yield f"this host finds no address for {endpoint.host}, and the device cannot connect without an address"
+            yield f"{endpoint.host} does not resolve on this host; the device can connect only if it resolves there"
 
 
 def _command_to_add(plan: FilePlan) -> str:
@@ -100,15 +100,15 @@ def _networks(plan: FilePlan) -> Iterator[str]:
     own_addresses = parse_networks((*plan.peer["shared_here"], *plan.peer["without_range"], *plan.options.networks))
     if hiding := [each for each in own_addresses if each.version == 4 and is_within(each, plan.further_networks)]:
         yield (
-            f"the file routes {_listed(hiding)}: inside another network with these addresses the local machines are "
-            "hidden, and wg-quick may not start; `--networks ranges` avoids that"
+            f"the file routes {_listed(hiding)}: on another LAN with the same addresses, local machines are "
+            "unreachable and wg-quick may not start; `--networks ranges` avoids that"
         )
     missing = [each for each in plan.wanted if not is_within(each, plan.routed)]
     without_room = apart_from(missing, plan.avoided)
     if looping := [each for each in missing if each not in without_room]:
         yield (
-            f"the file leaves out {_listed(looping)}, because an endpoint of the device is there; "
-            "`smeg-cli shares` shows whether a range leads there instead"
+            f"the file leaves out {_listed(looping)}, because an endpoint of the device is there; `smeg-cli shares` "
+            "shows whether it has a mapped subnet"
         )
     if without_room:
         yield f"a file holds {MAX_NETWORKS} networks, so it leaves out {_listed(without_room)}; --exit routes all"
@@ -116,38 +116,44 @@ def _networks(plan: FilePlan) -> Iterator[str]:
 
 def _names(plan: FilePlan) -> Iterator[str]:
     if plan.dns_servers[:1] != (MESH_DNS,):
-        yield f"with this --dns the device loses the mesh's names, such as {plan.peer['name']}.{plan.peer['domain']}"
+        yield (
+            "with this --dns the device cannot resolve the mesh's names, such as "
+            f"{plan.peer['name']}.{plan.peer['domain']}"
+        )
     elif plan.host["runs_dns_server"] and not plan.host["has_device_dns"]:
         yield (
-            "a DNS server listens at port 53 of this host, but devices use the servers in /etc/resolv.conf; to use "
+            "a DNS server listens on port 53 of this host, but devices use the servers in /etc/resolv.conf; to use "
             "that server, such as a Pi-hole, set `deviceDns` to its address and run `smeg-cli reload`"
         )
     delivered = parse_networks((plan.peer["ipv4_network"], *plan.peer["shared_elsewhere"], *plan.peer["shared_here"]))
     for server in parse_networks(plan.options.dns):
         is_reached = is_within(server, plan.routed) and is_within(server, (*delivered, *plan.wanted))
         if is_private(str(server[0])) and not is_reached:
-            yield f"the tunnel does not lead to the DNS server {server[0]}; see `smeg-cli share` and --networks"
+            yield f"the tunnel has no route to the DNS server {server[0]}; see `smeg-cli share` and --networks"
 
 
 def _failures(plan: FilePlan) -> Iterator[str]:
     if plan.is_behind_nat:
         yield "inside this node's own network the tunnel needs a router with hairpin NAT; otherwise turn it off there"
     if plan.has_host_name:
-        yield f"the apps look up {plan.endpoint.host} only once: when its address changes, turn the tunnel off and on"
+        yield (
+            f"the WireGuard apps resolve {plan.endpoint.host} only once: when its address changes, turn the tunnel "
+            "off and on"
+        )
     else:
         yield f"if the address {plan.endpoint.host} changes, the device needs a new file; --endpoint takes a host name"
     if plan.uses_exit:
-        yield "while the tunnel is on but fails, the device has no internet"
+        yield "while the tunnel is on but broken, the device has no internet"
     elif server := plan.second_dns_server:
         where = ", which answers only in its own network" if is_private(server) else ""
         yield (
-            f"while the tunnel fails, the device asks the DNS server {server}{where}, except on Linux with "
-            "systemd-resolved, where it finds no names; `--dns mesh` leaves that server out"
+            f"while the tunnel is broken, the device asks the DNS server {server}{where}, except on Linux with "
+            "systemd-resolved, where DNS fails; `--dns mesh` leaves that server out"
         )
     elif plan.dns_servers and not apart_from(parse_networks(plan.dns_servers), plan.routed):
         yield (
-            "while the tunnel is on but fails, the device finds no names, not even those of the internet; "
-            "`--dns mesh,ADDRESS` adds a public DNS server for that case"
+            "while the tunnel is on but broken, all DNS lookups on the device fail; `--dns mesh,ADDRESS` adds a "
+            "public DNS server as a fallback"
         )
 
 

@@ -148,7 +148,7 @@ def new_device(
         if not renew:
             _take_back(ask, mesh, added["name"], wireguard)
         elif isinstance(error, SmegError | OSError):
-            message = f"the old key of {added['name']} has ended, but its new file was not handed over: {error}"
+            message = f"the old key of {added['name']} is revoked, but its new file could not be delivered: {error}"
             raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error
         raise
 
@@ -203,7 +203,9 @@ def _remarks_on_spare(ask: Ask, plan: FilePlan) -> list[str]:
     if "spare" not in plan.device:
         return []
     mesh, spare = plan.peer["mesh"]["name"], plan.device["spare"]["name"]
-    remarks = [f"the device does not switch by itself: while {plan.peer['name']} is down, turn on the spare tunnel"]
+    remarks = [
+        f"the device does not fail over automatically: while {plan.peer['name']} is down, turn on the spare tunnel"
+    ]
     # Members do not publish whether they use an exit.
     if plan.uses_exit and not any((row["mesh"], row["name"]) == (mesh, spare) for row in ask(EXITS({}))["exits"]):
         commands = "`smeg-cli exit use` or `exit offer`"
@@ -217,7 +219,7 @@ def _checked_key(text: str) -> str:
         if any(key := from_wireguard_text(text.strip())):
             return wireguard_text(key)
     hint = "copy the public key from the app: 44 characters, of which the last is ="
-    raise LocalError("bad-argument", "this is not a public key of WireGuard", hint)
+    raise LocalError("bad-argument", "this is not a WireGuard public key", hint)
 
 
 def _files(plan: FilePlan, added: AddedDevice, private_key: str | None) -> NewFiles:

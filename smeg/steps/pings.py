@@ -67,7 +67,7 @@ def ping_command(path: Trace, count: int) -> list[str]:
         raise LocalError("not-reached", message, "run `smeg-cli doctor` to check this host")
     program = shutil.which("ping")
     if program is None:
-        raise LocalError("no-ping", "the program ping is not installed", "on Debian: `apt install iputils-ping`")
+        raise LocalError("no-ping", "`ping` is not installed", "on Debian: `apt install iputils-ping`")
     return [program, "-n", "-c", str(count), "-W", "2", str(path.get("destination"))]
 
 

@@ -103,8 +103,8 @@ def test_a_terminal_shows_a_code_with_the_key_and_not_the_key_itself(pair: Pair,
 def test_each_code_gives_exactly_its_file_on_dark_and_light_terminals(pair: Pair, tmp_path: Path) -> None:
     one, _ = pair
     output = on_terminal(one, "device", "add", "phone", "--spare", "two", "--qr", "--output", f"{tmp_path}/a.conf")
-    assert "does not switch by itself" in output
-    for part, name in zip(output.split("the spare tunnel, by way of two", 1), ("a.conf", "a-spare.conf"), strict=True):
+    assert "does not fail over automatically" in output
+    for part, name in zip(output.split("the spare tunnel, via two", 1), ("a.conf", "a-spare.conf"), strict=True):
         for background in (BLACK, WHITE):
             draw_terminal(part, COLUMNS, background, tmp_path / "screen.pgm")
             assert scanned(tmp_path / "screen.pgm") == (tmp_path / name).read_text()

@@ -34,7 +34,7 @@ def test_status_on_a_terminal_begins_with_the_everyday_facts(daemon: CannedDaemo
     assert words(on_terminal(daemon, "status"))[:10] == [
         *("state: healthy", "name: host", "mesh: paris", "ipv4: 10.9.0.1", "ipv6: fd00::1"),
         *("online: 2 of 3 members, 0 of 1 device", "exit: lyon", "shares: 192.168.7.0/24"),
-        *("offers: an exit (not available to the members now)", f"node: {'n' * 12}"),
+        *("offers: an exit node (not available to the members now)", f"node: {'n' * 12}"),
     ]
 
 

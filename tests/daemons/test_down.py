@@ -102,7 +102,7 @@ def test_the_block_of_an_exit_is_lifted_only_on_request_and_is_back_before_the_d
         return {reaches(laptop, address) for address in (WEB_4, WEB_6)}
 
     assert cli(laptop, "down", "--yes", status=1)["error"]["code"] == "exit-in-use"
-    assert "leave directly until" in answer_down(laptop, "n")
+    assert "kill switch until" in answer_down(laptop, "n")
     assert has_tunnel(laptop)
     assert (cli(laptop, "down", "--keep-block")["blocked"], internet()) == (True, {False})
     broken = "echo '[' > broken.yaml; smeg-node --config broken.yaml --restore-block || true"

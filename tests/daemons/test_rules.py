@@ -131,7 +131,7 @@ def test_rules_decide_who_reaches_what(team: Team) -> None:
 def test_a_comment_in_another_encoding_is_no_mistake(team: Team) -> None:
     file = team.ada.host.folder / "rules.yaml"
     file.write_bytes(f"# Büro{RULES}".encode("cp1252"))
-    assert "has no mistakes" in team.ada.cli_in_process("rules", "check", str(file)).stderr
+    assert "is valid" in team.ada.cli_in_process("rules", "check", str(file)).stderr
 
 
 def test_rules_hold_while_the_daemon_is_restarted(team: Team) -> None:
