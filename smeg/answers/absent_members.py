@@ -40,7 +40,7 @@ def absent_members(view: MeshView, own: NodeKey, is_own_fault: bool, now: float)
         return [alone(view)] if is_missed else []
     notes = list(_needed_members(view, absent)) if absent else []
     if quarantined := first_few(member.record.name for member in view.quarantined):
-        message = f"no traffic for {quarantined} in {view.name}: their invitation was used too often"
+        message = f"no traffic for {quarantined} in {view.name}: their token was used too often"
         notes.append(NOT_ALIVE.problem(message, "quarantine"))
     return notes
 
@@ -56,7 +56,7 @@ def _needed_members(view: MeshView, absent: list[Member]) -> Iterator[Problem]:
     missing = {member.key: list(_offers(view, member)) for member in absent}
     servers = [member for member in absent if not has_public_peer and _is_public_peer(member)]
     for member in servers:
-        missing[member.key].append("connections between networks")
+        missing[member.key].append("routing between meshes")
     online = {each.record.name for each in view.table.values() if view.state_of(each.key) == "alive"}
     for member in absent:
         if member.key in view.pruned and member.record.name in online and missing[member.key]:
@@ -99,9 +99,9 @@ def _offers(view: MeshView, member: Member) -> Iterator[str]:
     annexes = view.facts.annexes.get(member.key, {})
     prefixes = advertised(annexes).keys()
     if DEFAULT in prefixes:
-        yield "an exit"
+        yield "an exit node"
     if prefixes - {DEFAULT} or member.key in view.facts.shares:
-        yield "shared networks"
+        yield "shared subnets"
     if published(annexes):
         yield "devices"
     if member.record.profile.services:

@@ -30,9 +30,9 @@ from smeg.rules.rebinding import stale_names
 from smeg.rules.signed_rules import SignedRules, check_proposal, rules_of
 
 _FORGEABLE = {
-    Kind.PHONE: "the member that serves a phone can send in its name",
-    Kind.NETWORK: "the member in front of a network can send in its name",
-    Kind.OUTSIDE: "every bridge between the meshes can send in its name",
+    Kind.PHONE: "a device's peer can spoof its address",
+    Kind.NETWORK: "a subnet router can spoof the addresses of its subnet",
+    Kind.OUTSIDE: "any bridge between the meshes can spoof its address",
     Kind.MEMBER: "relays decrypt such packets, because of an older version or a relay that cannot do without",
 }
 """Why the source address of a packet may be forged, for each kind of source."""

@@ -21,37 +21,37 @@ NO_PEER = ProblemKind(
     Gravity.PROBLEM,
     "The node reaches no member, and they cannot connect to it: it is a client, is not reachable, or has a new "
     "address.",
-    "smeg-node is dialling them: run `smeg-cli status` again in a few seconds to see the results",
+    "smeg-node is connecting to them: run `smeg-cli status` again in a few seconds to see the results",
     explains=(names.OFFICE_DNS_SILENT,),
-    no_route="connect this host to a network that leads to {host}; `ip route get {host}` shows the route",
+    no_route="connect this host to a network with a route to {host}; `ip route get {host}` shows the route",
     name_not_found="check with `getent hosts {host}` that this host has a working DNS server, and that the name "
     f"exists; if {{name}} has another name now, {_NEW_CODE}",
     refused="start smeg-node on {name} with `smeg-cli up`; if it runs, a firewall refuses TCP port {port}, or {name} "
     f"has another address or port: then {_NEW_CODE}",
-    no_answer="check that {name} is on, and that its firewall or router lets in TCP port {port}. If this network "
+    no_answer="check that {name} is on, and that its firewall or router allows TCP port {port}. If this network "
     "allows only web ports, {name} needs `gossipPort: 443`: see `smeg-cli manual web-ports`. If {name} has a new "
     f"address, {_NEW_CODE}",
-    no_answer_at_web_port="check that {name} is on, that its firewall or router lets in TCP port {port}, and that this "
-    f"network does not want you to log in. If {{name}} has a new address, {_NEW_CODE}",
-    other_node="if {name} was reinstalled, restore its backup there with `smeg-cli restore FILE`. Without a backup, or "
-    f"if {{name}} has a new address, {_NEW_CODE}; if that is a new mesh, leave the old mesh with "
-    "`smeg-cli leave-mesh {mesh}`. If this network has a login page, log in",
+    no_answer_at_web_port="check that {name} is on, that its firewall or router allows TCP port {port}, and that "
+    f"this network has no captive portal. If {{name}} has a new address, {_NEW_CODE}",
+    other_node="if {name} was reinstalled, restore its backup there with `smeg-cli restore FILE`. Without a "
+    f"backup, or if {{name}} has a new address, {_NEW_CODE}; if that is a new mesh, leave the old mesh with "
+    "`smeg-cli leave-mesh {mesh}`. If this network has a captive portal, log in",
     silent="smeg-node on {name} may hang, or may no longer have this node as a member: run `smeg-cli status` and "
     "`smeg-cli members` there. If this node is not listed, run `smeg-cli leave-mesh {mesh}` here, and join again",
     no_handshake="smeg-node on {name} may hang or be overloaded: run `smeg-cli status` there. If this network has a "
-    "login page, log in",
-    private="if this host is in the network of {name}, check that {name} is on and lets in TCP port {port}. From other "
-    "networks, {name} needs a public address: in its router, forward {ports} to it; then run "
-    "`smeg-cli up --public-endpoint HOST` there, and here the command that it prints. "
-    f"If {{name}} only has a new address, {_NEW_CODE}",
+    "captive portal, log in",
+    private="if this host is in the network of {name}, check that {name} is on and allows TCP port {port}. "
+    "From other networks, {name} needs a public address: in its router, forward {ports} to it; then run "
+    "`smeg-cli up --public-endpoint HOST` there, and here the command that it prints. If {name} only has a new "
+    f"address, {_NEW_CODE}",
     moved="run `smeg-cli up` on an admin's machine, and on another member the command that it prints; or give this "
     "host its old address back",
     not_dialled="start another member in this host's network; for members elsewhere, open the ports that "
     "`smeg-cli doctor` names",
     old_address="if {address} is not the present address of {name}, correct the name {host} in the DNS. Otherwise "
     "{then}",
-    portal="if this network has a login page, the exit {exit} blocks it: run `smeg-cli exit off --for 5m`, and log in. "
-    "Otherwise {then}",
+    portal="if this network has a captive portal, the exit node {exit} blocks it: run `smeg-cli exit off --for 5m`, "
+    "and log in. Otherwise {then}",
 )
 """`smeg/answers/cut_off.py` chooses among these remedies."""
 ONLY_CLIENTS = ProblemKind(
@@ -86,9 +86,9 @@ SMALL_PACKETS = ProblemKind(
     "small-packets",
     Gravity.NOTE,
     "The path MTU for UDP is too small, so a tunnel uses TCP.",
-    "let fragments of UDP packets through in the firewalls between them; smeg-node then uses UDP automatically",
-    other_port="let UDP packets to and from WireGuard's port through in the firewalls between them, also large ones; "
-    "if a router has just got a new address, wait five minutes or restart that router; if that member has several "
+    "allow UDP fragments in the firewalls between them; smeg-node then uses UDP automatically",
+    other_port="allow UDP packets of any size to and from WireGuard's port in the firewalls between them; if a "
+    "router has just got a new address, wait five minutes or restart that router; if that member has several "
     "addresses, let it publish the address from which it sends",
 )
 UDP_BLOCKED = ProblemKind(
@@ -114,7 +114,7 @@ NOT_ALIVE = ProblemKind(
     "public peer, or a member with devices or services.",
     "check the power and the network connection of {names}, and run `smeg-cli status` there",
     internet="check that this host reaches the internet, and then the power and the network connection of {names}; "
-    "`smeg-cli why {server}` shows what was dialled",
+    "`smeg-cli why {server}` shows the connection attempts",
     replaced="if the new {name} replaces it, run `smeg-cli forget {mesh} {old}` on an admin",
     daemon="start smeg-node on {names} with `smeg-cli up`",
     quarantine="evict the members that you did not invite",

@@ -27,8 +27,8 @@ NODES = {
 }
 LAPTOPS = ("alice", "bob")
 OFFERS = {
-    "shared networks": (shares.LABEL, shares.body([shares.Share(IPv4Network("192.168.1.0/24"), "home")])),
-    "an exit": ("offer:::/0", b"routes"),
+    "shared subnets": (shares.LABEL, shares.body([shares.Share(IPv4Network("192.168.1.0/24"), "home")])),
+    "an exit node": ("offer:::/0", b"routes"),
     "devices": (
         static_clients.LABEL,
         static_clients.body([static_clients.StaticClient("phone", b"p" * 32, static_clients.NEVER)]),
@@ -111,7 +111,7 @@ def test_the_note_about_one_member_stays_when_another_member_goes() -> None:
 
 def test_the_last_public_peer_is_missed_although_the_machines_at_home_reach_each_other() -> None:
     (note,) = said(household("alice"), pruned=["server"])
-    assert note["message"] == "no answer from server in home, which is needed for connections between networks"
+    assert note["message"] == "no answer from server in home, which is needed for routing between meshes"
     assert "this host reaches the internet" in note["hint"]
     assert "`smeg-cli why server`" in note["hint"]
 
@@ -129,7 +129,7 @@ def test_a_server_that_is_offline_itself_says_so() -> None:
 
 @pytest.mark.parametrize("own", ["alice", "bob"])
 def test_the_note_about_a_rebuilt_machine_advises_to_forget_the_old_one(own) -> None:
-    board, nas, (label, body) = household(own, renamed={"bob": "nas"}), NODES["nas"], OFFERS["shared networks"]
+    board, nas, (label, body) = household(own, renamed={"bob": "nas"}), NODES["nas"], OFFERS["shared subnets"]
     annexes = {nas.key: {label: annex_of(nas.annex(label, body=body))}}
     board.update(facts_changed(HOME.id, board.meshes[HOME.id].table, annexes))
     (note,) = said(board, pruned=["nas"])

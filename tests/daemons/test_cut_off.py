@@ -217,7 +217,7 @@ def test_behind_a_captive_portal_the_exit_is_named_and_the_pause_lets_the_user_l
     login_page = ["ping", "-c1", "-W1", ROUTER]
     with firewall(home.router, "forward", "drop"):
         hint = home.hint_for(f"server at {SERVER}:51800 (no answer)")
-        assert "the exit server blocks it" in hint
+        assert "the exit node server blocks it" in hint
         assert home.laptop.run(login_page, check=False).returncode != 0
         sh(home.laptop, command_in(hint, "smeg-cli exit off"))
         home.laptop.run(login_page)

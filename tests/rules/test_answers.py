@@ -48,8 +48,8 @@ def report(world: World) -> RulesReport:
 
 def test_status_names_the_sources_whose_addresses_prove_nothing(world: World) -> None:
     phone, bridged = report(world).show()["unproven"]
-    assert "from phone: the member that serves" in phone
-    assert "from mesh:work: every bridge" in bridged
+    assert "from phone: a device's peer" in phone
+    assert "from mesh:work: any bridge" in bridged
 
 
 def test_status_names_members_on_an_older_version(world: World) -> None:

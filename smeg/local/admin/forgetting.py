@@ -36,7 +36,7 @@ def forget(context: MeshContext, arguments: ChoosingDead) -> Change[Forgotten]:
     directory, wall = context.directory, context.wall()
     name, seconds = arguments.get("node"), arguments.get("dead_for")
     if (name is None) == (seconds is None):
-        raise LocalError("bad-argument", "give either a node, or the time for which members have to be dead")
+        raise LocalError("bad-argument", "give either a node, or how long members must have been offline")
     admin, seed = context.authority.admin()
     _check_connected(directory)
     dead = _dead_called(directory, name) if name is not None else _dead_before(directory, wall - (seconds or 0))
@@ -63,7 +63,7 @@ def _check_connected(directory: MemberDirectory) -> None:
     """Nobody can dial a client. If it forgot all peers, it would not find the mesh again."""
     own = directory.members.get(directory.own)
     if own is not None and own.role is Role.CLIENT and not any(map(directory.is_up, directory.members.rings.peers)):
-        message = f"this node reaches no peer of {directory.mesh_name}, so it cannot tell who is dead"
+        message = f"this node reaches no peer of {directory.mesh_name}, so it cannot tell who is offline"
         raise LocalError("cut-off", message, "`smeg-cli doctor` looks for the cause")
 
 
@@ -92,7 +92,7 @@ def _dead_called(directory: MemberDirectory, text: str) -> list[Member]:
     if member.key in directory.quarantined:
         raise LocalError("not-dead", f"{member.record.name} is in quarantine", f"remove it with {evict}")
     hint = f"wait until `smeg-cli members` shows it as offline; run `smeg-cli leave-mesh` there; or use {evict}"
-    raise LocalError("not-dead", f"{member.record.name} is not known to be dead", hint)
+    raise LocalError("not-dead", f"{member.record.name} is not known to be offline", hint)
 
 
 def _names(members: list[Member]) -> list[NodeName]:

@@ -107,7 +107,7 @@ class StaticClientHost:
         self._check_is_peer()
         if arguments.get("replaces") not in (None, wireguard_text(old.wireguard)):
             message = f"nothing was changed: {old.name} has got a new file meanwhile"
-            raise LocalError("device-changed", message, "to end that file too, run this again")
+            raise LocalError("device-changed", message, "to revoke that file too, run this again")
         expires = context.wall() + lifetime if lifetime else NEVER if arguments.get("never_expires") else old.expires
         others = without_client(self._saving.stored.statics, old.name)
         *kept, new = self._checked(with_client(others, old.name, arguments["wireguard"], context.wall(), expires))
@@ -145,7 +145,7 @@ class StaticClientHost:
         if clients[-1].wireguard in self._context.facts.evicted_devices:
             raise LocalError("key-taken", "an admin has evicted the device with this key", "make another key")
         if not self._context.publishing.annexes.fits(LABEL, body(clients)):
-            message = f"this peer has no room for another device beside its {len(clients) - 1}"
+            message = f"this peer already has {len(clients) - 1} devices, and no room for another"
             hint = "remove one with `smeg-cli device remove`, or use another peer"
             raise LocalError("too-many-static", message, hint)
         return clients
