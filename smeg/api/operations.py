@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from inspect import Parameter, Signature, getdoc
+from inspect import Parameter, Signature, getdoc, signature
 from typing import Annotated, Any, TypeVar, get_type_hints
 
-from fastapi import APIRouter, Path, Query, Response
+from fastapi import APIRouter, Path, Query, Request, Response
 
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.notations import request_type
@@ -18,6 +18,7 @@ from smeg.commands.declaration import A, Command, Http, R
 
 T = TypeVar("T")
 Function = Callable[[Daemon, A], T]
+F = TypeVar("F", bound=Callable[..., object])
 
 
 def declared_operations() -> APIRouter:
@@ -34,10 +35,11 @@ def _sending(command: Command[A, R]) -> Function[A, R]:
     return lambda daemon, arguments: daemon.ask(command(arguments))
 
 
-def operation(router: APIRouter, http: Http) -> Callable[[Function[A, T]], Function[A, T]]:
-    """Makes an operation of a function, from its name, its docstring, and the types of `arguments` and its result."""
+def operation(router: APIRouter, http: Http) -> Callable[[F], F]:
+    """Makes an operation of a function, from its name, its docstring, and the types of `arguments` and its result. The
+    function takes `daemon` and `arguments`, and may take `request` too."""
 
-    def add(function: Function[A, T]) -> Function[A, T]:
+    def add(function: F) -> F:
         hints = get_type_hints(function)
         _add(router, http, function.__name__, getdoc(function) or "", hints["arguments"], hints["return"], function)
         return function
@@ -46,13 +48,15 @@ def operation(router: APIRouter, http: Http) -> Callable[[Function[A, T]], Funct
 
 
 def _add(
-    router: APIRouter, http: Http, name: str, summary: str, arguments: type, answer: type, function: Function[Any, Any]
+    router: APIRouter, http: Http, name: str, summary: str, arguments: type, answer: type, function: Callable[..., Any]
 ) -> None:
-    def endpoint(daemon: Daemon, body: Any = None, **parameters: object) -> Response:
+    takes_request = "request" in signature(function).parameters
+
+    def endpoint(daemon: Daemon, request: Request, body: Any = None, **parameters: object) -> Response:
         given = {name.removesuffix("_"): value for name, value in parameters.items() if value is not None}
         if body is not None:
             given |= body.model_dump(exclude_none=True)
-        return json(function(daemon, given), http.status)
+        return json(function(daemon, given, *([request] if takes_request else [])), http.status)
 
     # FastAPI takes the inputs of an operation from its signature.
     endpoint.__signature__ = Signature(list(_parameters(http, arguments)))  # type: ignore[attr-defined]
@@ -73,6 +77,7 @@ def _parameters(http: Http, arguments: type) -> Iterator[Parameter]:
         return Parameter(name, Parameter.KEYWORD_ONLY, annotation=annotation, default=default)
 
     yield parameter("daemon", DaemonParam)
+    yield parameter("request", Request)
     in_body = []
     for name, field in fields_of(arguments).items():
         if f"{{{name}}}" in http.path:

@@ -1,10 +1,10 @@
-"""Operations that apply rules, and that ask what they allow."""
+"""Operations that edit, check and apply access rules, and that ask what they allow."""
 
 from __future__ import annotations
 
-from typing import Annotated, NotRequired
+from typing import Annotated, NotRequired, TypedDict
 
-from fastapi import APIRouter
+from fastapi import APIRouter, Request
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
@@ -13,19 +13,84 @@ from smeg.commands.rules import (
     ALLOWED,
     LONGEST_TRIAL_SECONDS,
     RULES_APPLY,
+    RULES_CHECK,
     Allowed,
     AppliedRules,
+    CheckedRules,
+    CheckingRules,
     Connection,
     ProposedRules,
+    RulesText,
 )
 from smeg.commands.values import Value
+from smeg.errors import LocalError
+from smeg.rules.editing import with_rule
+from smeg.rules.reading import read
 
 router = APIRouter()
 
 
+class Lockout(TypedDict):
+    client: str
+    """The address from which this request came."""
+    port: int
+    """The TCP port of smeg-api."""
+    message: str
+
+
+class CheckedForClient(CheckedRules):
+    lockout: Lockout | None
+    """Set if the rules would block the connection of this request. A proxy or an ssh tunnel hides that connection."""
+
+
+@operation(router, Http("POST /meshes/{mesh}/rules/check"))
+def check_rules(daemon: Daemon, arguments: RulesText, request: Request) -> CheckedForClient:
+    """Find errors in new rules, and the access that members would gain or lose by them. Nothing is changed."""
+    client, (server, port) = request.scope["client"][0], request.scope["server"]
+    connection: CheckingRules = {**arguments, "client": client, "server": server, "port": port}
+    checked = daemon.ask(RULES_CHECK(connection))
+    message = f"the rules would block this browser or script: they deny {client} access to TCP port {port}"
+    lockout = Lockout(client=client, port=port, message=message)
+    return {**checked, "lockout": lockout if checked.get("ends_connection") else None}
+
+
+Word = Annotated[str, Value(low=1, high=256)]
+
+
+class Drafting(TypedDict):
+    text: Annotated[str, Value("rules", example="allow: []")]
+    """The rules in YAML."""
+    source: NotRequired[Word | None]
+    """`from` of the rule to add. Without it, the text stays as it is."""
+    destination: NotRequired[Word | None]
+    """`to` of that rule."""
+    ports: NotRequired[Annotated[list[Word], Value(high=256)] | None]
+    """`ports` of that rule. Default: all traffic."""
+
+
+class Draft(TypedDict):
+    text: str
+    line: int | None
+    """The line of the new rule."""
+    groups: list[str]
+    """The names of the groups that the text defines."""
+
+
+@operation(router, Http("POST /rule-drafts"))
+def draft_rules(daemon: Daemon, arguments: Drafting) -> Draft:
+    """Add a rule to a text, and keep its comments and layout. Nothing is applied."""
+    text, line = arguments["text"], None
+    source, destination, ports = arguments.get("source"), arguments.get("destination"), arguments.get("ports")
+    if source and destination:
+        text, line = with_rule(text, source, destination, ports or ())
+    elif source or destination or ports:
+        raise LocalError("bad-argument", "a rule needs both `source` and `destination`")
+    return {"text": text, "line": line, "groups": list(read(text).rules.groups)}
+
+
 class NewRules(ProposedRules):
     confirm_within: NotRequired[Annotated[int, Value("duration", 1, LONGEST_TRIAL_SECONDS, example=60)] | None]
-    """The former rules come back after this time, unless an admin confirms the new rules."""
+    """Roll the rules back after this time, unless an admin confirms them."""
 
 
 @operation(router, Http("PUT /meshes/{mesh}/rules"))

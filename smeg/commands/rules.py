@@ -102,7 +102,7 @@ class CheckedRules(TypedDict):
 RULES_CHECK = Command(
     "rules-check", CheckingRules, CheckedRules,
     "Find mistakes in new rules, and the access that members would gain or lose by them. Nothing is changed.",
-    by="control", who="viewers", needs=("members",), http=Http("POST /meshes/{mesh}/rules/check", "check_rules"),
+    by="control", who="viewers", needs=("members",),
 )  # fmt: skip
 
 
