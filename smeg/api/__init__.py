@@ -1,4 +1,4 @@
-"""`smeg-api`: a REST API and a web page, in a separate process without privileges. `docs/reference/api.md` is for
+"""`smeg-api`: the REST API and the web UI, in a separate process without privileges. `docs/reference/api.md` is for
 users.
 
 A script asks for `GET /api/v2/meshes/home/members`:
@@ -8,9 +8,9 @@ A script asks for `GET /api/v2/meshes/home/members`:
    It checks the arguments, and sends them over the daemon's control socket (`daemon.py`).
 3. The daemon's answer is returned as JSON. An error keeps its code, and gets an HTTP status.
 
-The files of the topics have only the operations that do more than send one command. The web page in `page/` uses
+The files of the topics have only the operations that do more than send one command. The web UI in `page/` uses
 the same operations.
 
-`smeg-cli web` opens the page to a mesh: `web.py` makes a link, `mesh_listeners.py` listens at the node's address there,
-`sign_ins.py` keeps the links and the tokens that they were exchanged for, and `mesh_access.py` checks each use.
+`smeg-cli web` opens the web UI to a mesh: `web.py` makes a link, `mesh_listeners.py` listens at the node's address
+there, `sign_ins.py` keeps the links and the tokens that they were exchanged for, and `mesh_access.py` checks each use.
 """

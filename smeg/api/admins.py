@@ -1,4 +1,4 @@
-"""Operations that give a member rights, and take them back."""
+"""Operations that grant and revoke the permissions of a member."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ router = APIRouter()
 
 @operation(router, Http("POST /meshes/{mesh}/grants"))
 def grant(daemon: Daemon, arguments: Granting) -> RightsOfNode:
-    """Give a member tags or more rights: to advertise routes, or to be an exit."""
+    """Give a member tags, or the permission to advertise routes or to be an exit node."""
     return daemon.ask(GRANT({**arguments, "revoke": False}))
 
 
 @operation(router, Http("POST /meshes/{mesh}/revocations"))
 def revoke(daemon: Daemon, arguments: NamingRights) -> RightsOfNode:
-    """Take back what a grant or an invitation allowed a member."""
+    """Revoke tags or permissions of a member."""
     return daemon.ask(GRANT({**arguments, "role": None, "revoke": True}))

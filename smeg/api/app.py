@@ -1,4 +1,4 @@
-"""The application: all operations, their description, and the web page. `Guard` wraps it."""
+"""The application: all operations, their description, and the web UI. `Guard` wraps it."""
 
 from __future__ import annotations
 
@@ -38,18 +38,18 @@ PAGE = Path(__file__).parent / "page"
 _TOPICS = (status, meshes, members, invitations, admins, profile, devices, routes, exits, shares, rules, events, web)
 _ERROR_STATUSES = {
     400: "An argument is invalid.",
-    401: "No token, or a wrong one.",
+    401: "The token is missing or invalid.",
     403: "The request comes from another site or names another host, or its link or token does not allow this.",
     404: "There is no such mesh, node, service or path.",
-    408: "The body did not come in time.",
-    409: "The present state does not allow this.",
+    408: "The body did not arrive in time.",
+    409: "The current state does not allow this.",
     413: "The body is too long.",
     415: "The body is not JSON.",
-    422: "The request does not have the form that is described here.",
-    429: "Too many requests, or streams.",
-    501: "A program that this needs is not installed.",
-    502: "The daemon's answer cannot be read, because it is of another release.",
-    503: "The daemon does not run, or is not ready.",
+    422: "The request does not match the schema.",
+    429: "Too many requests or streams.",
+    501: "A tool that this needs is not installed.",
+    502: "The daemon's answer cannot be read, because it runs another version.",
+    503: "The daemon is not running, or is not ready.",
     504: "The daemon did not answer in time.",
 }
 

@@ -1,4 +1,4 @@
-"""Operations on exits: which member carries the internet traffic of this host, and whether this host is an exit."""
+"""Operations on exit nodes: which one this host uses, and whether this host is one."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ LeavingExit = TypedDict("LeavingExit", {"for": NotRequired[Pause | None]})
 
 class UsingExit(ExitOptions):
     node: NotRequired[NodeText | None]
-    """The only exit to use. Default: all exits share the traffic."""
+    """The exit node to use. Default: balance the load over all exit nodes."""
 
 
 class ChangedExits(ExitList, Changed):
@@ -28,7 +28,7 @@ class ChangedExits(ExitList, Changed):
 
 @operation(router, Http("PUT /exits/used"))
 def use(daemon: Daemon, arguments: UsingExit) -> UsedExits:
-    """Send the internet traffic of this host through one exit or all. It is blocked while none is reachable.
+    """Route this host's internet traffic through exit nodes. The kill switch blocks it while none is reachable.
 
     The answer comes when the exit works, or after about 20 seconds.
     """
@@ -38,7 +38,7 @@ def use(daemon: Daemon, arguments: UsingExit) -> UsedExits:
 
 @operation(router, Http("DELETE /exits/used"))
 def use_none(daemon: Daemon, arguments: LeavingExit) -> ChangedExits:
-    """Let the internet traffic of this host leave directly. With `for`, the exit is used again after that time."""
+    """Stop using an exit node. With `for`, it is used again after that time."""
     if seconds := arguments.get("for"):
         return {**pause_exit(daemon.ask, seconds), "changed": True}
     return _listed(daemon, daemon.ask(EXIT_USE({"use": False})))
@@ -46,13 +46,13 @@ def use_none(daemon: Daemon, arguments: LeavingExit) -> ChangedExits:
 
 @operation(router, Http("PUT /exits/own"))
 def offer(daemon: Daemon, arguments: Nothing) -> ChangedExits:
-    """Let the other members reach the internet through this host."""
+    """Make this host an exit node."""
     return _listed(daemon, {"changed": offer_exit(daemon.ask)})
 
 
 @operation(router, Http("DELETE /exits/own"))
 def offer_none(daemon: Daemon, arguments: Nothing) -> ChangedExits:
-    """Stop being an exit."""
+    """Stop being an exit node."""
     return _listed(daemon, daemon.ask(EXIT_OFFER({"offer": False})))
 
 

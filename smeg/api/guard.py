@@ -96,31 +96,31 @@ def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Refused 
     hosts = [host.lower() for host in headers.getlist("host")]
     if len(hosts) != 1 or (hosts[0] not in policy.hosts and _PORT.sub("", hosts[0]) not in policy.names):
         hint = "use localhost, or start smeg-api with --host-name NAME"
-        return _refused(403, "host-not-allowed", "the request names a host that is not this service", hint)
+        return _refused(403, "host-not-allowed", "the Host header does not name this service", hint)
     origins = {f"{scheme}://{host}" for host in {*policy.hosts, *hosts} for scheme in ("http", "https")}
     guarded = path.startswith(GUARDED)
     foreign_origin = any(origin.lower() not in origins for origin in headers.getlist("origin"))
     if guarded and (foreign_origin or headers.get("sec-fetch-site", "none") not in ("none", "same-origin")):
         hint = "if this site is a proxy for it, start smeg-api with --host-name and the name of the site"
-        return _refused(403, "foreign-origin", "pages of other sites may not use this service", hint)
+        return _refused(403, "foreign-origin", "cross-origin requests are not allowed", hint)
     if guarded and path not in OPEN and not _has_token(policy.token, headers):
         return _no_token()
     return None
 
 
 def _no_token() -> Refused:
-    hint = "send `Authorization: Bearer TOKEN`, the token in the file that smeg-api named when it started"
+    hint = "send `Authorization: Bearer TOKEN`; smeg-api prints the path of the token file when it starts"
     challenge = {"www-authenticate": 'Bearer realm="smeg-api"'}
-    return _refused(401, "no-token", "this needs the token of this service", hint, challenge)
+    return _refused(401, "no-token", "the API token is missing or invalid", hint, challenge)
 
 
 def check_body(method: str, headers: Headers, size: int) -> Refused | None:
     """The reason to reject a body of `size` bytes, because of its size or its type. None if it is allowed."""
     if size > MAX_BODY:
-        return _refused(413, "request-too-big", f"a body has at most {MAX_BODY} bytes")
+        return _refused(413, "request-too-big", f"the body is larger than {MAX_BODY} bytes")
     kind = headers.get("content-type", "").partition(";")[0].strip().lower()
     if size and method not in ("GET", "HEAD") and kind != "application/json":
-        return _refused(415, "not-json", "a body has to be JSON", "send `Content-Type: application/json`")
+        return _refused(415, "not-json", "the body must be JSON", "send `Content-Type: application/json`")
     return None
 
 
@@ -165,9 +165,9 @@ class Guard:
         address = scope["client"][0] if scope.get("client") else None
         scope[AUTHENTICATED] = SIGN_IN in scope or _has_token(self._policy.token, headers)
         sender = address, scope[AUTHENTICATED]
-        allowance = self._accepted(sender) if refused is None else self._rejected(address)
-        if not allowance.take(time.monotonic()) or self._unfinished[sender] >= MAX_UNFINISHED:
-            retry_after = {"retry-after": str(max(1, round(allowance.seconds_until_token())))}
+        bucket = self._accepted(sender) if refused is None else self._rejected(address)
+        if not bucket.take(time.monotonic()) or self._unfinished[sender] >= MAX_UNFINISHED:
+            retry_after = {"retry-after": str(max(1, round(bucket.seconds_until_token())))}
             refused = _refused(429, "too-many-requests", "too many requests at once", "wait a second", retry_after)
         if refused is None:
             self._unfinished[sender] += 1
@@ -185,7 +185,7 @@ class Guard:
         try:
             body = await asyncio.wait_for(_read(receive), BODY_TIMEOUT)
         except TimeoutError:
-            return _refused(408, "too-slow", f"the body did not come within {BODY_TIMEOUT:g} s")
+            return _refused(408, "too-slow", f"the body did not arrive within {BODY_TIMEOUT:g} s")
         if refused := check_body(scope["method"], Headers(scope=scope), len(body)):
             return refused
         # The sign-in may have been revoked while the sender held back the body.
@@ -213,7 +213,7 @@ class Guard:
             return refused
         if _API_TOKEN_ONLY.fullmatch(f"{scope['method']} {path}".rstrip("\n")):
             message = "a browser that has signed in with a link may not do this"
-            return _refused(403, "needs-api-token", message, "use smeg-cli on the machine that serves this page")
+            return _refused(403, "needs-api-token", message, "use smeg-cli on the machine that serves the web UI")
         scope[SIGN_IN] = sign_in
         return None
 

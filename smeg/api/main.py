@@ -1,4 +1,4 @@
-"""`smeg-api`: serves the API and the web page, in a separate process without privileges."""
+"""`smeg-api`: serves the API and the web UI, in a separate process without privileges."""
 
 from __future__ import annotations
 

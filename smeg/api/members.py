@@ -51,6 +51,6 @@ class Scraping(InMesh):
 
 @operation(router, Http("GET /meshes/{mesh}/targets"))
 def targets(daemon: Daemon, arguments: Scraping) -> list[fleets.TargetGroup]:
-    """The members as targets for `http_sd` of Prometheus, including the dead ones."""
+    """The members as targets for `http_sd` of Prometheus, including the offline ones."""
     port, service, tags = arguments.get("port"), arguments.get("service"), arguments.get("tag", ())
     return fleets.targets(daemon.ask, arguments["mesh"], port, service, tags)

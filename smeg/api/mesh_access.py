@@ -1,6 +1,6 @@
-"""Serves the page at this node's addresses in meshes, and decides whether a browser there is signed in.
+"""Serves the web UI at this node's addresses in meshes, and decides whether a browser there is signed in.
 
-A browser sends its token to whoever answers at the page's address, also while the tunnel is off. So the token alone is
+A browser sends its token to whoever answers at the UI's address, also while the tunnel is off. So the token alone is
 not enough. The request also has to come through the mesh's interface, from the IPv6 address that redeemed the link, and
 the daemon has to confirm that this address still belongs to a member or device.
 
@@ -104,7 +104,7 @@ class MeshAccess:
                 self._warn(error.problem)
 
     async def _follow_addresses(self) -> None:
-        """Listen at this node's addresses in the meshes that may open the page. Raises `SmegError`."""
+        """Listen at this node's addresses in the meshes that may open the web UI. Raises `SmegError`."""
         addresses: dict[str, str] = {}
         try:
             if self.sign_ins.meshes:

@@ -1,4 +1,4 @@
-"""Draws QR codes for the web page."""
+"""Draws QR codes for the web UI."""
 
 from __future__ import annotations
 

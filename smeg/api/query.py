@@ -30,9 +30,11 @@ def evaluate(expression: str, members: list[Any]) -> Any:
     try:
         done = subprocess.run(command, input=request, capture_output=True, timeout=TIMEOUT_SECONDS, check=False)
     except subprocess.TimeoutExpired:
-        raise LocalError("bad-query", f"the query took longer than {TIMEOUT_SECONDS} s", "ask for less") from None
+        raise LocalError(
+            "bad-query", f"the query took longer than {TIMEOUT_SECONDS} s", "use a simpler expression"
+        ) from None
     if done.returncode != 0 or len(done.stdout) > MAX_RESULT:
-        raise LocalError("bad-query", "the result of the query is too large", "ask for less")
+        raise LocalError("bad-query", "the result of the query is too large", "use a simpler expression")
     answer = orjson.loads(done.stdout)
     if "error" in answer:
         raise LocalError("bad-query", answer["error"], answer["hint"])

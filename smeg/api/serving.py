@@ -148,7 +148,7 @@ def listen(address: str, port: int, interface: str | None = None) -> socket.sock
     except OSError as error:
         listening.close()
         message = f"cannot listen on {address} port {port}: {error.strerror}"
-        raise LocalError("cannot-listen", message, "choose another with --listen or --port") from error
+        raise LocalError("cannot-listen", message, "choose another address or port with --listen or --port") from error
     return listening
 
 

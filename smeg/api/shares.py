@@ -1,4 +1,4 @@
-"""Operations on shared networks, and on IPv4 addresses."""
+"""Operations on shared subnets, and on IPv4 addresses."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ _AlsoAs = TypedDict("_AlsoAs", {"as": NotRequired[Annotated[str, Value("network"
 
 class Sharing(OneNetwork, _AlsoAs):
     site: NotRequired[Annotated[str, Value("label", example="office")] | None]
-    """A name for the site of the network; by default the name of this node. Nodes that share the same network at the
-    same site replace each other."""
+    """A name for the site; by default the name of this node. Subnet routers with the same subnet and site fail
+    over to each other."""
     translate: NotRequired[bool]
-    """Default: true. With false, machines in the network see the members' own addresses, and need a route back."""
+    """Default: true. With false, machines in the subnet see the members' own addresses, and need a route back."""
     both_ways: NotRequired[bool]
-    """Let machines in the network begin connections to members and to other shared networks."""
+    """Allow connections from the subnet to members and to other shared subnets."""
 
 
 class ChangedShares(ShareList, Changed):
@@ -43,14 +43,13 @@ class WithRange(InMesh):
 
 @operation(router, Http("GET /shares"))
 def shares(daemon: Daemon, arguments: Nothing) -> ShareList:
-    """The networks that members share."""
+    """The shared subnets and their subnet routers."""
     return daemon.ask(SHARES({}))
 
 
 @operation(router, Http("PUT /shares"))
 def share(daemon: Daemon, arguments: Sharing) -> Shared:
-    """Let all members reach a network through this host. `as` gives the same machines other addresses, too, in case
-    the network is also somewhere else."""
+    """Make this host a subnet router. `as` adds a mapped subnet (1:1 NAT), for subnets that overlap."""
     options = arguments.get("translate", True), arguments.get("as") or "", arguments.get("both_ways", False)
     result = share_network(daemon.ask, arguments["network"], arguments.get("site"), *options)
     return {**result, **daemon.ask(SHARES({}))}
@@ -58,7 +57,7 @@ def share(daemon: Daemon, arguments: Sharing) -> Shared:
 
 @operation(router, Http("DELETE /shares"))
 def unshare(daemon: Daemon, arguments: OneNetwork) -> ChangedShares:
-    """Stop sharing a network."""
+    """Stop sharing a subnet."""
     return _listed(daemon, daemon.ask(UNSHARE(arguments)))
 
 
@@ -70,7 +69,7 @@ def ask_for_ipv4(daemon: Daemon, arguments: WithRange) -> ChangedShares:
 
 @operation(router, Http("DELETE /meshes/{mesh}/ipv4"))
 def ask_for_none(daemon: Daemon, arguments: InMesh) -> ChangedShares:
-    """Take the IPv4 addresses back. Members keep them while anybody shares an IPv4 network or asks for IPv4."""
+    """Turn IPv4 off. Members keep their addresses while one of them shares an IPv4 subnet or requests IPv4."""
     return _listed(daemon, disable_ipv4(daemon.ask, arguments["mesh"]))
 
 

@@ -1,4 +1,4 @@
-"""The links that are not used yet, the browsers that have signed in with a link, and the meshes that may open the page.
+"""The links that are not used yet, the browsers that have signed in with a link, and the meshes that may open the UI.
 
 Only digests of the secrets are kept. Links are in memory, so a restart ends them. The rest is in a file, which is valid
 only with the API token that it was written with. So a new API token ends all sign-ins.
@@ -62,8 +62,8 @@ class _Saved(Struct, frozen=True):
 
 
 class SignIns:
-    """The methods that change something raise `LocalError` (`store-failed`). A right is given only after it has been
-    saved, and is taken away even if saving fails."""
+    """The methods that change something raise `LocalError` (`store-failed`). Access is granted only after it has been
+    saved, and is revoked even if saving fails."""
 
     def __init__(self, file: Path, api_token: Secret, clock: Callable[[], float]) -> None:
         """`clock` returns seconds since 1970."""
@@ -92,7 +92,7 @@ class SignIns:
 
     @property
     def meshes(self) -> frozenset[str]:
-        """The ids of the meshes in which the page is served."""
+        """The ids of the meshes in which the web UI is served."""
         return self._state.meshes
 
     def current(self) -> tuple[SignIn, ...]:
@@ -103,7 +103,7 @@ class SignIns:
         return next((each for each in self.current() if hmac.compare_digest(each.digest, digest)), None)
 
     def new_link(self, mesh: str) -> str:
-        """Serve the page in this mesh from now on. Returns the secret of a new link."""
+        """Serve the web UI in this mesh from now on. Returns the secret of a new link."""
         self._save(replace(self._state, meshes=self.meshes | {mesh}))
         secret = secrets.token_urlsafe(16)
         self._links[self._digest(secret)] = _Link(mesh, self._clock())
@@ -122,7 +122,7 @@ class SignIns:
         """Use up a link. Returns the new token and its sign-in. Raises `LocalError`."""
         self.check_link(secret, mesh)
         if len(self.current()) >= MAX_SIGN_INS:
-            message = f"{MAX_SIGN_INS} browsers are signed in already"
+            message = f"{MAX_SIGN_INS} browsers are already signed in"
             raise LocalError("too-many-sign-ins", message, "end a sign-in with `smeg-cli web remove`")
         token, now = secrets.token_urlsafe(32), int(self._clock())
         sign_in = SignIn(self._digest(token), mesh, address, name, now, now + SIGN_IN_SECONDS)
@@ -135,7 +135,7 @@ class SignIns:
         self.save()
 
     def end_all(self) -> None:
-        """End all links and sign-ins, and serve the page in no mesh."""
+        """End all links and sign-ins, and serve the web UI in no mesh."""
         self._links.clear()
         self._state = _Saved(self._state.api_token_digest)
         self.save()

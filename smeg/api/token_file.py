@@ -40,7 +40,7 @@ def _read(path: Path, descriptor: int) -> bytes:
     quoted = shlex.quote(str(path))
     mode = stat.S_IMODE(status.st_mode)
     if not stat.S_ISREG(status.st_mode) or status.st_uid not in (0, os.geteuid()):
-        message = f"{path} is not a file of this user"
+        message = f"{path} is not a regular file that this user owns"
         raise LocalError("token-file-exposed", message, "choose another file with --token-file")
     if mode & 0o077:
         message = f"{path} is accessible to other users (mode {mode:04o}), who may know the token"
@@ -56,7 +56,7 @@ def _make(path: Path) -> Secret:
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:
-        message = f"cannot make the folder {path.parent}: {error.strerror}"
+        message = f"cannot create the folder {path.parent}: {error.strerror}"
         raise LocalError("file-failed", message, "choose another file with --token-file") from None
     token = secrets.token_urlsafe(32)
     with new_file(path, PRIVATE) as write:

@@ -30,7 +30,7 @@ MAX_CHECKED = 50
 def _access_of(request: Request) -> MeshAccess:
     access = request.app.state.mesh_access
     if not isinstance(access, MeshAccess):
-        raise LocalError("no-links", "this application was made without links", "run the program smeg-api")
+        raise LocalError("no-links", "this application was made without links", "run `smeg-api`")
     return access
 
 
@@ -39,7 +39,7 @@ AccessParam = Annotated[MeshAccess, Depends(_access_of)]
 
 @router.post("/meshes/{mesh}/web-links", status_code=201, response_model=answer_model(WebLink))
 async def web(daemon: DaemonParam, access: AccessParam, mesh: MeshInPath) -> Response:
-    """Serve the page at this node's address in a mesh, and create a link that signs in one browser."""
+    """Serve the web UI at this node's address in a mesh, and create a link that signs in one browser."""
     members = await anyio.to_thread.run_sync(daemon.ask, MEMBERS({"mesh": mesh}))
     mesh_id, name = members["mesh"]["id"], members["mesh"]["name"]
     address = next((row["address"] for row in members["members"] if row["self"]), None)
@@ -73,7 +73,7 @@ def _closed_for(daemon: Daemon, members: MemberList, address: str, port: int) ->
 
 @router.get("/web", response_model=answer_model(WebState))
 async def web_list(access: AccessParam) -> Response:
-    """Where the page is served in meshes, and the browsers that have signed in with a link."""
+    """Where the web UI is served in meshes, and the browsers that have signed in with a link."""
     # Without the daemon no sign-in works, and its owner may still want to look and to remove.
     await access.refresh()
     pages = sorted(f"http://{access.listeners.host(address)}/" for address in access.listeners.addresses)
@@ -82,7 +82,7 @@ async def web_list(access: AccessParam) -> Response:
 
 @router.delete("/web", response_model=answer_model(EndedSignIns))
 async def web_off(access: AccessParam) -> Response:
-    """Stop serving the page in meshes, and end all links and sign-ins."""
+    """Stop serving the web UI in meshes, and end all links and sign-ins."""
     ended, changed = access.sign_ins.current(), bool(access.sign_ins.meshes)
     try:
         access.sign_ins.end_all()
