@@ -1,11 +1,11 @@
-"""Opens the web page in a browser, and finds its parts."""
+"""Opens the web UI in a browser, and finds its parts."""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from tests.api.api_service import Service
 from tests.helpers.nodes import GENEROUS, wait_for
@@ -25,7 +25,7 @@ def opened(
 ) -> Iterator[Page]:
     """Opens the page with the token, and waits until it is live. Errors in the page and requests to other sites fail
     the test, except responses with the HTTP statuses in `refused`. Animations are off by default, because they keep
-    a processor busy."""
+    the CPU busy."""
     context = browser.new_context(
         viewport={"width": width, "height": height}, reduced_motion="no-preference" if animated else "reduce"
     )
@@ -52,6 +52,11 @@ def until(page: Page, condition: str) -> None:
 
 def row(page: Page, name: str) -> Locator:
     return page.locator(".rows .row", has=page.locator(".cell.name", has_text=re.compile(rf"^{name}")))
+
+
+def choose(page: Page, name: str, *modifiers: Literal["Shift"]) -> None:
+    """Click the name of a machine. Other parts of its row are buttons."""
+    row(page, name).locator(".cell.name").click(modifiers=modifiers)
 
 
 def wait_for_message(page: Page, words: str) -> None:

@@ -1,6 +1,6 @@
 """Takes the picture of the web UI in the README from a real mesh: `python -m tests.api.readme_picture`.
 
-The daemons and tunnels are real, and each machine is a network namespace. It needs Chromium.
+The daemons and tunnels are real, and each machine is a network namespace. It needs Chromium and the font Inter.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from playwright.sync_api import sync_playwright
 
 from scenarios.real.hosts import Host, World
 from tests.api.api_service import Service
-from tests.api.pages import opened, row
+from tests.api.pages import choose, opened
 from tests.daemons.machines import Machines, make_public, serve_names, use_resolver
 from tests.daemons.natted import Nat
 from tests.daemons.phones import Phone
@@ -73,8 +73,8 @@ def take_picture(host: Host, folder: Path) -> None:
     launcher.chmod(0o700)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=launcher, args=["--no-sandbox"])
-        with opened(browser, api, width=1440, height=500) as page:
-            row(page, "nas").click()
+        with opened(browser, api, width=1440, height=560) as page:
+            choose(page, "nas")
             page.get_by_text("Last handshake").wait_for()
             page.screenshot(path=FILE)
         browser.close()

@@ -19,7 +19,7 @@ from smeg.dns_labels import label, readable
 from smeg.errors import LocalError, Problem
 from tests.api.api_service import Service, api_service
 from tests.api.canned_meshes import alone, many, node_id, twenty
-from tests.api.pages import open_rules, open_tab, opened, press, row, rules_text, until, wait_for_message
+from tests.api.pages import choose, open_rules, open_tab, opened, press, row, rules_text, until, wait_for_message
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
 from tests.helpers.nodes import wait_for
@@ -68,11 +68,11 @@ def test_without_the_token_it_asks_for_it_and_accepts_only_the_right_one(
     with browser.new_page() as page:
         page.goto(api.url)
         page.get_by_label("Token").fill("x" * 43)
-        press(page, "Open")
+        press(page, "Sign in")
         page.get_by_role("alert").wait_for()
         assert not daemon.asked
         page.get_by_label("Token").fill(api.token)
-        press(page, "Open")
+        press(page, "Sign in")
         page.wait_for_selector("#live.good")
         assert api.token not in page.url
 
@@ -87,14 +87,14 @@ def test_twenty_nodes_are_shown_with_their_states_and_events(
         assert page.locator("#meshes button").all_inner_texts() == ["All20", "europe14", "asia9"]
         chips = page.locator("#chips button").all_inner_texts()
         words = [" ".join(chip.split()) for chip in chips]
-        assert words == ["online 17", "daemon-down 1", "offline 1", "quarantined 1"]
+        assert words == ["online 17", "daemon down 1", "offline 1", "quarantined 1"]
         page.locator("#search").fill("laptop-ada")
-        row(page, "laptop-ada").click()
+        choose(page, "laptop-ada")
         page.get_by_role("heading", name="laptop-ada").wait_for()
-        page.get_by_role("button", name="Path from here").click()
+        page.get_by_role("button", name="Trace path").click()
         page.locator("#path").get_by_text("paris-1 → porto-1 → laptop-ada").wait_for()
         page.locator("#search").fill("phone-ada")
-        row(page, "phone-ada").click(modifiers=["Shift"])
+        choose(page, "phone-ada", "Shift")
         page.locator("#path").get_by_text("laptop-ada → porto-1 → turin-1 → phone-ada").wait_for()
         open_tab(page, "History")
         page.locator("#events").get_by_role("button", name="cairo-1").click()
@@ -203,23 +203,24 @@ def test_a_share_that_displaces_another_can_be_undone(browser: Browser, daemon: 
     daemon.answers |= {"shares": {"shares": shares, "meshes": meshes}, "share": {}, "unshare": {}}
     daemon.answers["exits"] = {"exits": [], "meshes": []}
     with opened(browser, api) as page:
-        open_tab(page, "Networks and exits")
-        page.get_by_label("Network address").fill(office)
+        open_tab(page, "Routes")
+        page.get_by_role("textbox", name="Subnet", exact=True).fill(office)
         press(page, "Share from paris-1")
         page.locator("dialog").get_by_text(f"This takes {office} from rome").wait_for()
         press(page, "Stop sharing")
-        page.get_by_text(f"{office} is not shared").wait_for()
+        page.get_by_text(f"{office} is no longer shared").wait_for()
 
 
 @pytest.mark.long
 def test_a_button_in_a_table_shows_why_its_request_failed(browser: Browser, daemon: CannedDaemon, api: Service) -> None:
     alone().serve(daemon)
     daemon.answers["admin-list"] = {"admins": [], "root": False}
+    daemon.answers["shares"] = {"shares": [], "meshes": []}
     daemon.answers["list-tokens"] = {"tokens": [{"id": "abcd", "state": "valid"}]}
     daemon.answers["cancel-token"] = Problem("not-an-admin", "this node is not an admin")
     with opened(browser, api, refused=[409]) as page:
         open_tab(page, "Settings")
-        press(page, "Cancel it")
+        press(page, "Cancel token")
         page.get_by_role("alert").get_by_text("this node is not an admin").wait_for()
 
 
@@ -307,31 +308,31 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         token = page.get_by_role("textbox", name="Token").input_value()
         press(page, "Close")
         cy.ask("join-mesh", token=token)
-        row(page, "cy").click()
+        choose(page, "cy")
         open_tab(page, "History")
-        page.locator("#events").get_by_text("cy").first.wait_for()
-        page.get_by_role("row").filter(has_text="admitted").filter(has_text="cy").wait_for()
+        page.locator("#events").get_by_text("cy joined paris").wait_for()
+        page.get_by_text("ada added cy to the mesh").wait_for()
         open_tab(page, "Machines")
 
         page.get_by_role("button", name="Add a phone").click()
         page.get_by_label("Device name").fill("phone")
         page.get_by_role("button", name="Add", exact=True).click()
-        assert "PrivateKey" in page.get_by_label("Configuration").input_value()
+        assert "PrivateKey" in page.get_by_role("textbox", name="Configuration", exact=True).input_value()
         page.locator("img.qr").wait_for()
         assert page.evaluate("document.querySelector('img.qr').naturalWidth") > 100
         press(page, "Close")
-        row(page, "phone").click()
+        choose(page, "phone")
         press(page, "Remove…")
         page.get_by_role("button", name="Remove", exact=True).click()
         wait_for("the phone is removed", lambda: not ada.ask("members", mesh="paris")["statics"], 10)
 
         cy.does("export", "paris", "--static", "tablet", "--output", str(tmp_path / "tablet.conf"))
-        row(page, "tablet").click()
+        choose(page, "tablet")
         press(page, "Evict…")
         page.locator("dialog").get_by_role("button", name="Evict", exact=True).click()
         wait_for("it is evicted", lambda: not cy.ask("members", mesh="paris")["statics"], 10)
 
-        row(page, "ada").click()
+        choose(page, "ada")
         page.get_by_role("button", name="Alias, description").click()
         page.get_by_role("textbox", name="Alias").fill("door")
         page.get_by_role("textbox", name="Description").fill("the hall")
@@ -345,31 +346,31 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         page.locator("#detail").get_by_text("<b>the office</b>").wait_for()
         wait_for("cy knows", lambda: cy.members("paris")["ada"]["alias"] == "gate", 10)
 
-        open_tab(page, "Networks and exits")
-        page.get_by_label("Network address").fill("192.168.1.7/24")
+        open_tab(page, "Routes")
+        page.get_by_role("textbox", name="Subnet", exact=True).fill("192.168.1.7/24")
         press(page, "Share from ada")
-        page.get_by_text("The members can reach 192.168.1.7/24").wait_for()
+        page.get_by_text("Members can now reach 192.168.1.7/24").wait_for()
         shared = lambda: [each["network"] for each in cy.ask("shares")["shares"]]  # noqa: E731
         wait_for("cy knows", lambda: shared() == ["192.168.1.0/24"], 10)
         page.get_by_role("button", name="Stop sharing").click()
         wait_for("cy knows that, too", lambda: shared() == [], 10)
 
         given = lambda: [each["name"] for each in cy.ask("list-names", mesh="paris")["names"]]  # noqa: E731
-        open_tab(page, "Names")
+        open_tab(page, "DNS")
         page.get_by_placeholder("wiki").fill("*.lab.example.org")
-        page.get_by_placeholder("web", exact=True).fill("cy")
+        page.locator("[name=target]").select_option(label="cy")
         page.get_by_role("button", name="Add", exact=True).click()
         wait_for("cy has the name", lambda: given() == ["*.lab.example.org"], 10)
         page.locator("#panel").get_by_text("name accept paris lab.example.org").wait_for()
-        page.get_by_role("button", name="Remove", exact=True).click()
+        press(page, "Remove…")
+        press(page, "Remove")
         wait_for("the name is gone", lambda: given() == [], 10)
 
-        page.get_by_placeholder("wiki").fill("office.lan")
-        page.get_by_placeholder("web", exact=True).fill("cy:5353")
-        page.locator("[name=second]").fill("ada")
-        page.get_by_role("button", name="Add", exact=True).click()
-        page.get_by_role("alert").get_by_text("Only a forwarded domain").wait_for()
-        page.locator("[name=kind]").select_option("forwarded-domains")
+        assert page.locator("[name=second], [name=site]").count() == 0
+        page.locator("[name=type]").select_option("split")
+        page.get_by_label("Domain").last.fill("office.lan")
+        page.locator("[name=target]").fill("cy:5353")
+        page.get_by_label("Second server").fill("ada")
         page.get_by_role("button", name="Add", exact=True).click()
         wait_for("cy has the domain", lambda: given() == ["office.lan"], 10)
         assert cy.ask("list-names", mesh="paris")["names"][0]["servers"] == ["cy:5353", "ada"]
@@ -382,7 +383,7 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         press(page, "Cancel")
 
         open_tab(page, "Machines")
-        row(page, "cy").click()
+        choose(page, "cy")
         page.get_by_role("button", name="Make admin…").click()
         page.get_by_role("button", name="Make admin", exact=True).click()
         wait_for_message(page, "cy is an admin of paris")
@@ -393,7 +394,7 @@ def test_its_actions_change_a_real_mesh(browser: Browser, real: tuple[Daemon, Da
         assert "cy" in ada.members("paris")
         page.get_by_label("Type cy").fill("cy")
         page.locator("dialog").get_by_role("button", name="Evict", exact=True).click()
-        wait_for_message(page, "Every member in reach has removed its tunnel to cy")
+        wait_for_message(page, "Every reachable member has removed its tunnel to cy")
         assert "cy" not in ada.members("paris")
         page.locator("#shown").get_by_text("1 member", exact=True).wait_for()
 
@@ -414,10 +415,10 @@ def test_the_preview_of_rules_begins_with_the_losses_and_counts_what_it_leaves_o
         page.get_by_text("Version 1 by ada").wait_for()
         rules_text(page).fill(allowing(200, 45))
         press(page, "Check")
-        page.get_by_text("That is 40 of 42 losses.").wait_for()
-        page.get_by_text("That is 40 of 45 gains.").wait_for()
+        page.get_by_text("Showing 40 of 42 losses.").wait_for()
+        page.get_by_text("Showing 40 of 45 gains.").wait_for()
         listed = page.locator("li.lost, li.gained").all_inner_texts()
-        assert [each.split()[0] for each in listed] == ["lost"] * 40 + ["gained"] * 40
+        assert [each.split()[1] for each in listed] == ["loses"] * 40 + ["gains"] * 40
 
 
 @pytest.mark.long
@@ -430,7 +431,7 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
     rules = lambda: ada.ask("rules", mesh="paris")["text"]  # noqa: E731
     with opened(browser, api, refused=[409]) as page:
         open_rules(page)
-        page.get_by_text("No rules. All members reach everything.").wait_for()
+        page.get_by_text("No rules. All traffic between members is allowed.").wait_for()
         assert "{from: all}" in rules_text(page).input_value()
         rules_text(page).fill(WRONG_RULES)
         press(page, "Apply")
@@ -440,15 +441,15 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         # The first press shows what would change.
         rules_text(page).fill(RIGHT_RULES)
         press(page, "Apply")
-        page.get_by_text("lost by cy: everything on all").wait_for()
+        page.get_by_text("cy loses everything on all").wait_for()
         assert rules() is None
-        page.get_by_label("Bring the former rules back").check()
+        page.get_by_label("Roll back after").check()
         press(page, "Apply")
         page.get_by_text("Version 1 is on trial").wait_for()
         press(page, "Keep")
         page.get_by_text("Version 2 by ada").wait_for()
         assert rules() == rules_text(page).input_value() == f"{RIGHT_RULES}# version: 2\n"
-        page.get_by_text("2 enforce this").wait_for()
+        page.get_by_text("2 enforcing").wait_for()
 
         # Somebody changes the rules while somebody else writes other ones.
         mine = f"{rules()}  - {{from: cy, to: ada, ports: ssh}}\n"
@@ -456,7 +457,7 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         wait_for("cy has them", lambda: cy.ask("rules", mesh="paris")["version"] == 2, 20)
         cy.does("rules", "apply", "-", "--replace", input="allow: [{from: cy}]\n")
         page.get_by_text("Version 3 by cy").wait_for()
-        page.get_by_text("Your text is not applied yet").wait_for()
+        page.get_by_text("Your changes are not applied yet").wait_for()
         page.reload()
         assert rules_text(page).input_value() == mine
         press(page, "Check")
@@ -471,31 +472,31 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         ada.does("rules", "apply", "-", input=f"{rules()}# theirs\n")
         page.get_by_text("Version 5 by ada").wait_for()
         press(page, "Check")
-        page.get_by_text("nothing changes for anybody").wait_for()
+        page.get_by_text("Nobody gains or loses access").wait_for()
         press(page, "Apply")
         page.get_by_role("alert").get_by_text("the rules have changed since").wait_for()
         press(page, "Apply")
         page.get_by_text("Version 6 by ada").wait_for()
 
-        press(page, "Remove")
+        press(page, "Remove all rules")
         assert rules() is not None
-        press(page, "Remove")
-        page.get_by_text("No rules. All members reach everything.").wait_for()
+        press(page, "Remove all rules")
+        page.get_by_text("No rules. All traffic between members is allowed.").wait_for()
         assert rules() is None
         assert "from: cy, to: ada" in rules_text(page).input_value(), "they can be applied again"
         assert "# version: 7" in rules_text(page).input_value()
 
         open_tab(page, "Machines")
-        row(page, "cy").click()
-        page.get_by_role("button", name="Tags and rights…").click()
+        choose(page, "cy")
+        page.get_by_role("button", name="Tags and permissions…").click()
         page.get_by_role("textbox", name="Tags").fill("server, Office")
-        press(page, "Change")
+        press(page, "Save")
         page.get_by_text("cy has the tags server, office").wait_for()
         wait_for("cy has them", lambda: ada.members("paris")["cy"].get("tags") == ["office", "server"], 20)
         page.locator("#detail").get_by_text("office, server").wait_for()
-        page.get_by_role("button", name="Tags and rights…").click()
+        page.get_by_role("button", name="Tags and permissions…").click()
         page.get_by_role("textbox", name="Tags").fill("server")
-        press(page, "Change")
+        press(page, "Save")
         wait_for("cy has one", lambda: ada.members("paris")["cy"].get("tags") == ["server"], 20)
 
 
@@ -507,26 +508,26 @@ def test_rights_are_shown_and_taking_back_never_gives(browser: Browser, real: tu
     wait_for("cy may be an exit", lambda: ada.members("paris")["cy"]["rights"]["exit"], 20)
     with opened(browser, api) as page:
         page.locator("#search").fill("tag:BÜRO")
-        row(page, "cy").click()
-        page.get_by_role("button", name="Tags and rights…").click()
-        page.get_by_text(re.compile(r"server, büro\. It may be .*192\.168\.1\.0/24, and can be an exit")).wait_for()
+        choose(page, "cy")
+        page.get_by_role("button", name="Tags and permissions…").click()
+        page.get_by_text(re.compile(r"server, büro\. It may be .*192\.168\.1\.0/24, and may be an exit")).wait_for()
         page.get_by_role("textbox", name="Tags").fill("server BÜRO web")
-        press(page, "Change")
+        press(page, "Save")
         wait_for_message(page, "cy has the tags server, büro, web")
         page.locator("#detail").get_by_text("server, web, büro").wait_for()
 
-        page.get_by_role("button", name="Tags and rights…").click()
+        page.get_by_role("button", name="Tags and permissions…").click()
         page.get_by_role("textbox", name="Tags").fill("admin büro")
-        page.get_by_label("What to do").select_option("revocations")
-        press(page, "Change")
+        page.get_by_label("Action").select_option("revocations")
+        press(page, "Save")
         wait_for_message(page, "cy has the tags server, web")
         page.locator("#search").fill("")
         page.locator("#detail").get_by_text("server, web", exact=True).wait_for()
 
-        page.get_by_role("button", name="Tags and rights…").click()
-        page.get_by_label("What to do").select_option("revocations")
-        page.get_by_label("Be an exit").check()
-        press(page, "Change")
+        page.get_by_role("button", name="Tags and permissions…").click()
+        page.get_by_label("Action").select_option("revocations")
+        page.get_by_label("be an exit node").check()
+        press(page, "Save")
         wait_for("cy is no exit", lambda: not ada.members("paris")["cy"]["rights"]["exit"], 20)
         assert ada.members("paris")["cy"]["tags"] == ["server", "web"]
 
@@ -552,23 +553,23 @@ def test_an_exit_is_used_with_local_names_and_paused(browser: Browser, real: tup
     wait_for("ada knows the exit", lambda: ada.ask("exits")["exits"], 20)
 
     with opened(browser, api) as page:
-        open_tab(page, "Networks and exits")
+        open_tab(page, "Routes")
         page.get_by_label("local network's DNS server").check()
         press(page, "Use on ada")
         wait_for_message(page, "The internet traffic of ada goes through cy")
         assert ada.ask("exits")["local_names"]
         open_tab(page, "Machines")
         row(page, "cy").get_by_text("in use").wait_for()
-        open_tab(page, "Networks and exits")
+        open_tab(page, "Routes")
         page.reload()
         assert page.get_by_label("local network's DNS server").is_checked()
         press(page, "Pause for 5 minutes")
-        wait_for_message(page, "Traffic leaves ada directly for 5 minutes")
-        page.get_by_text("The exit is paused until").wait_for()
+        wait_for_message(page, "ada bypasses the exit node for 5 minutes")
+        page.get_by_text("The exit node is paused until").wait_for()
         press(page, "Use on ada")
         wait_for("the pause is over", lambda: not ada.ask("exits")["paused_until"], 20)
         assert ada.ask("exits")["local_names"]
-        press(page, "Use no exit")
+        press(page, "Stop using it")
         wait_for("it uses none", lambda: not ada.ask("exits")["uses"], 20)
 
 
@@ -584,7 +585,7 @@ def test_the_codes_and_downloads_of_a_device_are_its_files(
         page.get_by_label("Device name").fill("phone")
         page.get_by_label("Spare peer").select_option(label="cy")
         press(page, "Add")
-        for name, peer, other in (("phone.conf", "ada", "spare"), ("phone-spare.conf", "cy", "usual")):
+        for name, peer, other in (("phone.conf", "ada", "spare"), ("phone-spare.conf", "cy", "main")):
             with page.expect_download() as download:
                 press(page, f"Download {name}")
             file = Path(download.value.path()).read_text()
@@ -594,5 +595,5 @@ def test_the_codes_and_downloads_of_a_device_are_its_files(
             assert scanned(tmp_path / "page.png") == file
             press(page, f"Show the {other} tunnel")
         press(page, "Close")
-        row(page, "phone").click()
+        choose(page, "phone")
         page.locator("#detail").get_by_text("Spare peer").wait_for()

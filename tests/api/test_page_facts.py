@@ -10,7 +10,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from tests.api.api_service import Service, api_service
-from tests.api.pages import open_tab, opened, press, row, until, wait_for_message
+from tests.api.pages import choose, open_tab, opened, press, row, until, wait_for_message
 from tests.helpers import nodes
 from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
 from tests.helpers.nodes import wait_for, wait_for_value
@@ -66,15 +66,14 @@ def test_a_client_that_packets_do_not_reach_has_a_sign_and_a_banner(browser: Bro
         page.locator("#notes .note").get_by_text("packets do not reach laptop in home").wait_for()
         page.get_by_role("button", name="Show them").click()
         page.locator("#shown").get_by_text("1 of 2 shown").wait_for()
-        row(page, "laptop").locator(".sign.unreachable").click()
-        page.locator("#detail").get_by_text("Not reached").wait_for()
-        assert "works as expected" not in page.locator("#detail").inner_text()
+        row(page, "laptop").locator(".dot.unreachable").click()
+        page.locator("#detail").get_by_text("Unreachable:").wait_for()
         open_tab(page, "Map")
         page.locator("#legend").get_by_text("unreachable").wait_for()
 
         laptop.host.run(["nft", "delete", "table", "inet", "only_gossip"])
         wait_for("the note is gone", lambda: not is_noted(), 30)
-        page.locator("#detail").get_by_text("works as expected").wait_for()
+        page.locator("#detail .dot.online").wait_for()
         page.get_by_role("button", name="Show them").wait_for(state="detached")
 
 
@@ -91,17 +90,17 @@ def test_exits_addresses_shares_and_phones_are_shown_and_found(browser: Browser,
     wait_for("cy has IPv4", lambda: "ipv4" in ada.members("home")["cy"], 20)
     ipv4 = ada.members("home")["cy"]["ipv4"]
     with opened(browser, api, width=1440) as page:
-        page.locator("#shown").get_by_text("2 members, 1 phone").wait_for()
+        page.locator("#shown").get_by_text("2 members, 1 device").wait_for()
         assert all(text in row(page, "cy").inner_text() for text in ("exit", ipv4, OFFICE))
         open_tab(page, "Map")
-        assert {"exit", "phone"} <= set(page.locator("#legend span").all_inner_texts())
+        assert {"exit node", "device"} <= set(page.locator("#legend span").all_inner_texts())
         open_tab(page, "Machines")
         for words in ("is:exit", "is:sharing", f"{ipv4} cy", "192.168.1.", OFFICE6):
             finds(page, "is:phone", "tablet")
             finds(page, words, "cy")
         finds(page, "tabl", "tablet")
-        row(page, "tablet").click()
-        page.get_by_role("button", name="Path from here").click()
+        choose(page, "tablet")
+        page.get_by_role("button", name="Trace path").click()
         page.locator("#path").get_by_text("ada → cy → tablet").wait_for()
         press(page, "Evict…")
         press(page, "Evict")
@@ -118,26 +117,26 @@ def test_rules_on_trial_have_a_banner_that_leads_to_them(browser: Browser, home:
     ada.does("rules", "apply", "-", "--confirm", "10m", input="allow: [{from: all}]\n")
     wait_for("every member notes it", lambda: "rules-on-trial" in str(cy.ask("status")["notes"]), 20)
     with opened(browser, api) as page:
-        banner = page.locator("#banners").get_by_text("the rules of home are on trial")
+        banner = page.locator("#banners").get_by_text("The access rules of home are on trial")
         banner.wait_for()
-        page.get_by_role("button", name="Keep or undo…").click()
+        page.get_by_role("button", name="Keep or roll back…").click()
         press(page, "Keep")
         banner.wait_for(state="detached")
 
 
-def test_ipv4_is_taken_back_only_after_a_question(browser: Browser, home: Home) -> None:
+def test_ipv4_is_turned_off_only_after_a_question(browser: Browser, home: Home) -> None:
     ada, _, api = home
     ada.does("ipv4", "home", "on")
     has_ipv4 = lambda: ada.ask("shares")["meshes"][0]["ipv4_for_all"]  # noqa: E731
     wait_for("all have IPv4", has_ipv4, 20)
     with opened(browser, api) as page:
-        open_tab(page, "Networks and exits")
-        for answer in ("Cancel", "Take them back"):
-            press(page, "Take back the IPv4 addresses of home…")
+        open_tab(page, "Settings")
+        for answer in ("Cancel", "Turn off"):
+            press(page, "Turn off IPv4…")
             page.get_by_text("connections that use them break").wait_for()
             assert has_ipv4()
             press(page, answer)
-        wait_for("they are taken back", lambda: not has_ipv4(), 20)
+        wait_for("it is off", lambda: not has_ipv4(), 20)
 
 
 @pytest.mark.parametrize("width", [PHONE_WIDTH, 620])
@@ -147,11 +146,11 @@ def test_on_a_narrow_screen_the_button_of_a_row_is_in_sight(browser: Browser, ho
     wait_for("it is shared", lambda: ada.ask("shares")["shares"], 20)
     with opened(browser, api, width=width) as page:
         assert page.evaluate("document.documentElement.scrollWidth") <= width
-        open_tab(page, "Networks and exits")
+        open_tab(page, "Routes")
         button = page.get_by_role("button", name="Stop sharing").bounding_box()
         assert 0 < button["x"] < button["x"] + button["width"] < width
         press(page, "Stop sharing")
-        wait_for_message(page, f"{OFFICE} is not shared")
+        wait_for_message(page, f"{OFFICE} is no longer shared")
 
 
 def test_a_bad_value_is_named_by_its_label_and_shown_as_typed(browser: Browser, home: Home) -> None:
@@ -165,20 +164,20 @@ def test_a_bad_value_is_named_by_its_label_and_shown_as_typed(browser: Browser, 
         return page.get_by_role("alert").inner_text()
 
     with opened(browser, api, refused=[422]) as page:
-        open_tab(page, "Networks and exits")
-        page.get_by_label("Network address").fill(OFFICE)
-        page.get_by_text("Several sites, or").click()
-        message = refused(page, "Other addresses", "<b>x</b>", "Share from ada")
-        assert message == "Other addresses: '<b>x</b>' is no network"
+        open_tab(page, "Routes")
+        page.get_by_role("textbox", name="Subnet", exact=True).fill(OFFICE)
+        page.get_by_text("Advanced options").click()
+        message = refused(page, "Mapped subnet", "<b>x</b>", "Share from ada")
+        assert message == "Mapped subnet: '<b>x</b>' is no network"
         open_tab(page, "Machines")
-        row(page, "cy").click()
-        page.get_by_role("button", name="Tags and rights…").click()
-        message = refused(page, "Tags", "web my_db", "Change")
+        choose(page, "cy")
+        page.get_by_role("button", name="Tags and permissions…").click()
+        message = refused(page, "Tags", "web my_db", "Save")
         assert message.startswith("Tags: 'my_db' is not 1 to 63 letters")
         assert message.endswith("(did you mean my-db?)")
         press(page, "Cancel")
 
-        row(page, "ada").click()
+        choose(page, "ada")
         page.get_by_role("button", name="Services…").click()
         page.locator("dialog [name=name]").fill("a#b")
         assert page.locator("dialog [name=name]:invalid").count() == 1
@@ -219,10 +218,10 @@ def test_a_device_is_added_and_then_changed_in_its_details(
         act("Disable", "never connected")
         act("Enable", "disabled")
         act("Renew…", "never connected")
-        dialog.get_by_text("Networks, DNS").click()
+        dialog.get_by_text("Subnets, DNS").click()
         page.get_by_label("MTU").fill("1300")
         press(page, "Renew")
-        lines = page.get_by_role("textbox", name="Configuration").input_value().splitlines()
+        lines = page.get_by_role("textbox", name="Configuration", exact=True).input_value().splitlines()
         assert {"MTU = 1300", "Endpoint = 203.0.113.7:443"} <= set(lines)
         press(page, "Close")
         act("Remove…", "never connected")

@@ -12,7 +12,7 @@ import pytest
 from smeg.errors import Problem
 from tests.api.api_service import Service, api_service
 from tests.api.canned_meshes import Meshes, many, node_id
-from tests.api.pages import open_tab, opened, press, row, until, wait_for_message
+from tests.api.pages import choose, open_tab, opened, press, row, until, wait_for_message
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
 from tests.helpers.nodes import wait_for, wait_for_value
@@ -54,7 +54,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Home]:
 def four() -> Meshes:
     made = Meshes()
     made.add("home", "gate", own=True)
-    made.add("home", "nas", tags=["server"])
+    made.add("home", "nas", tags=["server"], dns_name="nas.home.smeg", leader=True)
     made.add("home", "old-1", "pruned", last_seen=int(time.time()) - 7500)
     made.add("home", "old-2", "pruned", last_seen=None, dead_since=int(time.time()) - 60)
     return made
@@ -72,7 +72,7 @@ def test_many_rows_are_in_sight_despite_problems_and_notes(browser: Browser, can
     status = daemon.answers["status"]
     daemon.answers["status"] = lambda said: {**status(said), "notes": rows}
     with opened(browser, api) as page:
-        for width, height, least in ((1440, 800, 15), (360, 640, 5)):
+        for width, height, least in ((1440, 800, 14), (360, 640, 5)):
             page.set_viewport_size({"width": width, "height": height})
             until(page, f"({WHOLE_ROWS})() >= {least}")
             assert page.evaluate("document.documentElement.scrollWidth") == width
@@ -103,6 +103,50 @@ def test_each_tab_has_an_address_and_the_list_comes_first(browser: Browser, cann
         assert not page.locator("#table").is_visible()
         page.goto(f"{api.url}/#/nothing")
         row(page, "nas").wait_for()
+
+
+@pytest.mark.long
+def test_a_dns_name_is_copied_from_the_list_and_the_leader_is_only_in_the_details(
+    browser: Browser, canned: Canned
+) -> None:
+    daemon, api = canned
+    four().serve(daemon)
+    with opened(browser, api) as page:
+        row(page, "nas").get_by_role("button", name="Copy nas.home.smeg").click()
+        wait_for_message(page, "Copied nas.home.smeg")
+        page.locator("#search").press("Control+v")
+        page.locator("#shown").get_by_text("1 of 4 shown").wait_for()
+        assert "leader" not in row(page, "nas").inner_text()
+        choose(page, "nas")
+        page.locator("#detail").get_by_text("peer, leader").wait_for()
+
+
+@pytest.mark.long
+def test_the_history_has_sentences_with_names_and_no_keys(browser: Browser, canned: Canned) -> None:
+    daemon, api = canned
+    made = four()
+    made.happened("pruned", "home", "old-1")
+    made.happened("leader", "home", "nas")
+    made.events[-1]["name"] = ""
+    made.happened("joined", "home", text="7 more members")
+    made.serve(daemon)
+    changes = [
+        ("device-evicted", "xn--bro-hoa", node_id("büro"), "<i>lost</i>; WireGuard key AAAA="),
+        ("tags-changed", "", "a" * 13, "tags: server"),
+        ("admitted", "nas", node_id("nas"), ""),
+    ]
+    entries = [
+        {"at": 0, "what": what, "name": name, "id": about, "by": "gate", "signer": node_id("gate"), "detail": detail}
+        for what, name, about, detail in reversed(changes)
+    ]
+    daemon.answers["history"] = {"entries": entries, "missing": 0}
+    with opened(browser, api) as page:
+        open_tab(page, "History")
+        page.get_by_text("gate added nas to the mesh").wait_for()
+        assert page.locator("#panel .timeline :is(p, small)").all_inner_texts() == [
+            *("gate evicted the device büro", "<i>lost</i>", "gate set the tags of an invitation", "tags: server"),
+            *("gate added nas to the mesh", "7 more members", "nas became the leader", "old-1 went offline"),
+        ]
 
 
 def test_each_failure_in_a_selection_is_reported_and_stays_selected(browser: Browser, canned: Canned) -> None:
@@ -140,7 +184,7 @@ def test_another_machine_gets_the_right_and_the_command_works_there(browser: Bro
         region.get_by_role("button", name="ada").wait_for()
         region.get_by_role("combobox").select_option(label="cy")
         region.get_by_role("button", name="Allow, and show the command").click()
-        page.get_by_role("heading", name="Type this on cy").wait_for()
+        page.get_by_role("heading", name="Run this on cy").wait_for()
         sudo, program, *words = shlex.split(page.get_by_role("textbox", name="Command").input_value())
         assert (sudo, program) == ("sudo", "smeg-cli")
         wait_for("cy has its rights", lambda: rights(cy) == rights(ada) != before, 20)
@@ -151,13 +195,13 @@ def test_another_machine_gets_the_right_and_the_command_works_there(browser: Bro
         return daemon.members("home")["cy"]["rights"]
 
     with opened(browser, api) as page:
-        open_tab(page, "Networks and exits")
-        page.get_by_label("Network address").fill("192.168.1.0/24")
+        open_tab(page, "Routes")
+        page.get_by_role("textbox", name="Subnet", exact=True).fill("192.168.1.0/24")
         before = rights(ada)
-        type_on_cy(page, "Share a network")
+        type_on_cy(page, "Share a subnet")
         page.get_by_role("row").filter(has_text="192.168.1.0/24").filter(has_text="cy").wait_for()
         before = rights(ada)
-        type_on_cy(page, "Add an exit")
+        type_on_cy(page, "Add an exit node")
         page.get_by_role("button", name="Use on ada").wait_for()
         own = ada.members("home")["ada"]
         assert (own["shares"], own["exit"]) == ([], False)
@@ -174,7 +218,7 @@ def test_machines_are_tagged_and_evicted_together_and_this_one_is_renamed(browse
         tick(page, "cy", "phone")
         press(page, "Tag…")
         page.get_by_role("textbox", name="Tags").fill("family")
-        press(page, "Change")
+        press(page, "Save")
         wait_for_message(page, "Changed the tags of 2 machines")
         for name in ("cy", "phone"):
             row(page, name).get_by_text("family").wait_for()
@@ -188,11 +232,11 @@ def test_machines_are_tagged_and_evicted_together_and_this_one_is_renamed(browse
         page.get_by_label("Type the number").fill("3")
         press(page, "Evict")
         page.get_by_role("heading", name="Evicted 2 of 3 machines").wait_for()
-        page.get_by_text("ada: This machine serves the page").wait_for()
+        page.get_by_text("ada: This machine serves the web UI").wait_for()
         press(page, "Close")
         page.locator("#shown").get_by_text("1 member", exact=True).wait_for()
 
-        row(page, "ada").click()
+        choose(page, "ada")
         press(page, "Rename…")
         page.get_by_label("New name").fill("berlin")
         press(page, "Rename")

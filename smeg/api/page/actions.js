@@ -12,14 +12,14 @@ export function actions(node, { client, world, changed, refresh, toast, showPath
   if (node.marks.has("self"))
     return [
       dialog("Rename…", profile.rename),
-      dialog("Tags and rights…", members.rights),
+      dialog("Tags and permissions…", members.rights),
       dialog("Alias, description…", profile.editAlias),
       dialog("Services…", profile.editServices),
-      dialog("New key…", profile.rotateKey),
+      dialog("Rotate key…", profile.rotateKey),
     ];
   const tests = [
     button("Ping", () => ping(client, node, toast)),
-    button("Path from here", () => showPath(world.self?.id, node.id)),
+    button("Trace path", () => showPath(world.self?.id, node.id)),
   ];
   if (node.marks.has("phone"))
     return [...tests, ...deviceActions(node.first, { client, world, changed, refresh, toast })];
@@ -29,10 +29,10 @@ export function actions(node, { client, world, changed, refresh, toast, showPath
     .filter(({ row }) => row.status === "offline");
   return [
     ...tests,
-    dialog("Tags and rights…", members.rights),
+    dialog("Tags and permissions…", members.rights),
     dialog("Rename…", profile.rename),
     button("Make admin…", () => members.makeAdmin(client, world, meshes, changed, node.id)),
-    offline.length ? button("Forget…", () => forget(client, offline, (done, text) => changed(text))) : null,
+    offline.length ? button("Forget…", () => forget(client, offline, (done, text) => changed(text)), "danger") : null,
     dialog("Evict…", members.evict, "danger"),
   ];
 }
@@ -43,7 +43,7 @@ function deviceActions(device, { client, world, changed, refresh, toast }) {
   const tags = button("Tags…", () => tag(client, [line], (done, text) => changed(text)));
   if (!device.added_here) return [tags, button("Evict…", () => members.evictDevice(client, device, changed), "danger")];
   const [label, method, outcome] = device.disabled
-    ? ["Enable", "DELETE", "may connect again"]
+    ? ["Enable", "DELETE", "is enabled"]
     : ["Disable", "PUT", "is disabled"];
   const toggle = () =>
     client.request(method, `/meshes/${device.mesh}/devices/${device.label}/disabled`).then(
@@ -64,10 +64,10 @@ async function ping(client, node, toast) {
     const answer = await client.request("POST", "/pings", { node: node.first.address, count: 3 });
     toast(
       answer.received
-        ? `${node.name}: ${answer.received} of ${answer.sent} answers, ${answer.mean_ms} ms`
-        : `${node.name}: no answer`,
+        ? `${node.name}: ${answer.received} of ${answer.sent} replies, average ${answer.mean_ms} ms`
+        : `${node.name}: no reply`,
     );
   } catch (error) {
-    toast(error.message);
+    toast(errorText(error));
   }
 }

@@ -1,5 +1,5 @@
-// The page. `begin` checks the token. Then `refresh` fetches the meshes into a World (world.js), every few seconds and
-// after each event, and `show` passes it to the parts of the page:
+// The web UI. `begin` checks the token. Then `refresh` fetches the meshes into a World (world.js), every few seconds and
+// after each event, and `show` passes it to its parts:
 //
 //   tabs.js                the tabs and their addresses; panel.js says how a tab with lists and forms is made
 //   table.js, columns.js   the tab "Machines"; selection.js acts on several machines
@@ -13,7 +13,7 @@
 import { actions } from "./actions.js";
 import { PREFERS_DARK, restoreTheme, toggleTheme } from "./appearance.js";
 import { showAttention } from "./attention.js";
-import { Client, SIGNED_OUT, signIn, storeToken } from "./client.js";
+import { ApiError, Client, NO_CONNECTION, SIGNED_OUT, signIn, storeToken } from "./client.js";
 import { showDetail } from "./detail.js";
 import { addDevice } from "./devices.js";
 import * as dialogs from "./dialogs.js";
@@ -25,6 +25,7 @@ import { describePath } from "./paths.js";
 import { showSelection } from "./selection.js";
 import { NARROW, Table } from "./table.js";
 import { currentTab, goTo, markTab, TAB_SHORTCUTS } from "./tabs.js";
+import { toast } from "./toasts.js";
 import { byId, commands, errorText, h, sleep } from "./words.js";
 import { World } from "./world.js";
 
@@ -37,6 +38,7 @@ const view = { mesh: null, chosen: null };
 let client = null;
 let panel = null; // the content of the current tab, if that is neither the table nor the map
 let timer = 0;
+let stream = null; // the AbortController of the event stream
 let lastRefresh = 0; // the number of the last refresh; answers to earlier ones are dropped
 
 const graph = new Graph(byId("graph"), {
@@ -62,7 +64,9 @@ async function refresh() {
     show();
   } catch (error) {
     if (error.status === 401) return signOut(SIGNED_OUT);
-    frame.showLive(false, error.message);
+    frame.showLive(false, errorText(error));
+    // If packets are dropped, the stream does not notice that it has ended.
+    stream?.abort();
   }
   timer = setTimeout(refresh, refreshInterval());
 }
@@ -76,8 +80,9 @@ async function followEvents() {
   let lastEventId = "";
   const current = client;
   while (client === current) {
+    stream = new AbortController();
     try {
-      for await (const { kind, id, data } of current.events(lastEventId)) {
+      for await (const { kind, id, data } of current.events(lastEventId, stream.signal)) {
         lastEventId = id ?? lastEventId;
         frame.showLive(kind !== "away", kind === "away" ? data.message : "");
         if (kind === "there") lastEventId ||= `${data.run}:${data.next - 1}`;
@@ -89,7 +94,7 @@ async function followEvents() {
         timer = setTimeout(refresh, EVENT_DELAY);
       }
     } catch (error) {
-      frame.showLive(false, error.message);
+      if (!stream.signal.aborted) frame.showLive(false, errorText(error instanceof ApiError ? error : NO_CONNECTION));
     }
     await sleep(RECONNECT_DELAY);
   }
@@ -122,7 +127,7 @@ function showMap() {
   graph.show(world, view.mesh);
   frame.showLegend(graph.nodes);
   const summary = world.meshes.map((mesh) => `${mesh.name}: ${world.onlineIn(mesh)} of ${mesh.members} members online`);
-  byId("graph").setAttribute("aria-label", summary.join("; ") || "This node is not in a mesh");
+  byId("graph").setAttribute("aria-label", summary.join("; ") || "This machine is not in a mesh");
 }
 
 // A panel is made once for a tab and a mesh, so that its forms keep what the user has typed.
@@ -135,6 +140,7 @@ async function showPanel(tab) {
     panel = key && { key, client, failure, ...tab.panel(context) };
     byId("panel").replaceChildren(...(panel ? [failure, ...panel.parts] : []));
     byId("panel").hidden = !panel;
+    byId("panel").scrollTop = 0;
   }
   if (!panel) return;
   const { failure } = panel;
@@ -143,7 +149,7 @@ async function showPanel(tab) {
     failure.hidden = true;
   } catch (error) {
     failure.replaceChildren(...commands(errorText(error)));
-    failure.hidden = false;
+    failure.hidden = error.code === NO_CONNECTION.code; // the header says that
   }
 }
 
@@ -233,12 +239,6 @@ async function showPath(from, to) {
 function changed(text) {
   toast(text);
   refresh();
-}
-
-function toast(text) {
-  const element = h("p", {}, text);
-  byId("toasts").append(element);
-  setTimeout(() => element.remove(), 6000);
 }
 
 function invite() {

@@ -1,4 +1,4 @@
-// The light and dark themes of the page. The browser keeps the chosen theme.
+// The light and dark themes of the web UI. The browser keeps the chosen theme.
 
 const THEME_KEY = "smegmesh-theme";
 export const PREFERS_DARK = matchMedia("(prefers-color-scheme: dark)");

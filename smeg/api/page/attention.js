@@ -1,4 +1,4 @@
-// The problems and notes of the daemon, with their hints, at the top of the page. The notes are folded into one line.
+// The problems and notes of the daemon, with their hints, as banners. The notes are folded into one line.
 
 import { button } from "./panel.js";
 import { byId, clock, commands, h, plural } from "./words.js";
@@ -9,7 +9,7 @@ const ABOUT_MEMBERS = {
   "not-reached": ["unreachable"],
   unreachable: ["unreachable"],
 };
-// This note has its time in UTC, and a command as its hint. The page has the local time and a button instead.
+// This note has its time in UTC, and a command as its hint. The banner has the local time and a button instead.
 const TRIAL = "rules-on-trial";
 
 let shown = "";
@@ -22,19 +22,27 @@ export function showAttention({ problems, notes = [], meshes }, { showStates, sh
   shown = content;
   const showThem = ({ code }) => ABOUT_MEMBERS[code] && button("Show them", () => showStates(ABOUT_MEMBERS[code]));
   byId("attention").replaceChildren(
-    ...trials.map((mesh) => row("trial", trial(mesh), button("Keep or undo…", () => showRules(mesh)))),
+    ...trials.map((mesh) =>
+      row(
+        "trial",
+        trial(mesh),
+        button("Keep or roll back…", () => showRules(mesh)),
+      ),
+    ),
     ...problems.map((problem) => row("problem", problem, showThem(problem))),
   );
   const others = notes.filter(({ code }) => code !== TRIAL);
   const gist = h("span", {}, commands(others.map((note) => note.message).join(" · ")));
   byId("notes").hidden = !others.length;
-  byId("notes").querySelector("summary").replaceChildren(h("b", {}, plural(others.length, "note")), " ", gist);
+  byId("notes")
+    .querySelector("summary")
+    .replaceChildren(h("b", {}, plural(others.length, "note")), " ", gist);
   byId("notes").lastElementChild.replaceChildren(...others.map((note) => row("note", note, showThem(note))));
 }
 
 const trial = ({ name, rules_trial_until: until }) => ({
-  message: `the rules of ${name} are on trial`,
-  hint: `the former ones come back at ${clock(until)}, unless an admin keeps these`,
+  message: `The access rules of ${name} are on trial`,
+  hint: `They are rolled back at ${clock(until)}, unless an admin keeps them.`,
 });
 
 const row = (kind, { message, hint }, action = null) =>

@@ -1,4 +1,4 @@
-// The client of the API: requests, and the stream of events. All addresses are relative, so the page also works below a
+// The client of the API: requests, and the stream of events. All addresses are relative, so the web UI also works below a
 // path of a reverse proxy.
 //
 // The API token is kept for this browser tab only. The token that a link was exchanged for is kept until it ends,
@@ -15,7 +15,14 @@ export class ApiError extends Error {
 
 const KEY = "smegmesh-token";
 
-export const SIGNED_OUT = "This token is wrong, or this browser's sign-in has ended.";
+// A browser does not say why a request has failed.
+export const NO_CONNECTION = {
+  code: "no-connection",
+  message: "this browser cannot reach the web UI",
+  hint: "check the tunnel, the access rules, and that smeg-api is running",
+};
+
+export const SIGNED_OUT = "The token is invalid, or this browser's sign-in has ended.";
 
 // Calls `begin` with the token that the address or the browser has. Otherwise, or if that fails, calls `ask` with the
 // reason.
@@ -82,7 +89,7 @@ export class Client {
     try {
       response = await fetch(`api/v2${path}`, { method, headers, body: JSON.stringify(content), cache: "no-store" });
     } catch {
-      throw new ApiError(0, { code: "api-away", message: "smeg-api does not answer", hint: "start smeg-api again" });
+      throw new ApiError(0, NO_CONNECTION);
     }
     const isJson = response.headers.get("Content-Type")?.startsWith("application/json");
     const answer = isJson ? await response.json() : await response.text();
@@ -91,11 +98,11 @@ export class Client {
     return answer;
   }
 
-  // Yields each event as {kind, id, data}, until the connection ends. Source: WHATWG HTML, 9.2.6.
-  async *events(lastEventId) {
+  // Yields each event as {kind, id, data}, until the connection ends or `signal` aborts it. Source: WHATWG HTML, 9.2.6.
+  async *events(lastEventId, signal) {
     const headers = { ...this.headers };
     if (lastEventId) headers["Last-Event-ID"] = lastEventId;
-    const response = await fetch("api/v2/events/stream", { headers, cache: "no-store" });
+    const response = await fetch("api/v2/events/stream", { headers, signal, cache: "no-store" });
     if (!response.ok) throw new ApiError(response.status, (await response.json()).error);
     const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
     let text = "";

@@ -1,4 +1,17 @@
-// Copies text to the clipboard, also where the page is served by plain HTTP.
+// Copies text to the clipboard, also where the web UI is served by plain HTTP.
+
+import { toast } from "./toasts.js";
+import { h } from "./words.js";
+
+// A text, and a button that copies it.
+export function copyable(text) {
+  const onclick = async (event) => {
+    event.stopPropagation(); // the click does not choose the row of a table
+    toast((await copyText(text)) ? `Copied ${text}` : "The browser did not allow copying");
+  };
+  const attributes = { class: "copy", type: "button", title: "Copy", "aria-label": `Copy ${text}`, onclick };
+  return [h("span", { title: text }, text), h("button", attributes)];
+}
 
 // Resolves to whether the text was copied. Call this during a click.
 export async function copyText(text) {

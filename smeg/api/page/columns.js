@@ -1,13 +1,31 @@
 // The columns of the table of machines.
 
+import { copyable } from "./clipboard.js";
 import { readable } from "./names.js";
-import { glyph, kindOf } from "./signs.js";
+import { dot } from "./signs.js";
 import { bytes, collator, h, path, statusWords } from "./words.js";
 
 const text = (value) => ({ value: (line) => value(line.row, line) ?? "", compare: collator.compare });
 const number = (value) => ({ value: (line) => value(line.row), compare: (one, other) => one - other });
 const traffic = (name) => ({ ...number((row) => row[name]), cell: ({ row }) => [bytes(row[name])], kind: "number" });
-const mark = (words, kind = "") => h("span", { class: `mark ${kind}` }, words);
+const copied = (value) => ({ ...text(value), cell: ({ row }) => (value(row) ? copyable(value(row)) : "") });
+const any = (has) => (lines) => lines.some((line) => has(line.row));
+
+// The badges beside a name, by the marks of world.js. The details show the other marks.
+const BADGES = {
+  self: "this machine",
+  exit: "exit node",
+  "in use": "in use",
+  sharing: "subnet router",
+  bridge: "bridge",
+};
+const badge = (words, kind = "") => h("span", { class: `mark ${kind}` }, words);
+
+export const badges = (marks, row) => [
+  ...[...marks].filter((mark) => BADGES[mark]).map((mark) => badge(BADGES[mark], mark)),
+  ...(row.role === "phone" ? [badge("device")] : []),
+  ...(row.outdated?.length ? [badge("needs a new configuration", "outdated")] : []),
+];
 
 // Sorts the machines that are online first, and the others by how long ago they were seen.
 const absence = (row) => {
@@ -17,44 +35,41 @@ const absence = (row) => {
 
 // `isWanted` gets all lines, and says whether the column is shown. `cell` makes the content, if that is not the value.
 export const COLUMNS = [
-  { name: "name", title: "Name", ...text((row) => row.name), cell: nameCell },
+  { name: "name", title: "Name", ...text((row) => readable(row.name)), cell: nameCell },
   {
     name: "mesh",
     title: "Mesh",
     ...text((row, line) => line.mesh.name),
     isWanted: (lines) => lines.some((line) => line.mesh !== lines[0].mesh),
   },
-  { name: "address", title: "Address", ...text((row) => row.ipv4 ?? row.address), kind: "mono" },
+  { name: "dns", title: "DNS name", ...copied((row) => row.dnsName), isWanted: any((row) => row.dnsName) },
+  { name: "address", title: "IP address", ...copied((row) => row.ipv4 ?? row.address), kind: "mono" },
   {
     name: "state",
-    title: "Last seen",
+    title: "Status",
     ...number(absence),
-    cell: ({ node, row }) => [glyph(kindOf(node), row.status), h("span", {}, statusWords(row))],
+    cell: ({ row }) => [dot(row.status), h("span", {}, statusWords(row))],
   },
   {
     name: "tags",
     title: "Tags",
     ...text((row) => readable(row.tags.join(", "))),
-    cell: ({ row }) => row.tags.map((tag) => mark(readable(tag), "tag")),
+    cell: ({ row }) => row.tags.map((tag) => badge(readable(tag), "tag")),
+    isWanted: any((row) => row.tags.length),
   },
   {
     name: "shares",
-    title: "Shares",
+    title: "Subnets",
     ...text((row) => row.shares.join(", ")),
     kind: "mono",
-    isWanted: (lines) => lines.some((line) => line.row.shares.length),
+    isWanted: any((row) => row.shares.length),
   },
-  { name: "path", title: "Path", ...text(path) },
+  { name: "path", title: "Connection", ...text(path) },
   { name: "received", title: "Received", ...traffic("received") },
   { name: "sent", title: "Sent", ...traffic("sent") },
 ];
 
 function nameCell({ row, marks }) {
-  return [
-    row.name,
-    row.alias ? h("small", { title: "its alias" }, row.alias) : null,
-    // Shared networks have a column.
-    ...marks.filter((one) => one !== "sharing").map((one) => mark(one === "self" ? "this machine" : one, one)),
-    row.outdated?.length ? mark("needs a new file", "outdated") : null,
-  ];
+  const alias = row.alias ? h("small", { title: "Alias" }, readable(row.alias)) : null;
+  return [readable(row.name), alias, ...badges(marks, row)];
 }

@@ -1,12 +1,13 @@
-// The details of one node: its names and keys, the path to it, its traffic and its events. Also the list of all events.
+// The details of one node: its names and keys, the path to it, its traffic and its events.
 
-import { copyText } from "./clipboard.js";
+import { copyable } from "./clipboard.js";
+import { badges } from "./columns.js";
 import { readable } from "./names.js";
-import { glyph, kindOf, meaningOf } from "./signs.js";
-import { age, bytes, clock, h, neverExpires, path, stateWord, statusWords } from "./words.js";
+import { dot, meaningOf } from "./signs.js";
+import { eventEntries } from "./timeline.js";
+import { age, bytes, commands, dateAndTime, h, neverExpires, path, statusWords } from "./words.js";
 
 const HISTORY = 12; // the most events of one node that are shown
-const SHORT = 12; // characters of an id that are shown if there is no name
 
 export function showDetail(container, world, id, { actions }) {
   const node = world.nodes.get(id);
@@ -14,27 +15,18 @@ export function showDetail(container, world, id, { actions }) {
   if (container.dataset.node !== id) container.scrollTop = 0;
   container.dataset.node = id;
   const elapsed = (Date.now() - world.fetched) / 1000;
-  const marks = [...node.marks].map((mark) =>
-    h("span", { class: `mark ${mark}` }, mark === "self" ? "this machine" : mark),
-  );
   const status = statusWords([...node.rows.values()].find((row) => row.status === node.state));
   const parts = [
     h(
       "header",
       {},
-      glyph(kindOf(node), node.state, 34),
-      h(
-        "div",
-        {},
-        h("h2", {}, node.name),
-        h("p", {}, h("span", { class: `state ${node.state}` }, status)),
-        h("p", {}, meaningOf(node)),
-      ),
+      h("h2", {}, readable(node.name)),
+      h("p", {}, dot(node.state), h("span", {}, status), badges(node.marks, node.first)),
     ),
+    node.state === "online" ? null : h("p", { class: "hint" }, meaningOf(node)),
     unreachedReason(node),
-    h("p", { class: "buttons" }, actions(node)),
-    marks.length ? h("p", { class: "marks" }, marks) : null,
     node.first.description ? h("p", { class: "description" }, node.first.description) : null,
+    h("p", { class: "buttons" }, actions(node)),
   ];
   for (const [mesh, row] of node.rows) parts.push(inMesh(world, node, mesh, row, elapsed));
   parts.push(traffic(world, node), history(world, node));
@@ -48,7 +40,7 @@ const isUnreached = (row) => row.path === "none" || row.condition === "unreachab
 // Why this node does not reach the selected one.
 function unreachedReason(node) {
   const row = [...node.rows.values()].find((one) => isUnreached(one) && one.reason);
-  return row ? h("p", { class: "trouble" }, h("b", {}, "Not reached: "), row.reason) : null;
+  return row ? h("p", { class: "trouble" }, h("b", {}, "Unreachable: "), commands(row.reason)) : null;
 }
 
 // Only the peer of a phone sees its handshakes and its traffic.
@@ -57,65 +49,58 @@ const hasTunnel = (row) => (row.role === "phone" ? row.isOwn : !row.self);
 function inMesh(world, node, mesh, row, elapsed) {
   const isPhone = row.role === "phone";
   const handshake = row.handshake_age === null ? "none yet" : `${age(row.handshake_age + elapsed)} ago`;
-  const fields = [
-    ["Address", row.address, true],
-    ["IPv4 address", row.ipv4, true],
-    ["Shares", row.shares.join("\n"), true],
-    ["Also called", row.alias],
-    ["Path", path(row)],
-    ["Because", isUnreached(row) ? null : row.reason],
-    ["Tried", row.tried?.join("\n"), true],
-    ["Role", row.role],
-    ["Version", row.version],
-    ["Tags", readable(row.tags.join(", "))],
-    ["Relay", isPhone ? null : row.via.map((one) => one.name).join(", ")],
-    ...(isPhone ? deviceFields(row) : []),
-    ["Next relay", row.warm?.name],
-    ["Endpoints", row.endpoints.join("\n"), true],
-    ["Last handshake", hasTunnel(row) && handshake],
-    ["Received, sent", hasTunnel(row) && `${bytes(row.received)}, ${bytes(row.sent)}`],
-    ["Services", row.services.map((one) => `${one.name} ${one.protocol}/${one.port}`).join("\n")],
-    ["Node id", isPhone ? null : row.node, true],
-    ["WireGuard key", row.wireguard, true],
-  ];
-  const lines = fields
-    .filter(([, value]) => value)
-    .flatMap(([name, value, isCopyable]) => [
-      h("dt", { class: isCopyable ? "mono" : null }, name),
-      h(
-        "dd",
-        { class: isCopyable ? "mono" : null },
-        value
-          .split("\n")
-          .map((line) => h("div", {}, h("span", { title: line }, line), isCopyable ? copyButton(line) : null)),
-      ),
-    ]);
-  return h("div", {}, world.meshes.length > 1 ? h("h3", {}, `In ${world.meshName(mesh)}`) : null, h("dl", {}, lines));
+  // Each field has a name, a text with one value on each line, and whether these can be copied.
+  const sections = {
+    Addresses: [
+      ["DNS name", row.dnsName, true],
+      ["IPv4", row.ipv4, true],
+      ["IPv6", row.address, true],
+      ["Subnets", row.shares.join("\n"), true],
+    ],
+    Connection: [
+      ["Path", path(row)],
+      ["Reason", isUnreached(row) ? null : row.reason],
+      ["Tried", row.tried?.join("\n"), true],
+      ["Relay", isPhone ? null : row.via.map((one) => one.name).join(", ")],
+      ["Standby relay", row.warm?.name],
+      ["Endpoints", row.endpoints.join("\n"), true],
+      ["Last handshake", hasTunnel(row) && handshake],
+      ["Traffic", hasTunnel(row) && `${bytes(row.received)} received, ${bytes(row.sent)} sent`],
+    ],
+    Details: [
+      ["Tags", readable(row.tags.join(", "))],
+      ["Alias", row.alias && readable(row.alias)],
+      ["Role", isPhone ? "device" : row.role + (row.leader ? ", leader" : "")],
+      ["Version", row.version],
+      ...(isPhone ? deviceFields(row) : []),
+      ["Services", row.services.map((one) => `${one.name} ${one.port}/${one.protocol}`).join("\n")],
+      ["Node ID", isPhone ? null : row.node, true],
+      ["WireGuard key", row.wireguard, true],
+    ],
+  };
+  const where = world.meshes.length > 1 ? ` in ${world.meshName(mesh)}` : "";
+  const parts = Object.entries(sections).flatMap(([title, fields]) => {
+    const lines = fields.filter(([, value]) => value).flatMap(fieldLines);
+    return lines.length ? [h("h3", {}, title + where), h("dl", { class: title.toLowerCase() }, lines)] : [];
+  });
+  return h("div", {}, parts);
 }
 
-function deviceFields(row) {
-  const expires = new Date(1000 * row.expires);
-  return [
-    ["Needs a new file", row.outdated.join("\n")],
-    ["Spare peer", row.spare],
-    ["Internet", row.uses_exit && "by way of its peer"],
-    ["Expires", neverExpires(row) ? "never" : expires.toLocaleString("en-GB")],
-  ];
-}
+const fieldLines = ([name, value, isCopyable]) => [
+  h("dt", {}, name),
+  h(
+    "dd",
+    { class: isCopyable ? "mono" : null },
+    value.split("\n").map((line) => h("div", {}, isCopyable ? copyable(line) : h("span", {}, commands(line)))),
+  ),
+];
 
-function copyButton(text) {
-  return h(
-    "button",
-    {
-      class: "copy",
-      type: "button",
-      title: "Copy",
-      "aria-label": `Copy ${text}`,
-      onclick: () => copyText(text),
-    },
-    h("span", { class: "copies" }),
-  );
-}
+const deviceFields = (row) => [
+  ["Outdated", row.outdated.join("\n")],
+  ["Spare peer", row.spare],
+  ["Internet", row.uses_exit && "through its peer"],
+  ["Expires", neverExpires(row) ? "never" : dateAndTime(row.expires)],
+];
 
 // A chart of the traffic since the page was opened: received above the line, sent below.
 function traffic(world, node) {
@@ -176,38 +161,5 @@ function curve(canvas, received, sent) {
 function history(world, node) {
   const found = world.events.filter((event) => event.node === node.id).slice(0, HISTORY);
   if (!found.length) return null;
-  return h(
-    "div",
-    {},
-    h("h3", {}, "Events"),
-    h(
-      "ol",
-      { class: "history" },
-      found.map((event) =>
-        h(
-          "li",
-          {},
-          h("time", {}, clock(event.time)),
-          h("span", { class: `kind ${event.kind}` }, stateWord(event.kind)),
-          " ",
-          event.text,
-        ),
-      ),
-    ),
-  );
-}
-
-export function showEvents(container, events, choose) {
-  const rows = events.slice(0, 120).map((event) => {
-    const name = readable(event.name) || event.node.slice(0, SHORT);
-    const who = event.node ? h("button", { class: "plain", type: "button", onclick: () => choose(event.node) }, name) : name;
-    return h(
-      "li",
-      {},
-      h("time", {}, clock(event.time)),
-      h("span", { class: `kind ${event.kind}` }, stateWord(event.kind)),
-      h("span", {}, who, " ", event.text),
-    );
-  });
-  container.replaceChildren(...(rows.length ? rows : [h("li", { class: "hint" }, "No events yet.")]));
+  return h("div", {}, h("h3", {}, "Events"), h("ol", { class: "timeline" }, eventEntries(world, found)));
 }

@@ -11,7 +11,7 @@ export function addDevice(client, world, first, changed) {
   const meshes = world.meshes.length > 1 ? meshField(world.meshes, first) : null;
   meshes?.addEventListener("change", (event) => form.chooseMesh(event.target.value));
   const fields = [
-    h("p", {}, `A phone, Mac or Windows computer with the WireGuard app. It connects to ${world.ownName}.`),
+    h("p", {}, `Add a phone, a Mac or a Windows PC that runs the WireGuard app. It connects through ${world.ownName}.`),
     meshes,
     field("Device name", h("input", { name: "name", required: true, maxlength: 63, placeholder: "phone" })),
     form.fields,
@@ -26,12 +26,16 @@ export function addDevice(client, world, first, changed) {
 // `device` is a row of world.js.
 export function renewDevice(client, world, device, changed) {
   const fields = [
-    h("p", {}, "The device gets a new key, and its present file stops working. It keeps its name and its IPv4 address."),
+    h(
+      "p",
+      {},
+      "The device gets a new key, and its current configuration stops working. It keeps its name and its IPv4 address.",
+    ),
     fileForm(client, world, device.mesh, device).fields,
   ];
-  open(`A new file for ${device.name}`, fields, "Renew", async (values) => {
+  open(`Renew ${device.name}`, fields, "Renew", async (values) => {
     const path = `/meshes/${device.mesh}/devices/${device.label}/files?qr=true`;
-    showFile(await client.request("POST", path, requestBody(values)), `${device.name} has a new file`);
+    showFile(await client.request("POST", path, requestBody(values)), `${device.name} has a new configuration`);
     changed();
   });
 }
@@ -39,7 +43,8 @@ export function renewDevice(client, world, device, changed) {
 // The fields that adding and renewing share. They begin with the present options of `device`, if there is one.
 function fileForm(client, world, firstMesh, device = null) {
   const options = device?.options ?? {};
-  const input = (name, value, placeholder) => h("input", { name, value, placeholder, autocomplete: "off", autocapitalize: "none" });
+  const input = (name, value, placeholder) =>
+    h("input", { name, value, placeholder, autocomplete: "off", autocapitalize: "none" });
   const endpoint = input("endpoint", options.endpoint);
   const warning = h("p", { class: "caution", hidden: true });
   const showWarning = () => (warning.hidden = !warning.textContent || endpoint.value !== "");
@@ -47,7 +52,11 @@ function fileForm(client, world, firstMesh, device = null) {
   const spare = choice("spare", []);
   const chooseMesh = async (mesh) => {
     const rows = world.members.map((node) => node.rows.get(mesh)).filter((row) => row?.role === "peer" && !row.self);
-    const choices = [...(device ? [["", "as before"]] : []), ["none", "none"], ...rows.map((row) => [row.node, row.name])];
+    const choices = [
+      ...(device ? [["", "unchanged"]] : []),
+      ["none", "none"],
+      ...rows.map((row) => [row.node, row.name]),
+    ];
     spare.replaceChildren(...choice("spare", choices).children);
     spare.selectedIndex = 0;
     const known = await client.get(`/meshes/${mesh}/device-endpoint`).catch((error) => ({ warning: errorText(error) }));
@@ -61,31 +70,43 @@ function fileForm(client, world, firstMesh, device = null) {
   networks.disabled = exit.checked;
   exit.addEventListener("change", () => (networks.disabled = exit.checked));
   const lifetimes = [
-    ["", device ? "as before" : "until it is removed"],
-    ["86400", "a day"],
+    ["", device ? "unchanged" : "no expiry"],
+    ["86400", "1 day"],
     ["2592000", "30 days"],
-    ["31536000", "a year"],
+    ["31536000", "1 year"],
   ];
   const fields = [
-    field("Endpoint", endpoint, `The host name or address at which the device reaches ${world.ownName}, and optionally a port.`),
+    field("Endpoint", endpoint, `The public host name or address of ${world.ownName}, optionally with a port.`),
     warning,
-    h("label", { class: "check" }, exit, "Send all its traffic to the internet through the mesh"),
-    field("Spare peer", spare, `A second file, which you turn on by hand while ${world.ownName} is down.`),
+    h("label", { class: "check" }, exit, "Route its internet traffic through the mesh"),
+    field("Spare peer", spare, `A second tunnel for manual failover while ${world.ownName} is down.`),
     h(
       "details",
       {},
-      h("summary", {}, "Networks, DNS and packet size"),
-      field("Networks", networks, "Shared networks of other members. With `ranges`, this node's own are reached only by their ranges."),
-      field("DNS servers", input("dns", options.dns?.join(", "), "auto"), "Addresses, or `none`. The mesh's names are lost unless `mesh` comes first."),
+      h("summary", {}, "Subnets, DNS and MTU"),
+      field(
+        "Subnets",
+        networks,
+        "The shared subnets to route. With `ranges`, the device reaches this machine's subnets only through their mapped subnets.",
+      ),
+      field(
+        "DNS servers",
+        input("dns", options.dns?.join(", "), "auto"),
+        "Addresses, or `none`. Put `mesh` first to keep the mesh's DNS names.",
+      ),
       field("MTU", input("mtu", options.mtu, DEFAULT_MTU)),
     ),
     h(
       "details",
       {},
-      h("summary", {}, "Expiry, tags, or a key of its own"),
+      h("summary", {}, "Expiry, tags and public key"),
       field("Valid for", choice("expires", lifetimes)),
-      field(device ? "Further tags" : "Tags", input("tags", "", "family …"), "Only an admin can give them."),
-      field("Public key", input("public_key"), "Then the file has no private key."),
+      field(device ? "Additional tags" : "Tags", input("tags", "", "family …"), "Only an admin can assign tags."),
+      field(
+        "Public key",
+        input("public_key"),
+        "For a key that was generated on the device. The configuration then has no private key.",
+      ),
     ),
   ];
   return { fields, chooseMesh };
@@ -95,7 +116,14 @@ function requestBody({ exit, tags, networks, dns, endpoint, mtu, ...optional }) 
   const given = Object.fromEntries(Object.entries(optional).filter(([, value]) => value));
   if (given.spare === "none") given.spare = "";
   if (networks !== undefined) given.networks = splitWords(networks);
-  return { ...given, exit: exit === "on", tags: splitWords(tags), dns: splitWords(dns), endpoint, mtu: mtu || DEFAULT_MTU };
+  return {
+    ...given,
+    exit: exit === "on",
+    tags: splitWords(tags),
+    dns: splitWords(dns),
+    endpoint,
+    mtu: mtu || DEFAULT_MTU,
+  };
 }
 
 // Shows one file at a time, so that a camera cannot scan the wrong one.
@@ -103,18 +131,20 @@ function showFile(made, title, isSpare = false) {
   const text = isSpare ? made.spare_configuration : made.configuration;
   const file = isSpare ? made.spare_file_name : made.file_name;
   const words = made.has_private_key
-    ? "Scan this with the WireGuard app, or import the file. Keep it secret: it has the private key, and is shown only now."
+    ? "Scan this with the WireGuard app, or import the file. Keep it secret: it contains the private key, and is shown only once."
     : "The private key is missing: in the app, paste these lines below the device's PrivateKey.";
-  const other = isSpare ? "Show the usual tunnel" : "Show the spare tunnel";
+  const other = isSpare ? "Show the main tunnel" : "Show the spare tunnel";
   const buttons = [
     h("button", { type: "button", onclick: () => download(file, text) }, `Download ${file}`),
     made.spare ? h("button", { type: "button", onclick: () => showFile(made, title, !isSpare) }, other) : null,
   ];
   const remarks = [
-    h("p", {}, "Its name in the mesh is ", h("code", {}, readable(made.dns_name)), "."),
-    ...made.remarks.map((remark) => h("p", { class: made.warnings.includes(remark) ? "caution" : "hint" }, commands(readable(remark)))),
+    h("p", {}, "Its DNS name is ", h("code", {}, readable(made.dns_name)), "."),
+    ...made.remarks.map((remark) =>
+      h("p", { class: made.warnings.includes(remark) ? "caution" : "hint" }, commands(readable(remark))),
+    ),
   ];
-  const heading = isSpare ? readable(`The spare tunnel of ${made.name}, by way of ${made.spare}`) : title;
+  const heading = isSpare ? readable(`The spare tunnel of ${made.name}, through ${made.spare}`) : title;
   secret(heading, "Configuration", text, isSpare ? made.spare_qr : made.qr, words, remarks, buttons);
   ignoreEscape();
 }

@@ -25,7 +25,7 @@ export const errorBox = () => h("p", { class: "wrong error", role: "alert", hidd
 export function open(title, fields, button, done, dangerous = false) {
   const cancel = h("button", { type: "button", class: "cancel", onclick: close }, button ? "Cancel" : "Close");
   const element = form([h("h2", { id: "dialog-title" }, title), ...fields], button, done, {
-    dangerous,
+    kind: dangerous ? "danger" : "main",
     beside: [cancel],
   });
   dialogElement().removeAttribute("closedby");
@@ -35,16 +35,17 @@ export function open(title, fields, button, done, dangerous = false) {
 }
 
 // Makes a form. `fields` are elements. `done` is called with the form's values, and may throw an error of the API.
-// `beside` are further buttons; the form's values say which submit button was pressed.
-export function form(fields, button, done, { dangerous = false, beside = [] } = {}) {
+// `kind` is the class of its button. `beside` are further buttons; the form's values say which submit button was pressed.
+export function form(fields, button, done, { kind = "main", beside = [] } = {}) {
   const errors = errorBox();
-  const send = button && h("button", { class: dangerous ? "danger" : "main", type: "submit" }, button);
+  const send = button && h("button", { class: kind, type: "submit" }, button);
   const form = h("form", { method: "dialog" }, fields.flat(), errors, h("p", { class: "buttons" }, beside, send));
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
     const pressed = event.submitter;
     if (!pressed) return; // Enter in a form without a button that sends it
-    const values = Object.fromEntries(new FormData(form, pressed));
+    const values = Object.fromEntries(new FormData(form));
+    if (pressed.name) values[pressed.name] = pressed.value;
     pressed.disabled = true;
     errors.hidden = true;
     for (const input of form.elements) input.ariaInvalid = null;
@@ -55,7 +56,7 @@ export function form(fields, button, done, { dangerous = false, beside = [] } = 
     } finally {
       pressed.disabled = false;
       // A button that is disabled loses the focus.
-      if (document.activeElement === document.body) pressed.focus();
+      if (document.activeElement === document.body) pressed.focus({ preventScroll: true });
     }
   });
   // The browser itself refuses some values, and then an earlier error would mislead.
@@ -75,7 +76,7 @@ function showError(container, { code, message, hint }) {
 }
 
 // Replaces the API's names of fields with the labels in the form, and marks these fields. A form without such a field,
-// such as "Look up", shows only what is wrong.
+// such as "Diagnostics", shows only what is wrong.
 function withLabels({ elements }, message) {
   return message.replace(/(^|; )([a-z_]+): /g, (all, before, name) => {
     const input = elements?.namedItem(name);
@@ -111,6 +112,22 @@ export const choice = (name, options, first) =>
     { name },
     options.map(([value, label]) => h("option", { value, selected: value === first }, label)),
   );
+
+const shownOptions = new WeakMap();
+
+// Replaces the options of a list, and keeps the choice. `sections` are pairs of a heading and further options. Equal
+// options are not replaced, because that would close an open list.
+export function setOptions(select, options, sections = []) {
+  const content = JSON.stringify([options, sections]);
+  if (shownOptions.get(select) === content) return;
+  shownOptions.set(select, content);
+  const chosen = select.value;
+  const elements = (pairs) => pairs.map(([value, label]) => h("option", { value }, label));
+  const groups = sections.flatMap(([label, pairs]) => (pairs.length ? h("optgroup", { label }, elements(pairs)) : []));
+  select.replaceChildren(...elements(options), ...groups);
+  select.value = chosen;
+  if (select.selectedIndex < 0) select.selectedIndex = 0;
+}
 
 export function meshField(meshes, first) {
   return field(

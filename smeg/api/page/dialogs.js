@@ -1,4 +1,4 @@
-// The dialogs about whole meshes, and those about this page.
+// The dialogs about whole meshes, and those about the web UI.
 
 import { meshField, close, field, open, dialogElement } from "./dialog.js";
 import { warnOfLosses } from "./members.js";
@@ -11,11 +11,7 @@ export function makeMesh(client, world, changed) {
     "Create a mesh",
     [
       h("p", {}, `${world.ownName} becomes its first member and gets its admin key.`),
-      field(
-        "Name",
-        h("input", { name: "name", required: true, maxlength: 63 }),
-        "Letters, digits and hyphens.",
-      ),
+      field("Name", h("input", { name: "name", required: true, maxlength: 63 }), "Letters, digits and hyphens."),
     ],
     "Create",
     async (values) => {
@@ -28,12 +24,12 @@ export function makeMesh(client, world, changed) {
 
 export function join(client, world, changed) {
   open(
-    `Let ${world.ownName} join a mesh`,
+    "Join a mesh",
     [
       field(
-        "Short code or token",
+        "Join code or token",
         h("textarea", { name: "token", class: "mono", rows: 3, required: true, spellcheck: "false" }),
-        "From `smeg-cli invite`, or from this page on a member. Joining can take a few seconds.",
+        "From `smeg-cli invite`, or from the web UI of an admin. Joining can take a few seconds.",
       ),
     ],
     "Join",
@@ -47,7 +43,7 @@ export function join(client, world, changed) {
 
 export function leave(client, world, first, changed) {
   open(
-    `Let ${world.ownName} leave a mesh`,
+    "Leave a mesh?",
     [
       h(
         "p",
@@ -69,14 +65,14 @@ export function leave(client, world, first, changed) {
 
 const KEYS = [
   ["1 … 7", "go to a tab"],
-  ["/", "find machines"],
+  ["/", "search machines"],
   ["l", "go to the list of machines"],
   ["g", "go to the map"],
   ["arrows", "show the next machine in that direction"],
   ["Space", "select the machine in the list, to tag, forget or evict several"],
   ["Shift + click", "show the path between two nodes"],
   ["p", "show the path to the machine that is shown"],
-  ["+  −  0", "zoom in, zoom out, show everything"],
+  ["+  −  0", "zoom in, zoom out, fit to window"],
   ["i", "invite a machine"],
   ["t", "switch between light and dark"],
   ["Esc", "close the details, or clear the selection"],
@@ -98,18 +94,23 @@ export function keys() {
 
 export function askToken(done, message) {
   open(
-    "smegmesh",
+    "Sign in to smegmesh",
     [
-      h("p", {}, "This page shows and changes the meshes of the machine that serves it."),
-      h("p", {}, "For a link that signs you in, run ", h("code", {}, "sudo smeg-cli web"), " there. Or enter its API token."),
+      h(
+        "p",
+        {},
+        "For a sign-in link, run ",
+        h("code", {}, "sudo smeg-cli web"),
+        " on the machine that serves this web UI. Or enter its API token.",
+      ),
       message ? h("p", { class: "wrong" }, message) : null,
       field(
         "Token",
         h("input", { name: "token", type: "password", required: true, autocomplete: "off" }),
-        "It is in /var/lib/smeg-api/token, or in the file that smeg-api named when it started. The token stays in this tab.",
+        "It is in /var/lib/smeg-api/token, or in the file that smeg-api printed when it started. Only this tab keeps it.",
       ),
     ].filter(Boolean),
-    "Open",
+    "Sign in",
     async (values) => done(values.token.trim()),
   );
   dialogElement().querySelector(".cancel").remove();

@@ -8,7 +8,7 @@ export class Editor {
     this.field = h("textarea", {
       name,
       "aria-label": label,
-      rows: 14,
+      rows: 13,
       wrap: "off",
       spellcheck: "false",
       autocomplete: "off",
@@ -52,7 +52,11 @@ export class Editor {
     const start = lines.slice(0, line - 1).join("\n").length + (line > 1 ? 1 : 0);
     this.field.focus();
     this.field.setSelectionRange(start, start + (lines[line - 1] ?? "").length);
-    this.field.scrollTop = ((line - 3) / lines.length) * this.field.scrollHeight;
+    this.reveal(line);
+  }
+
+  reveal(line) {
+    this.field.scrollTop = ((line - 6) / this.value.split("\n").length) * this.field.scrollHeight;
   }
 
   #syncScroll() {

@@ -1,16 +1,19 @@
-// Chooses the member that carries the internet traffic of this machine, and makes members exits.
+// Chooses the exit node of this machine, and adds exit nodes.
 
 import { form, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
 import { allowAndShowCommand, machineField } from "./other_machine.js";
-import { card, hint, liveList } from "./panel.js";
+import { card, empty, hint, liveList } from "./panel.js";
 import { clock, h, stateWord } from "./words.js";
+
+const ABOUT =
+  "An exit node routes a machine's internet traffic. While it is unreachable, a kill switch blocks that traffic.";
 
 export function exitCards(context) {
   const list = liveList(([present, own]) => exitList(context, present, own));
   const offer = offerForm(context);
   return {
-    parts: [card("Exits", list.element), card("Add an exit", offer.element)],
+    parts: [card("Exit nodes", hint(ABOUT), list.element), card("Add an exit node", offer.element)],
     async refresh() {
       offer.refresh();
       list.show([await context.client.get("/exits"), context.world.ownName]);
@@ -26,11 +29,12 @@ function outcome(own, name, { problem, notes }) {
 function exitList({ client, changed }, present, own) {
   const { uses, offers, paused_until: pausedUntil, exits, withheld = [] } = present;
   const isSet = Boolean(uses || pausedUntil);
-  const stop = (label, path, message) =>
+  const stop = (label, path, message, kind) =>
     requestButton(
       label,
       () => client.request("DELETE", path),
       () => changed(message),
+      kind,
     );
   const direct = h("input", { type: "checkbox", checked: isSet && present.or_direct });
   const localNames = h("input", { type: "checkbox", checked: isSet && present.local_names });
@@ -43,43 +47,43 @@ function exitList({ client, changed }, present, own) {
   const rows = exits.map((row) => ({ ...row, state: stateWord(row.state), IPv4: row.ipv4 }));
   const hasOthers = exits.some((row) => row.state !== "self");
   const buttons = [
-    isSet && stop("Use no exit", "/exits/used", `Internet traffic leaves ${own} directly`),
-    isSet && stop("Pause for 5 minutes", "/exits/used?for=5m", `Traffic leaves ${own} directly for 5 minutes`),
-    offers && stop(`Stop offering ${own}`, "/exits/own", `${own} is no longer an exit`),
+    isSet && stop("Stop using it", "/exits/used", `${own} no longer uses an exit node`),
+    isSet && stop("Pause for 5 minutes", "/exits/used?for=5m", `${own} bypasses the exit node for 5 minutes`),
+    offers && stop(`Stop offering ${own}`, "/exits/own", `${own} is no longer an exit node`, "danger"),
   ].filter(Boolean);
   return [
-    h(
-      "p",
-      {},
-      "An exit carries a machine's traffic to the internet. While it is unreachable, that traffic is blocked.",
-    ),
     rows.length
-      ? table(rows, ["name", "mesh", "state", "IPv4", "used"], (row) =>
+      ? table(rows, [["name", "Machine"], "mesh", ["state", "Status"], "IPv4", ["used", "In use"]], (row) =>
           row.state === stateWord("self") ? null : use(row),
         )
-      : hint("No member is an exit."),
-    withheld.length ? [h("p", {}, "Not offered at the moment:"), table(withheld, ["name", "mesh", "reason"])] : null,
+      : empty(offers ? `${own} is set up as an exit node. No other member is one.` : "No exit nodes yet."),
+    withheld.length ? [h("p", {}, "Currently not advertised:"), table(withheld, ["name", "mesh", "reason"])] : null,
     hasOthers && [
-      h("label", { class: "check" }, direct, "Let the traffic leave directly while there is no exit"),
-      h("label", { class: "check" }, localNames, "Let queries to the local network's DNS server leave directly"),
+      h(
+        "label",
+        { class: "check" },
+        direct,
+        "Turn the kill switch off: connect directly while no exit node is reachable",
+      ),
+      h("label", { class: "check" }, localNames, "Allow queries to the local network's DNS server"),
     ],
-    rows.length && hint(`The choice applies only to ${own}. On another machine, type \`sudo smeg-cli exit use NAME\`.`),
-    pausedUntil && hint(`The exit is paused until ${clock(pausedUntil)}.`),
+    rows.length && hint(`The choice applies only to ${own}. On another machine, run \`sudo smeg-cli exit use NAME\`.`),
+    pausedUntil && hint(`The exit node is paused until ${clock(pausedUntil)}.`),
     buttons.length && h("p", { class: "beside" }, buttons),
   ];
 }
 
 function offerForm({ client, world, changed }) {
-  const machine = machineField(world, "Machine that becomes an exit", (other) => {
+  const machine = machineField(world, "Machine", (other) => {
     element.querySelector("[type=submit]").textContent = other
       ? "Allow, and show the command"
-      : `Make ${world.ownName} an exit`;
+      : `Make ${world.ownName} an exit node`;
   });
-  const element = form([machine.element], "Make it an exit", async () => {
+  const element = form([machine.element], "Add", async () => {
     const other = machine.other();
-    if (other) return allowAndShowCommand(client, other, { exit: true }, "be an exit", ["exit", "offer"]);
+    if (other) return allowAndShowCommand(client, other, { exit: true }, "be an exit node", ["exit", "offer"]);
     await client.request("PUT", "/exits/own");
-    changed(`${world.ownName} is an exit for the other members`);
+    changed(`${world.ownName} is now an exit node`);
   });
   return { element, refresh: machine.refresh };
 }

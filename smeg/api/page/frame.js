@@ -1,7 +1,7 @@
-// The parts around the picture and the table: the choice of a mesh, filters by state, the legend, and the first
+// The parts around the map and the table: the choice of a mesh, filters by state, the legend, and the first
 // steps for a node without a mesh or without other members.
 
-import { KINDS, STATES, glyph, kindOf } from "./signs.js";
+import { KINDS, STATES, dot, glyph, kindOf } from "./signs.js";
 import { byId, count, h, statusWords } from "./words.js";
 
 // `kind` is the field `meshes` of the tab. With a single mesh there is nothing to choose.
@@ -25,7 +25,7 @@ function replaceButtons(container, buttons) {
 export function showLive(connected, why = "") {
   const pill = byId("live");
   pill.className = `pill ${connected ? "good" : "bad"}`;
-  pill.textContent = connected ? "● live" : `○ not connected: ${why}`;
+  pill.textContent = connected ? "live" : `Not connected: ${why}`;
 }
 
 export function showChips(world, mesh, pressed, toggle) {
@@ -40,11 +40,11 @@ export function showChips(world, mesh, pressed, toggle) {
     const attributes = {
       type: "button",
       class: "chip",
-      title: STATES[state] + (state === "unknown" ? "; or a phone behind another peer" : ""),
+      title: STATES[state] + (state === "unknown" ? " For a device, only its peer may know." : ""),
       "aria-pressed": on,
       onclick: () => toggle(state),
     };
-    return h("button", attributes, glyph("peer", state, 14), `${statusWords({ status: state })} `, h("b", {}, count(number)));
+    return h("button", attributes, dot(state), `${statusWords({ status: state })} `, h("b", {}, count(number)));
   };
   const chips = [...found].filter(([state, number]) => number || state === "online" || pressed.has(state)).map(chip);
   replaceButtons(byId("chips"), chips);
@@ -74,24 +74,30 @@ export function showTip(node, at) {
   tip.hidden = !node;
   if (!node) return;
   const name = h("b", {}, node.name);
-  const { address, ipv4, shares } = node.first;
-  const lines = [address, ipv4, ...shares.map((network) => `shares ${network}`)].filter(Boolean);
-  tip.replaceChildren(name, ` ${statusWords({ ...node.first, status: node.state })}`, ...lines.map((line) => h("div", { class: "mono" }, line)));
+  const { dnsName, address, ipv4, shares } = node.first;
+  const lines = [dnsName, ipv4 ?? address, ...shares.map((network) => `subnet ${network}`)].filter(Boolean);
+  tip.replaceChildren(
+    name,
+    ` ${statusWords({ ...node.first, status: node.state })}`,
+    ...lines.map((line) => h("div", { class: "mono" }, line)),
+  );
   tip.style.left = `${Math.max(0, Math.min(at.x + 14, byId("graph").clientWidth - tip.offsetWidth))}px`;
   tip.style.top = `${Math.min(at.y + 14, byId("picture").clientHeight - tip.offsetHeight)}px`;
 }
 
-// Explains the signs that are in the picture.
+// Explains the signs on the map.
 export function showLegend(nodes) {
   const kinds = new Set(nodes.map(kindOf));
   const states = new Set(nodes.map((node) => node.state));
   const has = (mark) => nodes.some((node) => node.marks.has(mark));
   byId("legend").replaceChildren(
-    ...KINDS.filter((kind) => kinds.has(kind)).map((kind) => h("span", {}, glyph(kind, "online", 15), kind)),
+    ...Object.keys(KINDS)
+      .filter((kind) => kinds.has(kind))
+      .map((kind) => h("span", {}, glyph(kind, "online", 15), KINDS[kind])),
     ...(has("leader") ? [h("span", {}, h("i", { class: "star" }, "★"), "leader")] : []),
     ...(has("self") ? [h("span", {}, h("i", { class: "own" }, "◎"), "this machine")] : []),
     ...Object.keys(STATES)
       .filter((state) => state !== "online" && states.has(state))
-      .map((state) => h("span", {}, glyph("peer", state, 15), state)),
+      .map((state) => h("span", {}, glyph("peer", state, 15), statusWords({ status: state }))),
   );
 }

@@ -1,19 +1,20 @@
-// The tab "Names": lists the names that admins have given in a mesh, and changes them.
+// The tab "DNS": lists the DNS records and the split DNS domains of a mesh, and changes them.
 
-import { choice, field, form, requestButton } from "./dialog.js";
+import { choice, close, field, form, open, setOptions } from "./dialog.js";
 import { table } from "./lookups.js";
-import { card, hint, liveList } from "./panel.js";
-import { h } from "./words.js";
+import { readable } from "./names.js";
+import { button, card, empty, hint, liveList } from "./panel.js";
+import { collator, h } from "./words.js";
 
 const STATES = {
-  active: "in use",
-  "not-accepted": "not accepted",
-  "needs-dns": "needs DNS",
-  "not-found": "not found",
+  active: "active",
+  "not-accepted": "domain not accepted",
+  "needs-dns": "needs the DNS server",
+  "not-found": "does not resolve",
   unchecked: "not checked yet",
   "not-served": "only for devices",
-  "no-target": "its target is gone",
-  endpoint: "kept by a member's endpoint",
+  "no-target": "target is gone",
+  endpoint: "in use as an endpoint",
 };
 
 const pathOf = (mesh, kind, name) => `/meshes/${mesh.id}/${kind}/${encodeURIComponent(name)}`;
@@ -21,66 +22,104 @@ const pathOf = (mesh, kind, name) => `/meshes/${mesh.id}/${kind}/${encodeURIComp
 export function showNames(context) {
   const { client, mesh } = context;
   const list = liveList((answer) => nameList(context, answer));
+  const adding = nameForm(context);
+  const about = hint("Every machine has its own DNS name. Add records for further names, or for hosts in a subnet.");
   return {
-    parts: [card(`Names in ${mesh.name}`, list.element), card("Add a name", nameForm(context))],
-    refresh: async () => list.show(await client.get(`/meshes/${mesh.id}/names`)),
+    parts: [card("DNS records", about, list.element), card("Add a record", adding.element)],
+    async refresh() {
+      adding.refresh();
+      list.show(await client.get(`/meshes/${mesh.id}/names`));
+    },
   };
 }
 
-function nameList({ client, world, mesh, changed }, { names, accepted, notes, warnings = [], older_members: older }) {
-  const rows = names.map(({ name, target, forwarded, servers = [target], site, state }) => ({
-    name,
-    target: forwarded ? `DNS server ${servers.join(", ")}` : target,
-    site,
-    here: STATES[state] ?? state,
+function nameList(context, { names, accepted, notes, warnings = [], older_members: older }) {
+  const own = context.world.ownName;
+  const rows = names.map(({ name, target, node, forwarded, servers = [target], site, state }) => ({
+    key: name,
+    name: readable(name),
+    type: forwarded ? "Split DNS" : node ? "Machine" : "Subnet host",
+    target: readable((forwarded ? servers.join(", ") : target) + (site ? ` at ${site}` : "")),
+    state: STATES[state] ?? state,
   }));
-  // The dot marks a full name: the forwarded domain `lan` is not the label `lan`.
-  const removeButton = ({ name }) =>
-    requestButton(
-      "Remove",
-      () => client.request("DELETE", pathOf(mesh, "names", `${name}.`)),
-      () => changed(`${name} was removed`),
-    );
+  const columns = ["name", "type", "target", ["state", `On ${own}`]];
   return [
-    h(
-      "p",
-      {},
-      "Every machine has its own name. Admins can give further names to members, and to machines in shared networks.",
-    ),
-    rows.length ? table(rows, ["name", "target", "site", "here"], removeButton) : hint("No names have been given."),
-    accepted.length && hint(`${world.ownName} accepts names in ${accepted.join(", ")}.`),
-    older.length && hint(`The older version of smegmesh on ${older.join(", ")} does not know these names.`),
+    rows.length
+      ? table(rows, columns, (row) => button("Remove…", () => remove(context, row), "danger"))
+      : empty("No DNS records yet."),
+    accepted.length && hint(`${own} accepts records in ${accepted.join(", ")}.`),
+    older.length && hint(`An older version of smegmesh ignores these records on ${older.join(", ")}.`),
     warnings.map(hint),
     notes.map((note) => hint(`${note.message}: ${note.hint}`)),
   ];
 }
 
-function nameForm({ client, mesh, changed }) {
-  const input = (name, placeholder, required) => h("input", { name, placeholder, required, autocomplete: "off" });
-  const fields = [
-    field("Name", input("name", "wiki", true), "A label, or a full name such as *.lab.example.org or office.lan."),
-    field("Target", input("target", "web", true), "A member, or an address in a shared network."),
-    field(
-      "The target is",
-      choice("kind", [
-        ["names", "the machine with this name"],
-        ["forwarded-domains", "the DNS server of this domain"],
-      ]),
-    ),
-    field("Second server", input("second", "", false), "Only for a DNS server. Both servers may end in :PORT."),
-    field("Site", input("site", "", false), "If several sites have that address, or the DNS server is a member."),
-    h("label", { class: "check" }, h("input", { name: "replace", type: "checkbox" }), "Replace the present target"),
-  ];
-  return form(fields, "Add", async ({ name, target, kind, second, site, replace }, element) => {
-    if (second && kind === "names") throw new Error("Only a forwarded domain can have a second server.");
-    const body = { target, site: site || null, replace: !!replace, ...(second && { second }) };
+function remove({ client, mesh, changed }, { key, name, target }) {
+  const send = async () => {
+    // The dot marks a full name: the forwarded domain `lan` is not the label `lan`.
+    await client.request("DELETE", pathOf(mesh, "names", `${key}.`));
+    close();
+    changed(`${name} was removed`);
+  };
+  open(`Remove ${name}?`, [h("p", {}, `Members will no longer resolve it through ${target}.`)], "Remove", send, true);
+}
+
+// The form has only the fields of the chosen type.
+function nameForm({ client, world, mesh, changed }) {
+  const input = (name, placeholder, required = true) =>
+    h("input", { name, placeholder, required, autocomplete: "off", autocapitalize: "none" });
+  const name = field("Name", input("name", "wiki"), "A short name, or a full one such as *.lab.example.org.");
+  const machine = h("select", { name: "target", required: true });
+  const site = (note) => field("Site (optional)", input("site", "", false), note);
+  const fieldsOf = {
+    machine: [name, field("Machine", machine)],
+    host: [
+      name,
+      field("IPv4 address", input("target", "192.168.1.20"), "An address in a shared subnet."),
+      site("Needed if several sites have this address."),
+    ],
+    split: [
+      field("Domain", input("name", "office.lan")),
+      field(
+        "DNS server",
+        input("target", "192.168.1.1"),
+        "A machine or an address in a subnet, optionally with :PORT.",
+      ),
+      field("Second server (optional)", input("second", "", false)),
+      site("The site whose addresses the server returns."),
+    ],
+  };
+  const type = choice("type", [
+    ["machine", "Name for a machine"],
+    ["host", "Name for a host in a subnet"],
+    ["split", "Split DNS: forward a domain"],
+  ]);
+  const chosen = h("div", { class: "stack" });
+  const adapt = () => chosen.replaceChildren(...fieldsOf[type.value]);
+  type.addEventListener("change", adapt);
+  adapt();
+  const replace = h("input", { name: "replace", type: "checkbox" });
+  const fields = [field("Type", type), chosen, h("label", { class: "check" }, replace, "Replace an existing record")];
+  const element = form(fields, "Add", async ({ name, target, second, site }) => {
+    const body = { target, site: site || null, replace: replace.checked, ...(second && { second }) };
+    const kind = type.value === "split" ? "forwarded-domains" : "names";
     const added = await client.request("PUT", pathOf(mesh, kind, name), body);
     const sentences = [
-      `${added.name} was added`,
-      added.domain && `Each host has to accept ${added.domain}`,
+      `${readable(added.name)} was added`,
+      added.domain && `Each machine must accept ${added.domain}`,
       ...(added.warnings ?? []).map((warning) => `Warning: ${warning}`),
     ];
     element.reset();
+    adapt();
     changed(sentences.filter(Boolean).join(". "));
   });
+  const refresh = () => {
+    const members = world.members.filter((node) => node.rows.has(mesh.id));
+    const options = members.map((node) => [node.id, readable(node.name)]);
+    setOptions(machine, [
+      ["", "Choose a machine"],
+      ...options.sort((one, other) => collator.compare(one[1], other[1])),
+    ]);
+  };
+  return { element, refresh };
 }

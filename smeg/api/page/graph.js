@@ -73,7 +73,7 @@ export class Graph {
     const [right, bottom] = [2, 3].map((side) => Math.max(...edges.map((edge) => edge[side])));
     const width = this.canvas.clientWidth - 48;
     const height = this.canvas.clientHeight - 28;
-    const scale = Math.min(1.5, width / (right - left), height / (bottom - top));
+    const scale = Math.min(1.9, width / (right - left), height / (bottom - top));
     this.camera = { x: (left + right) / 2, y: (top + bottom) / 2, scale: Math.max(scale, 0.02) };
     this.movedByUser = false;
     this.draw();

@@ -1,30 +1,32 @@
-// The tab "History": what this node has noticed lately, and the changes that admins and members have signed.
+// The tab "History": the changes that admins and members have signed, and the recent events on this node.
 
-import { showEvents } from "./detail.js";
-import { table } from "./lookups.js";
-import { readable } from "./names.js";
-import { card, hint, liveList } from "./panel.js";
+import { card, empty, hint, liveList } from "./panel.js";
+import { changeSentence } from "./sentences.js";
+import { entry, eventEntries } from "./timeline.js";
 import { count, h } from "./words.js";
 
-const SHOWN = 100; // the most entries in the table
-const SHORT = 12; // characters of an id that are shown if there is no name
+const SHOWN = 100; // the most entries in each list
 const MAX_AGE = 60_000; // milliseconds after which the entries are fetched again, even if there was no event
 
 export function showHistory({ client, world, mesh, choose }) {
-  const events = h("ol", { id: "events" });
-  const search = h("input", { type: "search", placeholder: "Find a change", "aria-label": "Find a change" });
+  const events = h("ol", { id: "events", class: "timeline" });
+  const search = h("input", { type: "search", placeholder: "Search changes", "aria-label": "Search changes" });
   const list = liveList(entryList);
   let history = { entries: [], missing: 0 };
   let fetched = { at: -MAX_AGE, newest: null };
   const showEntries = () => list.show([history.missing, matching(history.entries, search.value)]);
   search.addEventListener("input", showEntries);
   return {
-    parts: [card(`Changes in ${mesh.name}`, search, list.element), card(`What ${world.ownName} has noticed`, events)],
+    parts: [
+      card("Audit log", hint(`The signed changes in ${mesh.name}.`), search, list.element),
+      card("Recent events", hint(`What ${world.ownName} has seen since its daemon started.`), events),
+    ],
     async refresh() {
       const newest = world.events[0];
       // The history of a large mesh is long, and every signature in it is checked.
       if (newest === fetched.newest && performance.now() - fetched.at < MAX_AGE) return;
-      showEvents(events, world.events, choose);
+      const items = eventEntries(world, world.events.slice(0, SHOWN), choose);
+      events.replaceChildren(...(items.length ? items : [h("li", {}, hint("No events yet."))]));
       history = await client.get(`/meshes/${mesh.id}/history`);
       fetched = { at: performance.now(), newest };
       showEntries();
@@ -32,23 +34,23 @@ export function showHistory({ client, world, mesh, choose }) {
   };
 }
 
-// The entries that contain the text, newest first.
+// The entries that contain the text, newest first. Ids are not shown, but they are found.
 function matching(entries, text) {
-  const rows = entries.map(({ at, what, name, id, by, signer, detail }) => ({
-    time: at || null,
-    what,
-    who: readable(name) || id.slice(0, SHORT),
-    signed_by: readable(by) || signer.slice(0, SHORT),
-    detail,
-  }));
-  const found = rows.filter((row) => Object.values(row).join("\n").toLowerCase().includes(text.trim().toLowerCase()));
-  return found.reverse().sort((one, other) => other.time - one.time);
+  const rows = entries.map((row) => ({ ...row, sentence: changeSentence(row) }));
+  const words = ({ what, id, signer, sentence: { parts, detail } }) =>
+    [parts.map((part) => part.name ?? part).join(""), detail, what, id, signer].join("\n").toLowerCase();
+  const found = rows.filter((row) => words(row).includes(text.trim().toLowerCase()));
+  return found.reverse().sort((one, other) => other.at - one.at);
 }
 
 const entryList = ([missing, rows]) => [
-  missing && h("p", { class: "wrong" }, `An admin has listed entries that this node lacks: ${count(missing)}`),
+  missing && h("p", { class: "wrong" }, `Entries that an admin has listed are missing here: ${count(missing)}`),
   rows.length
-    ? table(rows.slice(0, SHOWN), ["time", "what", "who", "signed_by", "detail"])
-    : hint("No change matches."),
+    ? h(
+        "ol",
+        { class: "timeline" },
+        rows.slice(0, SHOWN).map((row) => entry(row.at, row.sentence)),
+      )
+    : empty("No change matches."),
   rows.length > SHOWN && hint(`These are the latest ${SHOWN} of ${count(rows.length)} changes. Search for older ones.`),
 ];

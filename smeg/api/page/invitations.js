@@ -2,24 +2,24 @@
 
 import { choice, meshField, field, open, requestButton, secret } from "./dialog.js";
 import { table } from "./lookups.js";
-import { hint } from "./panel.js";
+import { empty } from "./panel.js";
 import { commands, h, splitWords } from "./words.js";
 
 export function invite(client, meshes, first, phone) {
   const fields = [
     meshes.length > 1 ? meshField(meshes, first) : null,
-    h("p", {}, "The new machine joins by a short code, which you can read out or copy."),
+    h("p", {}, "You get a command with a one-time code. Run it on the new machine."),
     h(
       "details",
       {},
-      h("summary", {}, "Several machines, or other rights"),
+      h("summary", {}, "Several machines, tags and permissions"),
       field(
-        "How",
+        "Type",
         choice("uses", [
-          ["", "a code, for one machine within ten minutes"],
-          ["1", "a token, for one machine within a day"],
-          ["10", "a token, for ten machines within a day"],
-          ["1000", "a token, for a thousand machines within a day"],
+          ["", "Code: 1 machine, valid for 10 minutes"],
+          ["1", "Token: 1 machine, valid for 1 day"],
+          ["10", "Token: 10 machines, valid for 1 day"],
+          ["1000", "Token: 1,000 machines, valid for 1 day"],
         ]),
       ),
       field(
@@ -32,17 +32,12 @@ export function invite(client, meshes, first, phone) {
       field(
         "Tags",
         h("input", { name: "tags", placeholder: "server …", autocomplete: "off" }),
-        "Rules name members by these.",
+        "Access rules can refer to tags.",
       ),
-      field("Routes that it may advertise", h("input", { name: "prefixes", placeholder: "2001:db8:1::/48 …" })),
-      h(
-        "label",
-        { class: "check" },
-        h("input", { name: "exit", type: "checkbox" }),
-        "It may be an exit to the internet",
-      ),
+      field("Subnets that it may share", h("input", { name: "prefixes", placeholder: "192.168.1.0/24 …" })),
+      h("label", { class: "check" }, h("input", { name: "exit", type: "checkbox" }), "Allow it to be an exit node"),
     ),
-    h("button", { class: "plain", type: "button", onclick: phone }, "Is it a phone?"),
+    h("button", { class: "plain link", type: "button", onclick: phone }, "Add a phone instead"),
   ];
   open("Invite a machine", fields, "Invite", async ({ mesh = first, uses, role, exit, prefixes, tags }) => {
     const rights = { role, exit: exit === "on", prefixes: splitWords(prefixes), tags: splitWords(tags) };
@@ -63,11 +58,11 @@ function showCode({ command, seconds, note }) {
   const until = new Date(Date.now() + 1000 * seconds).toLocaleTimeString("en-GB", { timeStyle: "short" });
   const state = h("p", { class: "waiting", role: "status" }, "Waiting for the machine …");
   secret(
-    "Type this on the new machine",
+    "Run this on the new machine",
     "Command",
     command,
     null,
-    [`It works once, until ${until}. smegmesh has to be installed there.`],
+    [`It works once, until ${until}. Install smegmesh there first.`],
     [state, note ? h("p", { class: "hint" }, commands(note)) : null],
   );
   const joined = ({ detail }) => {
@@ -85,13 +80,10 @@ function showCode({ command, seconds, note }) {
 export function tokenList(client, mesh, { tokens: rows }, changed) {
   const cancel = (row) =>
     requestButton(
-      "Cancel it",
+      "Cancel token",
       () => client.request("DELETE", `/meshes/${mesh.id}/tokens/${row.id}`),
-      () => changed("Nobody can join with this token any more"),
+      () => changed("The token was cancelled"),
       "danger",
     );
-  return [
-    h("p", {}, "Machines can still join with these. This machine knows the tokens that it created, and all used ones."),
-    rows.length ? table(rows, ["id", "expires", "uses", "used_by"], cancel) : hint("There are none."),
-  ];
+  return [rows.length ? table(rows, [["id", "ID"], "expires", "uses", "used_by"], cancel) : empty("No join tokens.")];
 }

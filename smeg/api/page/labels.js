@@ -65,8 +65,9 @@ function writeBeside(graph, occupied, text, at, distance, colour, always) {
     [distance + half + 1, 4],
     [-distance - half - 1, 4],
   ];
-  const free = points.find(([x, y]) =>
-    isFree(occupied, [at.x + x - half, at.y + y - 11, at.x + x + half, at.y + y + 3]),
+  const isInside = (x) => x - half >= 0 && x + half <= graph.canvas.clientWidth;
+  const free = points.find(
+    ([x, y]) => isInside(at.x + x) && isFree(occupied, [at.x + x - half, at.y + y - 11, at.x + x + half, at.y + y + 3]),
   );
   if (!free && !always) return;
   const [x, y] = free ?? points[0];

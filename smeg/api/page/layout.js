@@ -127,7 +127,11 @@ function placeBridges(hubs, positions) {
     }
   }
   const occupied = hubs.map(({ x, y, radius }) => ({ x, y, radius }));
-  const byMeshes = Map.groupBy(hubsOf, ([, found]) => found.map((hub) => hub.id).join(" "));
+  const byMeshes = new Map();
+  for (const [id, found] of hubsOf) {
+    const key = found.map((hub) => hub.id).join(" ");
+    byMeshes.set(key, [...(byMeshes.get(key) ?? []), [id, found]]);
+  }
   for (const group of byMeshes.values()) {
     const found = group[0][1];
     const [one, other] = [found[0], found[found.length - 1]];

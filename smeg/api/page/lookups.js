@@ -1,29 +1,29 @@
-// The form "Look up", for rarely needed operations. It shows any answer of the API as tables and fields.
+// The form "Diagnostics", for rarely needed operations. It shows any answer of the API as tables and fields.
 
 import { choice, field, form } from "./dialog.js";
-import { h } from "./words.js";
+import { capitalized, dateAndTime, h } from "./words.js";
 
 const HIDDEN = new Set(["mesh", "digest", "node", "signer", "public_key", "run", "id"]);
 const encode = encodeURIComponent;
 
 // Each question has a title, a function that returns its path, and the label of its input field if it has one.
 const QUESTIONS = {
-  doctor: ["Does this machine have a problem?", () => "/doctor"],
-  routes: ["Routes into other meshes, and exits", (mesh) => `/routes?mesh=${mesh}`],
-  converge: ["Do the others have the latest changes?", (mesh) => `/meshes/${mesh}/convergence?wait=3`],
-  why: ["How does a packet get to an address?", (mesh, input) => `/why?destination=${encode(input)}`, "Name or address"],
+  doctor: ["Check this machine (doctor)", () => "/doctor"],
+  routes: ["Routing table", (mesh) => `/routes?mesh=${mesh}`],
+  converge: ["Check that all members are in sync", (mesh) => `/meshes/${mesh}/convergence?wait=3`],
+  why: ["Trace the path to an address", (mesh, input) => `/why?destination=${encode(input)}`, "Name or address"],
   allowed: [
-    "Do the rules allow a connection?",
+    "Test a connection against the access rules",
     (mesh, input) => {
       const [source, destination, port = ""] = input.split(/[\s,]+/).map(encode);
-      if (!destination) throw new Error("Name two members: the one that connects, and the one that it connects to.");
+      if (!destination) throw new Error("Enter a source and a destination.");
       return `/allowed?source=${source}&destination=${destination}&port=${port}`;
     },
-    "From, to and port, such as: laptop web-1 443",
+    "Source, destination and port, such as: laptop web-1 443",
   ],
-  plan: ["The interface, and pending changes", (mesh) => `/meshes/${mesh}/plan`],
+  plan: ["WireGuard interface and pending changes", (mesh) => `/meshes/${mesh}/plan`],
   without: [
-    "What would change without a member?",
+    "Preview the removal of a member",
     (mesh, input) => `/meshes/${mesh}/plan?without=${encode(input)}`,
     "Member",
   ],
@@ -32,10 +32,10 @@ const QUESTIONS = {
     (mesh, input) => `/meshes/${mesh}/query?expression=${encode(input)}`,
     "JMESPath expression",
   ],
-  export: ["This node as a file for wg-quick", (mesh) => `/meshes/${mesh}/wg-quick`],
-  configuration: ["A configuration file with every key", () => "/configuration"],
+  export: ["Export this machine for wg-quick", (mesh) => `/meshes/${mesh}/wg-quick`],
+  configuration: ["Configuration template", () => "/configuration"],
   check: ["Check a configuration file", null, "Configuration file"],
-  metrics: ["Metrics for Prometheus", () => "/metrics"],
+  metrics: ["Prometheus metrics", () => "/metrics"],
 };
 
 export function lookUpForm(client, mesh) {
@@ -52,7 +52,7 @@ export function lookUpForm(client, mesh) {
   };
   pick.addEventListener("change", adapt);
   adapt();
-  return form([field("Question", pick), inputField, result], "Look up", async ({ question, input }) => {
+  return form([field("Tool", pick), inputField, result], "Run", async ({ question, input }) => {
     const path = QUESTIONS[question][1];
     const answer = path
       ? await client.get(path(mesh, input.trim()))
@@ -78,44 +78,36 @@ function render(value) {
   ].filter(Boolean);
 }
 
-// `action` makes the last cell of a row.
-export function table(rows, columns = null, action = null) {
-  const names =
-    columns ??
-    [...new Set(rows.flatMap(Object.keys))].filter(
-      (name) => !HIDDEN.has(name) && rows.some((row) => cell(name, row[name])),
-    );
-  return h(
-    "div",
-    { class: "scrolled" },
-    h(
-      "table",
-      {},
-      h(
-        "tr",
-        {},
-        names.map((name) => h("th", {}, heading(name))),
-        action ? h("th", {}) : null,
-      ),
-      rows.map((row) =>
-        h(
-          "tr",
-          {},
-          names.map((name) => h("td", { "data-heading": heading(name) }, cell(name, row[name]) || null)),
-          action ? h("td", { class: "action" }, action(row)) : null,
-        ),
-      ),
-    ),
+// A column is the name of a field, or a pair of that and a heading. `action` makes the last cell of a row.
+export function table(rows, columns = filledColumns(rows), action = null) {
+  const pairs = columns.map((column) => (Array.isArray(column) ? column : [column, heading(column)]));
+  const head = h(
+    "tr",
+    {},
+    pairs.map(([, title]) => h("th", {}, title)),
+    action ? h("th", {}) : null,
   );
+  const line = (row) =>
+    h(
+      "tr",
+      {},
+      pairs.map(([name, title]) => h("td", { "data-heading": title }, cell(name, row[name]) || null)),
+      action ? h("td", { class: "action" }, action(row)) : null,
+    );
+  return h("div", { class: "scrolled" }, h("table", {}, head, rows.map(line)));
 }
 
-const heading = (name) => name.replaceAll("_", " ");
+const filledColumns = (rows) =>
+  [...new Set(rows.flatMap(Object.keys))].filter(
+    (name) => !HIDDEN.has(name) && rows.some((row) => cell(name, row[name])),
+  );
+
+const heading = (name) => capitalized(name.replaceAll("_", " "));
 const TIMES = new Set(["at", "since", "expires", "made", "listed", "time"]);
 
 function cell(name, value) {
   if (value === null || value === undefined || value === "") return "";
-  if (TIMES.has(name) && value > 1e9)
-    return new Date(value * 1000).toLocaleString("en-GB", { dateStyle: "short", timeStyle: "short" });
+  if (TIMES.has(name) && value > 1e9) return dateAndTime(value);
   if (typeof value === "boolean") return value ? "yes" : "no";
   if (Array.isArray(value)) return value.map((one) => cell("", one)).join(", ");
   return typeof value === "object" ? (value.name ?? JSON.stringify(value)) : String(value);

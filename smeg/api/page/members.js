@@ -58,24 +58,24 @@ export function evict(client, world, node, changed) {
     h(
       "p",
       {},
-      `${node.name} loses its connection to all members within seconds, and can never come back with its present keys. You cannot undo this.`,
+      `${node.name} loses its connection to all members within seconds, and cannot rejoin with its current keys. You cannot undo this.`,
     ),
     meshes.length > 1 ? meshField(meshes) : null,
-    field("Reason (every member can read it)", h("input", { name: "reason", maxlength: 200, placeholder: "lost" })),
+    field("Reason (visible to all members)", h("input", { name: "reason", maxlength: 200, placeholder: "lost" })),
     h(
       "label",
       { class: "check" },
       h("input", { name: "guests", type: "checkbox" }),
-      "Evict the members that it admitted, too",
+      "Also evict the members that it admitted",
     ),
-    field(`Type ${node.name}`, h("input", { name: "name", required: true, autocomplete: "off" })),
+    field(`Type ${node.name} to confirm`, h("input", { name: "name", required: true, autocomplete: "off" })),
   ];
   open(
     `Evict ${node.name}?`,
     fields,
     "Evict",
     async ({ mesh = meshes[0].id, name, reason, guests }, form) => {
-      if (name !== node.name) throw Object.assign(new Error("This is not its name."), { hint: `type ${node.name}` });
+      if (name !== node.name) throw Object.assign(new Error("The name does not match."), { hint: `type ${node.name}` });
       await warnOfLosses(client, form, "Evict", mesh, node.id);
       const body = { node: node.id, reason, with_guests: guests === "on" };
       const { tunnels } = await client.request("POST", `/meshes/${mesh}/evictions`, body);
@@ -87,7 +87,7 @@ export function evict(client, world, node, changed) {
   );
 }
 
-// Reports when all members that are alive have removed their tunnels, or which ones have not after ten seconds.
+// Reports when all online members have removed their tunnels, or which ones have not after ten seconds.
 async function followEviction(client, mesh, name, tunnels, changed) {
   let waiting = [];
   for (let attempt = 0; attempt < 10; attempt++) {
@@ -97,7 +97,7 @@ async function followEviction(client, mesh, name, tunnels, changed) {
     if (!waiting.length) {
       const unreached = answers[0].unreached.map((member) => member.name).join(", ");
       const later = unreached && `. Not reached yet: ${unreached}`;
-      return changed(`Every member in reach has removed its tunnel to ${name}${later}`);
+      return changed(`Every reachable member has removed its tunnel to ${name}${later}`);
     }
     await sleep(1000);
   }
@@ -112,13 +112,12 @@ export function adminList(client, world, mesh, { admins, root }, changed) {
     admins.length > 1 ? button("Remove…", () => removeAdmin(client, mesh, row, changed), "danger") : null;
   const buttons = [
     button("Add an admin…", () => makeAdmin(client, world, [mesh], changed, null, admins)),
-    admins.length > 1 && button("Delete the root key…", () => forgetRoot(client, world, mesh, changed)),
+    admins.length > 1 && button("Delete the root key…", () => forgetRoot(client, world, mesh, changed), "danger"),
   ];
   const noRootKey =
     `The root key, which appoints admins, is not on ${world.ownName}. ` +
     "Change admins where the mesh was created, or first run `smeg-cli root use FILE` on this machine.";
   return [
-    h("p", {}, "Admins can invite and evict. A mesh should have two, in case one is lost."),
     table(admins, ["name", "since", "expires"], remove),
     root ? h("p", { class: "beside" }, buttons) : hint(noRootKey),
   ];
@@ -131,7 +130,7 @@ export function makeAdmin(client, world, meshes, changed, chosen, admins = []) {
   const candidates = world.members.filter(isCandidate).map((node) => [node.id, node.name]);
   if (!candidates.length) return open("Add an admin", [hint("All members are admins.")], null);
   const fields = [
-    h("p", {}, "An admin can invite and evict, and change rules, names and rights."),
+    h("p", {}, "An admin can invite and evict, and change access rules, DNS records and permissions."),
     meshes.length > 1 ? meshField(meshes) : null,
     field("New admin", choice("node", candidates)),
   ];
@@ -152,10 +151,10 @@ function removeAdmin(client, mesh, row, changed) {
   ]);
   const fields = [
     h("p", {}, `${name} stays a member, but can no longer invite and evict.`),
-    field("Also undo what it did in", undo),
+    field("Also undo its changes of", undo),
   ];
   open(
-    `Take the rights of an admin from ${name}?`,
+    `Remove ${name} as an admin?`,
     fields,
     "Remove",
     async (values) => {
@@ -177,16 +176,16 @@ function forgetRoot(client, world, mesh, changed) {
       h(
         "p",
         {},
-        "First save it in a file with ",
+        "Back it up first with ",
         h("code", {}, `smeg-cli root export ${mesh.name} FILE`),
-        ", and keep that away from this machine.",
+        ", and store the file elsewhere.",
       ),
     ],
     "Delete",
     async () => {
       await client.request("DELETE", `/meshes/${mesh.id}/root-key`);
       close();
-      changed(`The root key of ${mesh.name} is not on ${world.ownName} any more`);
+      changed(`The root key of ${mesh.name} was deleted from ${world.ownName}`);
     },
     true,
   );

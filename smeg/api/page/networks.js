@@ -1,4 +1,4 @@
-// The tab "Networks and exits".
+// The tab "Routes": subnet routers and exit nodes.
 
 import { exitCards } from "./exits.js";
 import { shareCards } from "./shares.js";

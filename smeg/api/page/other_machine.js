@@ -1,6 +1,6 @@
-// The page changes only the machine that serves it. For another machine it gives the right, and shows the command.
+// The web UI changes only the machine that serves it. For another one it grants the permission, and shows the command.
 
-import { choice, field, secret } from "./dialog.js";
+import { choice, field, secret, setOptions } from "./dialog.js";
 import { readable } from "./names.js";
 import { collator } from "./words.js";
 
@@ -8,16 +8,16 @@ const quoted = (word) => (/^[\p{L}\p{N}./:_-]+$/u.test(word) ? word : `'${word.r
 
 export function showCommand(name, words, explanation) {
   const command = ["sudo", "smeg-cli", ...words].map(quoted).join(" ");
-  secret(`Type this on ${name}`, "Command", command, null, explanation);
+  secret(`Run this on ${name}`, "Command", command, null, explanation);
 }
 
-// Gives a member the rights that it lacks, {exit} or {prefixes}, and shows the command that uses them.
+// Grants a member the permissions that it lacks, {exit} or {prefixes}, and shows the command that uses them.
 export async function allowAndShowCommand(client, row, { exit = false, prefixes = [] }, what, words) {
   const allowed = row.rights?.prefixes ?? [];
   const missing = allowed.includes("::/0") ? [] : prefixes.filter((prefix) => !allowed.includes(prefix));
   if (missing.length || (exit && !row.rights?.exit))
     await client.request("POST", `/meshes/${row.mesh}/grants`, { node: row.node, exit, prefixes: missing });
-  showCommand(row.name, words, `${row.name} may ${what}, and begins when you run this command there.`);
+  showCommand(row.name, words, `${row.name} now has permission to ${what}. Run this command there to start.`);
 }
 
 // A field in which the user chooses a member. `other()` returns its row, or null for this machine. `onchange` gets the
@@ -26,19 +26,13 @@ export function machineField(world, label, onchange) {
   const select = choice("machine", []);
   const keyOf = (row) => `${row.mesh} ${row.node}`;
   let rows = [];
-  let listed = null;
   const other = () => rows.find((row) => keyOf(row) === select.value) ?? null;
   const refresh = () => {
     rows = world.members.filter((node) => !node.marks.has("self")).flatMap((node) => [...node.rows.values()]);
     rows.sort((one, next) => collator.compare(one.name, next.name));
     const inMesh = (row) => (world.meshes.length > 1 ? ` in ${world.meshName(row.mesh)}` : "");
     const others = rows.map((row) => [keyOf(row), readable(row.name) + inMesh(row)]);
-    const options = [["", `${world.ownName} (this machine)`], ...others];
-    if (JSON.stringify(options) === listed) return;
-    listed = JSON.stringify(options);
-    const chosen = other() ? select.value : "";
-    select.replaceChildren(...choice("machine", options).children);
-    select.value = chosen;
+    setOptions(select, [["", `${world.ownName} (this machine)`], ...others]);
     onchange(other());
   };
   select.addEventListener("change", () => onchange(other()));

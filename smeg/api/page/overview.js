@@ -1,7 +1,7 @@
 // An overview of the meshes, shown beside the map while no node is chosen: the states of members, the leader and services.
 
 import { STATES } from "./signs.js";
-import { collator, count, h, plural } from "./words.js";
+import { collator, count, h, plural, statusWords } from "./words.js";
 
 const SERVICES = 12;
 
@@ -15,9 +15,7 @@ export function showOverview(container, world, only, { choose }) {
     h(
       "p",
       { class: "hint" },
-      meshes.length
-        ? "Click a node on the map. Shift-click a second one to see the path between them."
-        : "",
+      meshes.length ? "Click a node on the map. Shift-click a second one to see the path between them." : "",
     ),
   );
 }
@@ -27,10 +25,11 @@ function card(world, mesh, choose) {
   const tally = Object.keys(STATES).map((state) => [state, rows.filter((row) => row.status === state).length]);
   const clients = rows.filter((row) => row.role === "client").length;
   const leader = world.nodes.get(mesh.leader);
+  const own = rows.find((row) => row.self);
   const fields = [
     ["Members", `${plural(rows.length - clients, "peer")}, ${plural(clients, "client")}`],
     ["Leader", leader ? link(leader, choose) : "none"],
-    ["This machine", mesh.address, "mono"],
+    ["This machine", own?.dnsName || own?.ipv4 || mesh.address],
     ["Interface", `${mesh.interface} (${mesh.backend})`],
     ["State", mesh.state],
   ];
@@ -42,10 +41,7 @@ function card(world, mesh, choose) {
     h(
       "dl",
       {},
-      fields.flatMap(([name, value, kind]) => [
-        h("dt", { class: kind }, name),
-        h("dd", { class: kind }, h("div", {}, value)),
-      ]),
+      fields.flatMap(([name, value]) => [h("dt", {}, name), h("dd", {}, value)]),
     ),
   );
 }
@@ -55,11 +51,13 @@ function bar(tally, all) {
   const parts = tally
     .filter(([, number]) => number)
     .map(([state, number]) => {
-      const part = h("span", { class: state, title: `${count(number)} ${state}` });
+      const part = h("span", { class: state, title: `${count(number)} ${statusWords({ status: state })}` });
       part.style.flexGrow = number / all;
       return part;
     });
-  const words = tally.filter(([, number]) => number).map(([state, number]) => `${count(number)} ${state}`);
+  const words = tally
+    .filter(([, number]) => number)
+    .map(([state, number]) => `${count(number)} ${statusWords({ status: state })}`);
   return h("div", {}, h("div", { class: "bar", "aria-hidden": "true" }, parts), h("small", {}, words.join(", ")));
 }
 
@@ -81,7 +79,7 @@ function services(world, meshes, choose) {
       found
         .slice(0, SERVICES)
         .map(({ node, service }) =>
-          h("li", {}, h("b", {}, service.name), ` ${service.protocol}/${service.port} `, link(node, choose)),
+          h("li", {}, h("b", {}, service.name), ` ${service.port}/${service.protocol} `, link(node, choose)),
         ),
       more,
     ),

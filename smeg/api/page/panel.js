@@ -1,12 +1,14 @@
 // The parts that the tabs with lists and forms share.
 //
 // A tab's function gets {client, world, mesh, changed, choose, signOut}, and returns a panel: {parts, refresh}. `parts`
-// are its elements. The page calls `refresh` at once and after each of its own refreshes, and shows what that throws.
+// are its elements. app.js calls `refresh` at once and after each of its own refreshes, and shows what that throws.
 
 import { errorBox } from "./dialog.js";
 import { commands, h } from "./words.js";
 
 export const hint = (text) => h("p", { class: "hint" }, commands(text));
+
+export const empty = (text) => h("p", { class: "none" }, text);
 
 export const button = (text, onclick, kind = null) => h("button", { type: "button", class: kind, onclick }, text);
 

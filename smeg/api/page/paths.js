@@ -6,10 +6,14 @@ import { h } from "./words.js";
 
 // Returns the ids of the nodes on the path, or null if there is none, and the elements that describe it.
 export async function describePath(client, world, from, to) {
-  const { ids, summary, steps = [], attempts = [] } =
-    from === world.self?.id
-      ? await traced(client, world, from, to)
-      : { ids: pathBetween(world, from, to), summary: "worked out from the members that this node knows" };
+  const {
+    ids,
+    summary,
+    steps = [],
+    attempts = [],
+  } = from === world.self?.id
+    ? await traced(client, world, from, to)
+    : { ids: pathBetween(world, from, to), summary: "Estimated from the member list" };
   const names = (ids ?? [from, to]).map((id) => world.nodes.get(id)?.name ?? "?");
   const items = steps.map((step) => h("li", {}, h("b", {}, step.to), h("small", {}, step.rule)));
   const parts = [
@@ -26,7 +30,7 @@ async function traced(client, world, from, to) {
   const { reached, problem, steps, endpoints } = await client.get(`/why?destination=${encodeURIComponent(address)}`);
   if (!reached) return { ids: null, summary: problem, steps, attempts: endpoints };
   const between = steps.slice(0, -1).flatMap((step) => world.members.find((node) => node.name === step.to)?.id ?? []);
-  return { ids: [from, ...between, to], summary: "from the interfaces of this node", steps };
+  return { ids: [from, ...between, to], summary: "From the routes of this machine", steps };
 }
 
 // The path with the fewest tunnels. Peers of a mesh reach each other, and clients and phones the peers in their `via`.

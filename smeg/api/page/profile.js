@@ -14,7 +14,9 @@ export function rename(client, world, node, changed) {
   const isOwn = node.marks.has("self");
   const present = readable(node.name);
   const input = h("input", { name: "name", value: present, required: true, maxlength: 63, autocomplete: "off" });
-  const fields = [field("New name", input, "The addresses and the rights stay, and the old name stops working.")];
+  const fields = [
+    field("New name", input, "IP addresses and permissions stay the same. The old DNS name stops working."),
+  ];
   open(`Rename ${present}`, fields, isOwn ? "Rename" : "Show the command", async ({ name }) => {
     if (!isOwn) return showCommand(present, ["rename", name.trim()], `Only ${present} itself can change its name.`);
     const renamed = await client.request("PUT", "/name", { name });
@@ -42,7 +44,7 @@ export function editAlias(client, world, node, changed) {
       if (value !== (before[name] ?? "")) await client.request("PUT", `/meshes/${mesh}/${name}`, { [name]: value });
     }
     close();
-    changed("Saved; the other members know within a second");
+    changed("Saved");
   });
 }
 
@@ -70,7 +72,11 @@ export function editServices(client, world, node, changed) {
         ["udp", "udp"],
       ]),
     ),
-    field("Attributes (optional)", h("input", { name: "text", placeholder: "path=/" }), "Words with KEY=VALUE."),
+    field(
+      "Attributes (optional)",
+      h("input", { name: "text", placeholder: "path=/" }),
+      "KEY=VALUE pairs, separated by spaces.",
+    ),
   ];
   open(`Services on ${node.name}`, fields, "Announce", async ({ mesh = meshes[0].id, name, port, protocol, text }) => {
     const body = { port: Number(port), protocol, text: text.split(/\s+/).filter(Boolean) };
@@ -83,22 +89,26 @@ export function editServices(client, world, node, changed) {
 export function rotateKey(client, world, node, changed) {
   const meshes = world.meshesOf(node);
   const fields = [
-    h("p", {}, `The address is derived from the key, so ${node.name} gets a new one. Names resolve to it.`),
+    h(
+      "p",
+      {},
+      `The IPv6 address is derived from the key, so ${node.name} gets a new one. Its DNS name stays the same.`,
+    ),
     meshes.length > 1 ? meshField(meshes) : null,
     field(
       "The old address",
       choice("overlap", [
         ["86400", "works for another day"],
         ["3600", "works for another hour"],
-        ["0", "ends at once"],
-        ["", "of the last change ends now; keep the current key"],
+        ["0", "stops working now"],
+        ["", "of the last rotation stops working now (no new key)"],
       ]),
     ),
   ];
-  open(`Replace the WireGuard key of ${node.name}?`, fields, "Replace", async ({ mesh = meshes[0].id, overlap }) => {
+  open(`Rotate the WireGuard key of ${node.name}?`, fields, "Rotate", async ({ mesh = meshes[0].id, overlap }) => {
     const body = overlap === "" ? { end_old: true } : { overlap: Number(overlap) };
     const { address, signer } = await client.request("POST", `/meshes/${mesh}/keys`, body);
     close();
-    changed(`${node.name} is at ${address} as soon as ${signer} has signed it`);
+    changed(`${node.name} gets the address ${address} as soon as ${signer} has signed the key`);
   });
 }

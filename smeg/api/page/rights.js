@@ -1,19 +1,19 @@
-// The dialog that shows the rights and the tags of a member, and gives it more or takes them back.
+// The dialog that shows the permissions and the tags of a member, and grants or revokes them.
 
 import { choice, close, field, meshField, open } from "./dialog.js";
 import { comparable, readable } from "./names.js";
 import { h, splitWords } from "./words.js";
 
 const TAG_NOTES = {
-  grants: "All tags that it shall have. Rules name members by these.",
-  revocations: "The tags to take away. It keeps the others.",
+  grants: "All of its tags. Access rules can refer to them.",
+  revocations: "The tags to remove. It keeps the others.",
 };
 
 const tagWords = (name, tags) => `${name} has ${tags.length ? `the tags ${readable(tags.join(", "))}` : "no tags"}`;
 
 function rightWords(name, { role, prefixes, exit }) {
-  const routes = prefixes.includes("::/0") ? "any route" : prefixes.join(", ") || "no routes";
-  return `${name} may be a ${role}, may advertise ${routes}, and ${exit ? "can" : "cannot"} be an exit`;
+  const routes = prefixes.includes("::/0") ? "any subnet" : prefixes.join(", ") || "no subnets";
+  return `${name} may be a ${role}, may share ${routes}, and ${exit ? "may" : "may not"} be an exit node`;
 }
 
 const lowered = (tag) => readable(tag.toLowerCase());
@@ -25,13 +25,13 @@ export function rights(client, world, node, changed) {
   const chosenMesh = () => pick?.querySelector("select").value ?? meshes[0].id;
   const present = h("p", { class: "hint" });
   const how = choice("how", [
-    ["grants", "allow this"],
-    ["revocations", "take this back"],
+    ["grants", "Grant"],
+    ["revocations", "Revoke"],
   ]);
   const tagged = h("input", { name: "tags", placeholder: "server …", autocomplete: "off" });
   const tagField = field("Tags", tagged, TAG_NOTES.grants);
   const role = choice("role", [
-    ["", "as it is"],
+    ["", "unchanged"],
     ["peer", "may be a peer"],
     ["client", "can only be a client"],
   ]);
@@ -42,7 +42,7 @@ export function rights(client, world, node, changed) {
     const row = node.rows.get(chosenMesh());
     if (!keepsTyped) shown = row.tags ?? [];
     const sentences = [tagWords(node.name, shown), ...(row.rights ? [rightWords("It", row.rights)] : [])];
-    present.textContent = `Now ${sentences.join(". ")}.`;
+    present.textContent = `${sentences.join(". ")}.`;
     const isTyped = keepsTyped && tagged.value !== filled;
     filled = how.value === "grants" ? readable(shown.join(" ")) : "";
     if (!isTyped) tagged.value = filled;
@@ -55,20 +55,20 @@ export function rights(client, world, node, changed) {
   const fields = [
     pick,
     present,
-    field("What to do", how),
+    field("Action", how),
     tagField,
-    h("label", { class: "check" }, h("input", { name: "exit", type: "checkbox" }), "Be an exit to the internet"),
-    field("Advertise these routes", h("input", { name: "prefixes", placeholder: "2001:db8:1::/48 …" })),
+    h("label", { class: "check" }, h("input", { name: "exit", type: "checkbox" }), "Permission to be an exit node"),
+    field("Subnets that it may share", h("input", { name: "prefixes", placeholder: "192.168.1.0/24 …" })),
     field("Role", role),
   ];
-  open(`Tags and rights of ${node.name}`, fields, "Change", async (values) => {
+  open(`Tags and permissions of ${node.name}`, fields, "Save", async (values) => {
     const change = (operation, body) =>
       client.request("POST", `/meshes/${chosenMesh()}/${operation}`, { node: node.id, ...body });
     const typed = splitWords(values.tags);
     const [added, removed] = values.how === "grants" ? [missingIn(typed, shown), missingIn(shown, typed)] : [[], typed];
     const others = { exit: values.exit === "on", prefixes: splitWords(values.prefixes) };
     const hasOthers = others.exit || others.prefixes.length || values.role;
-    if (!hasOthers && !added.length && !removed.length) throw new Error("Nothing is changed yet.");
+    if (!hasOthers && !added.length && !removed.length) throw new Error("You have not changed anything.");
     let tags = null;
     if (added.length) ({ tags } = await change("grants", { tags: added }));
     if (removed.length) ({ tags } = await change("revocations", { tags: removed }));

@@ -1,25 +1,27 @@
 // The tab "Rules": shows who may reach whom, checks and applies new rules, and says which members enforce them.
 
-import { form } from "./dialog.js";
+import { NO_CONNECTION } from "./client.js";
+import { form, requestButton } from "./dialog.js";
 import { Editor } from "./editor.js";
-import { card } from "./panel.js";
-import { changes, difference, enforcing, mistakes, currentRules } from "./rules_parts.js";
+import { card, hint } from "./panel.js";
+import { machinesIn, ruleForm } from "./rule_form.js";
+import { changes, currentRules, difference, enforcing, lockedOut, lockoutWarning, mistakes } from "./rules_parts.js";
 import { h, sleep } from "./words.js";
 
-const EXAMPLE = `# Members reach only what a rule allows. This one allows everything:
+const ALLOW_ALL = "  - {from: all}  # allows everything\n";
+const EXAMPLE = `# Everything that no rule allows is denied.
 allow:
-  - {from: all}
-
-# Rules for some members, by their names or by tags. The tab Machines gives tags.
+${ALLOW_ALL}
+# Examples. Assign tags in the tab Machines.
 # groups:
 #   admins: [ada, bo]
-#   servers: tag:server
 # allow:
 #   - {from: admins, to: all}
-#   - {from: all, to: servers, ports: [http, https, icmp]}
+#   - {from: all, to: tag:server, ports: [http, https, icmp]}
 # tests:
 #   - {from: cy, to: web-1, port: 22, reach: no}
 `;
+const ROLLED_BACK = "The rules were rolled back.";
 const TRIAL = 60; // seconds
 const POLL_INTERVAL = 1000; // milliseconds between two polls of who enforces the rules
 const MANY_MEMBERS = 1000; // larger meshes are polled less often
@@ -33,29 +35,20 @@ const textOf = ({ text, version }) => spelledOut(text) ?? EXAMPLE + (version ? `
 const bare = (text) => text.replace(/^# version: \d+[ \t]*\n?/gm, "").trimEnd();
 const isSame = (one, other) => bare(one) === bare(other);
 
-export function showRules({ client, mesh }) {
-  const container = h("div", { class: "stack" });
-  let rules = null;
-  return {
-    parts: [card(`Rules of ${mesh.name}`, container)],
-    async refresh() {
-      if (rules) return;
-      const present = await client.get(`/meshes/${mesh.id}/rules`);
-      if (rules) return; // a later call was faster
-      rules = new Rules(client, mesh, present);
-      container.append(...rules.parts());
-      rules.poll();
-    },
-  };
+export function showRules({ client, world, mesh }) {
+  const rules = new Rules(client, world, mesh);
+  return { parts: rules.parts, refresh: () => rules.begin() };
 }
 
 class Rules {
-  // `present` is what the API says about the rules of the mesh.
-  constructor(client, mesh, present) {
+  constructor(client, world, mesh) {
     this.client = client;
+    this.world = world;
     this.mesh = mesh;
     this.path = `/meshes/${mesh.id}/rules`;
-    this.present = present;
+    this.present = null; // what the API says about the rules of the mesh
+    this.groups = []; // the names of the groups in the editor's text
+    this.lockout = null; // how the previewed text would block this browser
     this.previewed = null; // the text whose effects the user has seen
     this.warned = ""; // the button that has shown a warning, and acts if it is pressed again
     this.editor = new Editor("text", "Rules", () => this.#typed());
@@ -63,32 +56,44 @@ class Rules {
     this.other = h("details", {});
     this.result = h("div", { class: "result", role: "status" });
     this.members = h("section", { class: "enforcing", "aria-label": "Who enforces the rules" });
-    this.trial = h(
-      "label",
-      { class: "check" },
-      h("input", { name: "trial", type: "checkbox" }),
-      `Bring the former rules back after ${TRIAL} s, unless I press Keep`,
-    );
-    this.removal = press("remove", "Remove", "danger");
+    this.rollBack = h("input", { name: "trial", type: "checkbox" });
+    this.trial = h("label", { class: "check" }, this.rollBack, `Roll back after ${TRIAL} s, unless I press Keep`);
+    this.removal = press("remove", "Remove all rules", "danger");
+    this.adding = ruleForm(world, mesh, (rule) => this.add(rule));
+    this.editor.field.addEventListener("change", () => this.#findGroups());
+    this.main = card("Access rules (ACL)");
+    this.side = h("div", { class: "stack side" });
+    this.parts = [this.main, this.side];
   }
 
-  parts() {
-    this.editor.value = this.draft ?? textOf(this.present);
-    this.#show();
+  // Fills the tab at the first call. Later calls only update the pickers.
+  async begin() {
+    this.adding.refresh(this.groups);
+    if (this.present) return;
+    const present = await this.client.get(this.path);
+    if (this.present) return; // a later call was faster
+    this.present = present;
+    this.editor.value = this.draft ?? textOf(present);
     const fields = [this.state, this.editor.element, this.other, this.result, this.trial];
-    const act = async ({ press: name = "apply", text, trial }) => {
+    const act = async ({ press: name = "apply", text }) => {
       const warned = this.warned === name;
       this.warned = "";
-      await this[name](text, warned, trial === "on");
+      await this[name](text, warned);
     };
-    return [form(fields, "Apply", act, { beside: [press("check", "Check"), this.removal] }), this.members];
+    this.main.append(form(fields, "Apply", act, { beside: [this.removal, press("check", "Check")] }));
+    this.enforcement = card("Enforcement", this.members);
+    const about = hint("The rule is added to the YAML. It takes effect when you press Apply.");
+    this.side.append(card("Add a rule", about, this.adding.element), this.enforcement);
+    this.#show();
+    this.#findGroups();
+    this.poll();
   }
 
   // Keeps the tab up to date while it is shown.
   async poll() {
     while (this.state.isConnected) {
       await sleep(this.present.members.length > MANY_MEMBERS ? 5 * POLL_INTERVAL : POLL_INTERVAL);
-      // The page already shows when the API does not answer.
+      // The header already shows when the API does not answer.
       await this.#refresh().catch(() => {});
     }
   }
@@ -111,24 +116,58 @@ class Rules {
     this.editor.mark(lines);
     this.previewed = lines.length ? null : text;
     const choose = (line) => this.editor.choose(line);
-    this.result.replaceChildren(...(lines.length ? mistakes : changes)(found, choose));
+    // The user may turn the rollback off again, so only a new warning turns it on.
+    if (found.lockout && !this.lockout) this.rollBack.checked = true;
+    this.lockout = found.lockout ?? null;
+    const warning = this.lockout ? [this.#warning(this.lockout)] : [];
+    this.result.replaceChildren(...warning, ...(lines.length ? mistakes : changes)(found, choose));
     return found;
   }
 
+  // Adds a rule to the text, and shows what the text would change.
+  async add(rule) {
+    const typed = this.editor.value;
+    // Beside the rule of the example, no other rule would have an effect.
+    const text = this.present.text === null ? typed.replace(ALLOW_ALL, "") : typed;
+    const draft = await this.client.request("POST", "/rule-drafts", { text, ...rule });
+    if (this.editor.value !== typed) throw new Error("The text has changed meanwhile. Add the rule again.");
+    this.editor.value = draft.text;
+    this.#typed();
+    this.editor.reveal(draft.line);
+    await this.check(draft.text);
+    this.result.scrollIntoView({ block: "nearest" });
+  }
+
+  #warning({ client: address, port }) {
+    const machines = machinesIn(this.world, this.mesh, this.groups);
+    const own = machines.find(({ row }) => [row.address, row.ipv4].includes(address));
+    const source = own?.word ?? address;
+    const destination = machines.find(({ row }) => row.self).word;
+    const add = () => this.add({ source, destination, ports: [`${port}/tcp`] });
+    const allow = requestButton("Add a rule that keeps my access", add, () => {});
+    return lockoutWarning(own?.title ?? address, this.world.ownName, port, allow);
+  }
+
   // If somebody gains or loses anything, the first press shows that, and the second one applies the rules.
-  async apply(text, warned, isTrial) {
+  async apply(text, warned) {
     if (this.previewed !== text) {
       const found = await this.check(text);
       if (found.mistakes.length) return;
-      if ([found.changes, found.unable, found.warnings, found.moved].some((rows) => rows.length)) {
-        this.result.append(h("p", {}, "Press Apply again to do this."));
+      if (found.lockout || [found.changes, found.unable, found.warnings, found.moved].some((rows) => rows.length)) {
+        this.result.append(h("p", {}, "Press Apply again to confirm."));
         return;
       }
     }
-    const body = { text, strict: true, replace: warned, ...(isTrial ? { confirm_within: TRIAL } : {}) };
+    const trial = this.rollBack.checked ? TRIAL : null;
+    const body = { text, strict: true, replace: warned, confirm_within: trial };
+    // The rules may end the connection before the answer arrives.
+    const notice = this.lockout && lockedOut(this.world.ownName, trial);
+    if (notice) this.result.replaceChildren(notice);
     try {
-      await this.#changed(await this.client.request("PUT", this.path, body));
+      await this.#changed(await this.client.request("PUT", this.path, body), notice);
     } catch (error) {
+      if (notice && error.code === NO_CONNECTION.code) return;
+      notice?.remove();
       if (error.code !== "rules-changed") throw error;
       await this.#refresh();
       await this.check(text);
@@ -147,7 +186,8 @@ class Rules {
 
   async remove(text, warned) {
     this.warned = "remove";
-    if (!warned) throw new Error("Then all members reach everything. To do this, press Remove again.");
+    if (!warned)
+      throw new Error("Without rules, all traffic between members is allowed. Press the button again to confirm.");
     const removed = await this.client.request("DELETE", this.path);
     // The text stays in the field, so that the rules can be applied again.
     this.editor.value = `${bare(this.editor.value)}\n# version: ${removed.version}\n`;
@@ -155,9 +195,9 @@ class Rules {
     await this.#changed(removed);
   }
 
-  // Shows what this page has changed.
-  async #changed({ version }) {
-    this.result.replaceChildren();
+  // Shows what this browser has changed.
+  async #changed({ version }, notice = null) {
+    this.result.replaceChildren(notice ?? "");
     // The new version can take a moment to be in the answers.
     for (let attempt = 0; attempt < 10 && this.present.version < version; attempt++) {
       if (attempt) await sleep(POLL_INTERVAL / 10);
@@ -167,8 +207,16 @@ class Rules {
 
   // Showing.
 
+  // The pickers keep their groups if this fails. The header shows when the API does not answer.
+  async #findGroups() {
+    const draft = await this.client.request("POST", "/rule-drafts", { text: this.editor.value }).catch(() => this);
+    this.groups = draft.groups;
+    this.adding.refresh(this.groups);
+  }
+
   #typed() {
     this.draft = this.editor.value;
+    this.lockout = null;
     this.previewed = null;
     this.warned = "";
     this.result.replaceChildren();
@@ -186,28 +234,36 @@ class Rules {
     if (!isSame(textOf(found), textOf(before))) {
       // The preview was a comparison with the previous rules.
       if (this.previewed !== null) this.result.replaceChildren();
-      this.previewed = null;
-      if (before.trial_until && !found.trial_until) this.result.replaceChildren("The former rules are back.");
+      this.previewed = this.lockout = null;
+      if (before.trial_until && !found.trial_until) this.result.replaceChildren(ROLLED_BACK);
+      this.#findGroups();
+    } else if (this.lockout && found.highest > before.highest && !found.trial_until) {
+      // The whole trial has passed while this browser was blocked.
+      this.result.replaceChildren(ROLLED_BACK);
+      this.previewed = this.lockout = null;
     }
     this.#show();
   }
 
   #show() {
     const { present, editor } = this;
-    const ends = present.trial_until ? [press("undo", "Undo"), press("keep", "Keep", "main")] : [];
+    const ends = present.trial_until ? [press("undo", "Roll back"), press("keep", "Keep", "main")] : [];
     update(this.state, currentRules(present), ...ends);
     this.other.hidden = this.draft === null || isSame(editor.value, textOf(present));
     update(this.other, ...difference(present, textOf(present), () => this.#startAgain()));
     this.trial.hidden = Boolean(present.trial_until);
     this.removal.hidden = present.text === null;
+    this.enforcement.hidden = present.text === null;
     update(this.members, ...enforcing(present));
   }
 
   #startAgain() {
     this.draft = null;
     this.editor.value = textOf(this.present);
+    this.previewed = this.lockout = null;
     this.result.replaceChildren();
     this.#show();
+    this.#findGroups();
   }
 }
 

@@ -1,22 +1,28 @@
 // The parts of the tab "Rules": what is wrong with them, what they change for whom, and who enforces them.
 
-import { clock, collator, commands, count, h } from "./words.js";
+import { readable } from "./names.js";
+import { capitalized, clock, collator, commands, count, dateAndTime, h } from "./words.js";
 
 const SHOWN = 40; // the most losses, gains or names in a list
 
 // Says which rules are in force.
 export function currentRules({ text, version, by, signed, trial_until: until }) {
-  if (text === null) return h("p", {}, h("b", {}, "No rules. "), "All members reach everything.");
-  if (until) return h("p", {}, h("b", {}, `Version ${version} is on trial`), ` until ${clock(until)}`);
-  const when = new Date(signed * 1000).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
-  return h("p", {}, h("b", {}, `Version ${version}`), ` by ${by || "an admin"}, ${when}`);
+  if (text === null) return h("p", {}, h("b", {}, "No rules. "), "All traffic between members is allowed.");
+  if (until)
+    return h(
+      "p",
+      {},
+      h("b", {}, `Version ${version} is on trial`),
+      `, and is rolled back at ${clock(until)} unless you keep it.`,
+    );
+  return h("p", {}, h("b", {}, `Version ${version}`), ` by ${by || "an admin"}, ${dateAndTime(signed)}`);
 }
 
 // Shows the rules that are in force beside the user's unapplied text.
 export const difference = ({ text, version }, present, replace) => [
-  h("summary", {}, "Your text is not applied yet. ", text === null ? "Show an example" : `Show version ${version}`),
+  h("summary", {}, "Your changes are not applied yet. ", text === null ? "Show an example" : `Show version ${version}`),
   h("pre", {}, present),
-  h("button", { type: "button", onclick: replace }, "Replace my text with this"),
+  h("button", { type: "button", onclick: replace }, "Discard my changes"),
 ];
 
 // Shows remarks about lines. `choose` shows a line in the text.
@@ -35,7 +41,7 @@ const remarks = (rows, kind, choose) =>
   );
 
 export const mistakes = ({ mistakes: rows }, choose) => [
-  h("b", {}, `${count(rows.length)} ${rows.length === 1 ? "mistake" : "mistakes"}`),
+  h("b", {}, `${count(rows.length)} ${rows.length === 1 ? "error" : "errors"}`),
   remarks(rows, "mistakes", choose),
 ];
 
@@ -44,33 +50,68 @@ export function changes({ changes: rows, blocks_everything: isEmpty, moved, warn
     h(
       "li",
       { class: gained ? "gained" : "lost" },
-      h("span", {}, gained ? "gained by" : "lost by"),
-      " ",
-      h("span", {}, h("b", {}, from), `: ${services} on `, h("b", {}, to)),
+      h(
+        "span",
+        {},
+        h("b", {}, readable(from)),
+        gained ? " gains " : " loses ",
+        `${services} on `,
+        h("b", {}, readable(to)),
+      ),
     );
   const list = (gained, kind) => {
     const all = rows.filter((each) => each.gained === gained);
     return [
       all.length ? h("ul", {}, all.slice(0, SHOWN).map(row)) : null,
-      all.length > SHOWN ? h("p", {}, `That is ${SHOWN} of ${count(all.length)} ${kind}.`) : null,
+      all.length > SHOWN ? h("p", {}, `Showing ${SHOWN} of ${count(all.length)} ${kind}.`) : null,
     ];
   };
   return [
     isEmpty ? h("p", { class: "wrong" }, "These rules allow nothing. No member will reach another.") : null,
-    ...moved.map((name) => h("p", { class: "wrong" }, `${name} is another machine than in the present rules.`)),
+    ...moved.map((name) =>
+      h("p", { class: "wrong" }, `${name} now refers to a different machine than in the current rules.`),
+    ),
     warnings.length ? remarks(warnings, "warnings", choose) : null,
-    h("b", {}, rows.length ? "What would change" : "No mistakes, and nothing changes for anybody"),
+    h("b", {}, rows.length ? "What would change" : "The rules are valid. Nobody gains or loses access."),
     ...list(false, "losses"),
     ...list(true, "gains"),
-    unable.length ? h("div", {}, "These cannot enforce rules: ", names(unable)) : null,
+    unable.length ? h("div", {}, "These machines cannot enforce the rules: ", names(unable)) : null,
   ].filter(Boolean);
 }
 
+// Warns that the rules would block this browser. `allow` adds a rule that prevents it.
+export const lockoutWarning = (client, server, port, allow) =>
+  h(
+    "div",
+    { class: "lockout", role: "alert" },
+    h("b", {}, "You would lose access to this web UI"),
+    h("p", {}, `These rules do not allow ${client} to reach TCP port ${port} on ${server}.`),
+    allow,
+  );
+
+// Says how the user gets back in, after applying rules that block this browser.
+export const lockedOut = (server, trialSeconds) =>
+  h(
+    "div",
+    { class: "lockout", role: "alert" },
+    h("b", {}, "The rules that you sent block this browser"),
+    h(
+      "p",
+      {},
+      commands(
+        trialSeconds
+          ? `They are rolled back after ${trialSeconds} s, and the web UI then reconnects. ` +
+              `To keep them, run \`sudo smeg-cli rules confirm\` on ${server}.`
+          : `To get access again, run \`sudo smeg-cli rules edit\` on ${server}.`,
+      ),
+    ),
+  );
+
 const STATES = [
-  ["enforced", "online", "enforce this"],
-  ["not yet", "daemon-down", "not yet"],
-  ["off", "off", "off"],
-  ["cannot", "unreachable", "cannot"],
+  ["enforced", "online", "enforcing"],
+  ["not yet", "daemon-down", "pending"],
+  ["off", "offline", "offline"],
+  ["cannot", "unreachable", "unable to enforce"],
 ];
 
 export function enforcing({ text, members, unproven = [], gone, lost_by: lost = [] }) {
@@ -83,8 +124,8 @@ export function enforcing({ text, members, unproven = [], gone, lost_by: lost = 
     return part;
   });
   const notes = [
-    lost.length ? `${lost.join(", ")} signed other rules meanwhile. Those are not in force.` : "",
-    ...unproven.map((sentence) => `${sentence[0].toUpperCase()}${sentence.slice(1)}.`),
+    lost.length ? `${lost.join(", ")} changed the rules concurrently. That version is not in force.` : "",
+    ...unproven.map((sentence) => `${capitalized(sentence)}.`),
     gone.length ? `The rules name members that have left: ${gone.join(", ")}.` : "",
   ];
   return [

@@ -33,15 +33,15 @@ export function tag(client, lines, finish) {
     names(lines),
     field("Tags", h("input", { name: "tags", required: true, placeholder: "server …", autocomplete: "off" })),
     field(
-      "What to do",
+      "Action",
       choice("how", [
-        ["grants", "add these tags"],
-        ["revocations", "remove these tags"],
+        ["grants", "Add these tags"],
+        ["revocations", "Remove these tags"],
       ]),
-      "Other tags stay. Rules name machines by their tags.",
+      "Other tags stay. Access rules can refer to tags.",
     ),
   ];
-  open(`Change the tags of ${subject(lines)}`, fields, "Change", ({ tags, how }, form) =>
+  open(`Change the tags of ${subject(lines)}`, fields, "Save", ({ tags, how }, form) =>
     forEach(lines, form, "Changed the tags of", finish, async ({ row }) => {
       await client.request("POST", `/meshes/${row.mesh}/${how}`, { node: idOf(row), tags: splitWords(tags) });
     }),
@@ -55,26 +55,26 @@ function evict(client, lines, finish) {
     h(
       "p",
       {},
-      "Evicted machines lose their connections, and can never come back with their keys. You cannot undo this.",
+      "Evicted machines lose their connections, and cannot rejoin with their current keys. You cannot undo this.",
     ),
-    field("Reason (every member can read it)", h("input", { name: "reason", maxlength: 200, placeholder: "lost" })),
+    field("Reason (visible to all members)", h("input", { name: "reason", maxlength: 200, placeholder: "lost" })),
     field(
       `Type the number of machines, ${number}`,
       h("input", { name: "number", required: true, autocomplete: "off" }),
     ),
   ];
   const evictOne = async ({ row }, reason) => {
-    if (row.self) throw new Error("This machine serves the page. It can leave the mesh under Settings");
+    if (row.self) throw new Error("This machine serves the web UI. It can leave the mesh under Settings");
     if (row.role !== "phone") {
       const { losses } = await client.get(`/meshes/${row.mesh}/losses?node=${row.node}`);
       const warning = losses.map((loss) => loss.message).join("; ");
       if (warning) throw new Error(`${warning}. To evict it anyway, click its row and press Evict…`);
     }
     const answer = await client.request("POST", `/meshes/${row.mesh}/evictions`, { node: idOf(row), reason });
-    return answer.ended_tokens?.map((id) => `Nobody can join with the token ${id} any more.`);
+    return answer.ended_tokens?.map((id) => `The token ${id} was cancelled.`);
   };
   const send = (values, form) => {
-    if (values.number.trim() !== number) throw new Error(`This is not the number of machines. Type ${number}.`);
+    if (values.number.trim() !== number) throw new Error(`The number does not match. Type ${number}.`);
     return forEach(lines, form, "Evicted", finish, (line) => evictOne(line, values.reason));
   };
   open(`Evict ${subject(lines)}?`, fields, "Evict", send, true);
@@ -83,15 +83,20 @@ function evict(client, lines, finish) {
 export function forget(client, lines, finish) {
   const fields = [
     names(lines),
-    h("p", {}, "Forgetting removes offline machines from the lists. A machine that starts again is a member again."),
+    h("p", {}, "Forgetting removes offline machines from the lists. A machine reappears if it comes back online."),
   ];
-  open(`Forget ${subject(lines)}?`, fields, "Forget", (values, form) =>
-    forEach(lines, form, "Forgot", finish, async ({ row }) => {
-      if (row.role === "phone") throw new Error("A device cannot be forgotten. Remove or evict it");
-      if (!row.self && row.status === "online") throw new Error("It is online");
-      const { older } = await client.request("POST", `/meshes/${row.mesh}/forgotten`, { node: row.node });
-      return older.map(({ name }) => `${name} lists forgotten machines until it is upgraded.`);
-    }),
+  open(
+    `Forget ${subject(lines)}?`,
+    fields,
+    "Forget",
+    (values, form) =>
+      forEach(lines, form, "Forgot", finish, async ({ row }) => {
+        if (row.role === "phone") throw new Error("A device cannot be forgotten. Remove or evict it");
+        if (!row.self && row.status === "online") throw new Error("It is online");
+        const { older } = await client.request("POST", `/meshes/${row.mesh}/forgotten`, { node: row.node });
+        return older.map(({ name }) => `${name} lists forgotten machines until it is upgraded.`);
+      }),
+    true,
   );
 }
 

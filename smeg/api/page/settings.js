@@ -1,6 +1,6 @@
-// The tab "Settings": this machine, its meshes, and the admins and tokens of one mesh.
+// The tab "Settings": this machine, its meshes, and the admins, join tokens and IPv4 setting of one mesh.
 
-import { requestButton } from "./dialog.js";
+import { close, open, requestButton } from "./dialog.js";
 import * as dialogs from "./dialogs.js";
 import { tokenList } from "./invitations.js";
 import { lookUpForm } from "./lookups.js";
@@ -14,19 +14,62 @@ export function showSettings(context) {
   const machine = liveList(() => thisMachine(context));
   const admins = liveList((answer) => adminList(client, world, mesh, answer, changed));
   const tokens = liveList((answer) => tokenList(client, mesh, answer, changed));
+  const ipv4 = liveList(({ meshes }) =>
+    ipv4Setting(
+      client,
+      meshes.find((one) => one.id === mesh.id),
+      changed,
+    ),
+  );
+  const ofMesh = mesh && [
+    card(
+      "Admins",
+      hint(`Admins invite and evict machines. Keep two in ${mesh.name}, in case one is lost.`),
+      admins.element,
+    ),
+    card("Join tokens", hint("The valid tokens that were created on this machine, or have been used."), tokens.element),
+    card("IPv4", ipv4.element),
+  ];
   return {
     parts: [
       card("This machine", machine.element),
-      card("Look up", lookUpForm(client, mesh?.id)),
-      ...(mesh ? [card(`Admins of ${mesh.name}`, admins.element), card(`Tokens of ${mesh.name}`, tokens.element)] : []),
+      ...(ofMesh ?? []),
+      card("Diagnostics", lookUpForm(client, mesh?.id)),
     ],
     async refresh() {
       machine.show([world.ownName, world.meshes.map((one) => one.name)]);
       if (!mesh) return;
-      const fill = async (list, path) => list.show(await client.get(`/meshes/${mesh.id}/${path}`));
-      await Promise.all([fill(admins, "admins"), fill(tokens, "tokens")]);
+      const fill = async (list, path) => list.show(await client.get(path));
+      const path = `/meshes/${mesh.id}`;
+      await Promise.all([fill(admins, `${path}/admins`), fill(tokens, `${path}/tokens`), fill(ipv4, "/shares")]);
     },
   };
+}
+
+function ipv4Setting(client, mesh, changed) {
+  if (!mesh) return [];
+  const { id, name, ipv4_for_all: isOn, ipv4_network: network } = mesh;
+  const path = `/meshes/${id}/ipv4`;
+  const turnOff = async () => {
+    await client.request("DELETE", path);
+    close();
+    changed(`IPv4 is turned off in ${name}`);
+  };
+  const warning = [
+    h("p", {}, `All members lose their addresses in ${network}, and connections that use them break.`),
+    hint("The addresses stay as long as a member shares an IPv4 subnet or requests IPv4."),
+  ];
+  const action = isOn
+    ? button("Turn off IPv4…", () => open(`Turn off IPv4 in ${name}?`, warning, "Turn off", turnOff, true), "danger")
+    : requestButton(
+        "Turn on IPv4",
+        () => client.request("PUT", path),
+        () => changed(`IPv4 is turned on in ${name}`),
+      );
+  const state = isOn
+    ? `Every member of ${name} gets an IPv4 address in ${network}, beside its IPv6 address.`
+    : `Members of ${name} get IPv4 addresses only while one of them shares an IPv4 subnet or requests IPv4.`;
+  return [hint(state), h("p", { class: "beside" }, action)];
 }
 
 function thisMachine({ client, world, mesh, changed, signOut }) {
@@ -39,22 +82,26 @@ function thisMachine({ client, world, mesh, changed, signOut }) {
     },
   );
   const names = world.meshes.map((one) => one.name).join(", ");
+  const facts = { Name: world.ownName, Version: world.status.version, Meshes: names || "none" };
   return [
-    h("p", {}, h("b", {}, world.ownName), ` serves this page, with smegmesh ${world.status.version}.`),
-    h("p", { class: "beside" }, mesh && button("Rename…", () => rename(client, world, world.self, changed)), reload),
-    hint(mesh ? `${world.ownName} is a member of ${names}.` : `${world.ownName} is not in a mesh.`),
+    h(
+      "dl",
+      {},
+      Object.entries(facts).flatMap(([name, value]) => [h("dt", {}, name), h("dd", {}, value)]),
+    ),
+    h(
+      "p",
+      { class: "beside" },
+      mesh && button("Rename…", () => rename(client, world, world.self, changed)),
+      reload,
+      button("Sign out", () => client.signOut().then(signOut)),
+    ),
     h(
       "p",
       { class: "beside" },
       client.mayAddMeshes && button("Create a mesh…", () => dialogs.makeMesh(client, world, changed)),
       client.mayAddMeshes && button("Join a mesh…", () => dialogs.join(client, world, changed)),
       mesh && button("Leave a mesh…", () => dialogs.leave(client, world, mesh.id, changed), "danger"),
-    ),
-    hint("Signing out makes this browser forget its token."),
-    h(
-      "p",
-      { class: "beside" },
-      button("Sign out", () => client.signOut().then(signOut)),
     ),
   ];
 }

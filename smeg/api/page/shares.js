@@ -1,16 +1,27 @@
-// Lists the networks that members share, and shares further ones.
+// Lists the subnet routers and their subnets, and adds further ones.
 
 import { close, field, form, open, requestButton } from "./dialog.js";
 import { table } from "./lookups.js";
 import { allowAndShowCommand, machineField, showCommand } from "./other_machine.js";
-import { button, card, hint, liveList } from "./panel.js";
-import { h, stateWord } from "./words.js";
+import { button, card, empty, hint, liveList } from "./panel.js";
+import { capitalized, h, stateWord } from "./words.js";
+
+const ABOUT = "A subnet router connects the mesh to a LAN whose machines do not run smegmesh.";
+
+const COLUMNS = Object.entries({
+  network: "Subnet",
+  range: "Mapped to",
+  name: "Router",
+  site: "Site",
+  mesh: "Mesh",
+  state: "Status",
+});
 
 export function shareCards(context) {
   const list = liveList((answer) => shareList(context, answer));
   const sharing = shareForm(context);
   return {
-    parts: [card("Shared networks", list.element), card("Share a network", sharing.element)],
+    parts: [card("Subnet routers", hint(ABOUT), list.element), card("Share a subnet", sharing.element)],
     async refresh() {
       sharing.refresh();
       list.show(await context.client.get("/shares"));
@@ -18,72 +29,62 @@ export function shareCards(context) {
   };
 }
 
-function shareList({ client, changed }, { shares, withheld = [], meshes }) {
-  const request = (label, method, path, message) =>
-    requestButton(
-      label,
-      () => client.request(method, path),
-      () => changed(message),
-    );
-  const ipv4Button = (mesh) =>
-    mesh.ipv4_for_all
-      ? button(`Take back the IPv4 addresses of ${mesh.name}…`, () => takeIpv4Back(client, mesh, changed))
-      : request(
-          `Give all members of ${mesh.name} IPv4 addresses`,
-          "PUT",
-          `/meshes/${mesh.id}/ipv4`,
-          "All members get IPv4 addresses",
-        );
+function shareList({ client, changed }, { shares, withheld = [] }) {
   const stopButton = ({ network, name, isOwn }) =>
     isOwn
-      ? request("Stop sharing", "DELETE", `/shares?network=${encodeURIComponent(network)}`, `${network} is not shared`)
-      : button("Stop…", () =>
-          showCommand(name, ["unshare", network], `Only ${name} itself can stop sharing ${network}.`),
+      ? requestButton(
+          "Stop sharing",
+          () => unshare(client, network),
+          () => changed(`${network} is no longer shared`),
+          "danger",
+        )
+      : button(
+          "Stop…",
+          () => showCommand(name, ["unshare", network], `Only ${name} itself can stop sharing ${network}.`),
+          "danger",
         );
   const inWords = (rows) => rows.map((row) => ({ ...row, isOwn: row.state === "self", state: stateWord(row.state) }));
-  const columns = ["network", "range", "name", "site", "mesh", "state"].filter((name) =>
-    shares.some((row) => row[name]),
-  );
+  const columns = COLUMNS.filter(([name]) => shares.some((row) => row[name]));
   return [
-    h("p", {}, "All members can reach these networks, such as an office, through the machine that shares them."),
-    shares.length ? table(inWords(shares), columns, stopButton) : hint("No member shares a network."),
+    shares.length ? table(inWords(shares), columns, stopButton) : empty("No shared subnets yet."),
     withheld.length && [
-      h("p", {}, "Not offered at the moment:"),
-      table(inWords(withheld), ["network", "name", "mesh", "reason"], stopButton),
+      h("p", {}, "Currently not advertised:"),
+      table(inWords(withheld), [["network", "Subnet"], ["name", "Router"], "mesh", "reason"], stopButton),
     ],
-    h("p", { class: "beside" }, meshes.map(ipv4Button)),
   ];
 }
 
+const unshare = (client, network) => client.request("DELETE", `/shares?network=${encodeURIComponent(network)}`);
+
 function shareForm({ client, world, changed }) {
   const input = (name, placeholder, required) => h("input", { name, placeholder, required, autocomplete: "off" });
-  const machine = machineField(world, "Machine in that network", (other) => {
+  const machine = machineField(world, "Subnet router", (other) => {
     element.querySelector("[type=submit]").textContent = other
       ? "Allow, and show the command"
       : `Share from ${world.ownName}`;
   });
   const fields = [
-    field("Network address", input("network", "192.168.1.0/24", true)),
+    field("Subnet", input("network", "192.168.1.0/24", true)),
     machine.element,
     h(
       "details",
       {},
-      h("summary", {}, "Several sites, or connections from there"),
+      h("summary", {}, "Advanced options"),
       field(
-        "Other addresses",
+        "Mapped subnet",
         input("as", "10.201.0.0/24"),
-        "A second range for the same machines. You need it only if another site uses the same network.",
+        "1:1 NAT, for a subnet that overlaps with one at another site.",
       ),
       field(
         "Site",
         input("site"),
-        "A name for the location. Machines that share the same network at the same site take over from each other.",
+        "A name for the location. Routers with the same subnet and site fail over to each other.",
       ),
       h(
         "label",
         { class: "check" },
         h("input", { name: "both_ways", type: "checkbox" }),
-        "Let machines there begin connections to members",
+        "Allow connections from the subnet to members",
       ),
     ),
   ];
@@ -99,7 +100,7 @@ function shareForm({ client, world, changed }) {
     const body = { network, as: range, site, both_ways: bothWays };
     const { problems, warnings, router_routes: routes } = await client.request("PUT", "/shares", body);
     const needed = routes.map(({ to, via }) => `. Its router needs the route ${to} via ${via || world.ownName}`);
-    const done = warnings.length ? `${world.ownName} shares ${network}` : `The members can reach ${network}`;
+    const done = warnings.length ? `${world.ownName} shares ${network}` : `Members can now reach ${network}`;
     element.reset();
     changed(problems.length ? `Saved, but ${problems[0].message}` : `${done}${needed.join("")}`);
     if (warnings.length) offerToUnshare(client, network, warnings, changed);
@@ -110,29 +111,12 @@ function shareForm({ client, world, changed }) {
 function offerToUnshare(client, network, warnings, changed) {
   open(
     `Is this the right machine to share ${network}?`,
-    warnings.map(({ message }) => h("p", {}, `${message[0].toUpperCase()}${message.slice(1)}.`)),
+    warnings.map(({ message }) => h("p", {}, `${capitalized(message)}.`)),
     "Stop sharing",
     async () => {
-      await client.request("DELETE", `/shares?network=${encodeURIComponent(network)}`);
+      await unshare(client, network);
       close();
-      changed(`${network} is not shared`);
-    },
-    true,
-  );
-}
-
-function takeIpv4Back(client, { name, id, ipv4_network: network }, changed) {
-  open(
-    `Take back the IPv4 addresses of ${name}?`,
-    [
-      h("p", {}, `All members lose their addresses in ${network}, and connections that use them break.`),
-      h("p", { class: "hint" }, "They keep them as long as a member shares an IPv4 network or asks for IPv4."),
-    ],
-    "Take them back",
-    async () => {
-      await client.request("DELETE", `/meshes/${id}/ipv4`);
-      close();
-      changed("The IPv4 addresses were taken back");
+      changed(`${network} is no longer shared`);
     },
     true,
   );

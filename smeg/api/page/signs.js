@@ -1,29 +1,41 @@
-// The signs for nodes: the shape shows the kind, and the filling and a mark the state. So colours are not needed.
+// The states of machines. Lists show a dot beside the state's name. On the map, the shape shows the kind of a node, and
+// the filling and a mark show its state, so that colours are not needed.
+
+import { h } from "./words.js";
 
 export const STATES = {
-  online: "works as expected",
-  unreachable: "smeg-node runs there, but packets from this node do not arrive",
-  "daemon-down": "smeg-node is not running there, but its host is up",
-  offline: "does not answer, so it gets no traffic",
-  quarantined: "gets no traffic until an admin decides",
-  unknown: "this node has heard from no member since its start",
-  "never-connected": "has not connected yet",
-  disabled: "may not connect until it is enabled",
+  online: "The machine is up.",
+  unreachable: "Its daemon is running, but packets from this machine do not reach it.",
+  "daemon-down": "The machine is up, but smeg-node is not running there.",
+  offline: "The machine does not respond.",
+  quarantined: "It gets no traffic until an admin decides.",
+  unknown: "This machine has not heard from any member since it started.",
+  "never-connected": "It has not connected yet.",
+  disabled: "It cannot connect until you enable it.",
 };
 
 // In the other states, a phone has the state of its peer.
 const PHONE_STATES = {
-  online: "is connected to its peer",
-  offline: "is not connected, or its peer is offline",
-  unknown: "only its peer knows whether it is connected",
+  offline: "It is not connected, or its peer is offline.",
+  unknown: "Only its peer knows whether it is connected.",
   "never-connected": STATES["never-connected"],
   disabled: STATES.disabled,
 };
 
 export const meaningOf = (node) =>
-  node.marks.has("phone") ? (PHONE_STATES[node.state] ?? "this is the state of its peer") : STATES[node.state];
+  node.marks.has("phone") ? (PHONE_STATES[node.state] ?? "This is the status of its peer.") : STATES[node.state];
 
-export const KINDS = ["peer", "client", "phone", "bridge", "exit", "sharing"];
+export const dot = (state) => h("i", { class: `dot ${state}`, "aria-hidden": "true" });
+
+// The kinds of nodes on the map, with their names in its legend.
+export const KINDS = {
+  peer: "peer",
+  client: "client",
+  phone: "device",
+  bridge: "bridge",
+  exit: "exit node",
+  sharing: "subnet router",
+};
 
 export function kindOf(node) {
   return ["bridge", "exit", "sharing"].find((mark) => node.marks.has(mark)) ?? node.first.role;
@@ -98,7 +110,7 @@ export function inner(path, state, x, y, radius) {
 
 export const FILLED = new Set(["online"]);
 
-// The same sign as a small SVG element for the page.
+// The same sign as a small SVG element, for the legend.
 export function glyph(kind, state, size = 16) {
   const space = "http://www.w3.org/2000/svg";
   const svg = document.createElementNS(space, "svg");

@@ -5,7 +5,8 @@ import { comparable, readable } from "./names.js";
 import { collator, count, h, plural } from "./words.js";
 import { marksOf } from "./world.js";
 
-const HEIGHTS = { wide: 30, narrow: 50 }; // pixels of a row; on a narrow screen it has two lines
+const HEIGHTS = { roomy: 46, dense: 32, narrow: 54 }; // pixels of a row; on a narrow screen it has two lines
+const MAX_ROOMY = 14; // a longer table has dense rows
 export const NARROW = matchMedia("(max-width: 760px)");
 const OVERSCAN = 6; // additional rows above and below the visible ones
 
@@ -37,7 +38,8 @@ export class Table {
   }
 
   get height() {
-    return NARROW.matches ? HEIGHTS.narrow : HEIGHTS.wide;
+    if (NARROW.matches) return HEIGHTS.narrow;
+    return this.lines.length > MAX_ROOMY ? HEIGHTS.dense : HEIGHTS.roomy;
   }
 
   show(world, only) {
@@ -49,6 +51,7 @@ export class Table {
         const words = [
           row.name,
           row.alias,
+          row.dnsName,
           row.node,
           row.address,
           row.ipv4,
@@ -70,6 +73,10 @@ export class Table {
     this.container.classList.toggle(
       "has-ipv6",
       this.lines.some((line) => !line.row.ipv4),
+    );
+    this.container.classList.toggle(
+      "has-absent",
+      this.lines.some((line) => line.row.last_seen),
     );
     this.selected = new Set(this.selectedLines.map((line) => line.key));
     this.arrange();
@@ -93,7 +100,7 @@ export class Table {
     if (this.matching) return `${count(this.shown.length)} of ${count(this.lines.length)} shown`;
     const phones = this.lines.filter((line) => line.row.role === "phone").length;
     const nodes = new Set(this.lines.map((line) => line.node)).size;
-    return plural(nodes - phones, "member") + (phones ? `, ${plural(phones, "phone")}` : "");
+    return plural(nodes - phones, "member") + (phones ? `, ${plural(phones, "device")}` : "");
   }
 
   // Filters and sorts the lines. `matching` gets the ids of their nodes, or null for all.
@@ -203,7 +210,10 @@ export class Table {
       else if (event.shiftKey && this.chosen) this.onchoose(line.node.id, true);
       else this.#chooseLine(line);
     });
+    element.style.height = `${this.height}px`;
     element.style.transform = `translateY(${index * this.height}px)`;
+    // Rows are replaced at each refresh, so they cannot keep the focus. The details have the same buttons.
+    for (const button of element.querySelectorAll("button")) button.tabIndex = -1;
     return element;
   }
 

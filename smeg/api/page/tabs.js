@@ -1,4 +1,4 @@
-// The tabs of the page. Each has an address such as #/rules, so that links, bookmarks and the button Back work.
+// The tabs of the web UI. Each has an address such as #/rules, so that links, bookmarks and the button Back work.
 
 import { showNames } from "./given_names.js";
 import { showHistory } from "./history.js";
@@ -11,8 +11,8 @@ import { showSettings } from "./settings.js";
 const TABS = [
   { name: "machines", title: "Machines", meshes: "any" },
   { name: "map", title: "Map", meshes: "any" },
-  { name: "networks", title: "Networks and exits", meshes: "all", panel: showNetworks },
-  { name: "names", title: "Names", meshes: "one", panel: showNames },
+  { name: "networks", title: "Routes", meshes: "all", panel: showNetworks },
+  { name: "names", title: "DNS", meshes: "one", panel: showNames },
   { name: "rules", title: "Rules", meshes: "one", panel: showRules },
   { name: "history", title: "History", meshes: "one", panel: showHistory },
   { name: "settings", title: "Settings", meshes: "one", panel: showSettings, worksWithoutMesh: true },

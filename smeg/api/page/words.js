@@ -1,4 +1,4 @@
-// Formats numbers for people, and creates elements of the page. Text is always inserted as text, never as markup.
+// Formats numbers for people, and creates elements. Text is always inserted as text, never as markup.
 
 export function bytes(number) {
   const units = ["B", "KiB", "MiB", "GiB", "TiB"];
@@ -22,26 +22,28 @@ export function age(seconds) {
   return `${Math.floor(seconds / length)} ${unit}${rest ? ` ${rest} ${units[at + 1][0]}` : ""}`;
 }
 
+const PATHS = { tcp: "direct over TCP", none: "no connection" };
+
 // The path to a member, with its round-trip time and packet loss.
 export function path(row) {
-  if (row.role === "phone") return `behind ${row.via[0].name}`;
+  if (row.role === "phone") return `via ${row.via[0].name}`;
   if (row.self || !row.path || row.status === "offline") return "";
-  const words = [row.path === "relay" ? `relay ${row.relay}` : row.path];
+  const words = [row.path === "relay" ? `relayed via ${row.relay}` : (PATHS[row.path] ?? row.path)];
   if (row.round_trip_ms != null) words.push(`${Number(row.round_trip_ms.toPrecision(3))} ms`);
-  if (row.loss >= 0.01) words.push(`${Math.round(100 * row.loss)} % lost`);
+  if (row.loss >= 0.01) words.push(`${Math.round(100 * row.loss)} % loss`);
   return words.join(", ");
 }
 
 // Whether a member or a device is online, and when it was last seen if this node knows that.
 export function statusWords({ status, last_seen: lastSeen }) {
-  if (status === "never-connected") return "never connected";
-  if (status !== "offline" || !lastSeen) return status;
+  if (status !== "offline" || !lastSeen) return status.replace("-", " ");
   const [number, unit] = age(Math.max(1, Date.now() / 1000 - lastSeen)).split(" ");
   return `offline, last seen ${number} ${unit} ago`;
 }
 
-// The word for people, for a state or a kind of event of the API.
-export const stateWord = (state) => ({ alive: "online", pruned: "offline", self: "this machine" })[state] ?? state;
+// The word for people, for a state of the API.
+export const stateWord = (state) =>
+  ({ alive: "online", pruned: "offline", self: "this machine" })[state] ?? state.replace("-", " ");
 
 // The expiry of a device that does not expire is in the year 9999.
 export const neverExpires = (device) => new Date(1000 * device.expires).getUTCFullYear() >= 9999;
@@ -59,6 +61,15 @@ export const count = (number) => number.toLocaleString("en");
 export const plural = (number, what) => `${count(number)} ${what}${number === 1 ? "" : "s"}`;
 
 export const clock = (seconds) => new Date(seconds * 1000).toLocaleTimeString("en-GB");
+
+export const dateAndTime = (seconds) =>
+  new Date(seconds * 1000).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
+
+// The time of day if it is today, and otherwise the date too.
+export const moment = (seconds) =>
+  new Date(seconds * 1000).toDateString() === new Date().toDateString() ? clock(seconds) : dateAndTime(seconds);
+
+export const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 // Creates an element: h("button", {class: "main", onclick: f}, "text", element, …)
 export function h(tag, properties = {}, ...children) {

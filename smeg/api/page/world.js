@@ -19,10 +19,10 @@ function statusOf({ presence, condition }) {
 function memberRow(fields, mesh) {
   const presence = { alive: "online", "daemon-down": "online", pruned: "offline" }[fields.state] ?? "unknown";
   const row = { condition: fields.state, presence, tags: [], shares: [], ...fields, mesh };
-  return { ...row, status: statusOf(row) };
+  return { ...row, status: statusOf(row), dnsName: readable(row.dns_name ?? "") };
 }
 
-// A device without smeg-node gets the fields of a member, so that the table and the picture can show both.
+// A device without smeg-node gets the fields of a member, so that the table and the map can show both.
 function deviceRow(device, mesh, members) {
   const peer = members.find((row) => (device.peer ? row.node === device.peer : row.name === device.via));
   const fields = {
@@ -143,7 +143,7 @@ export class World {
     return [...this.nodes.values()].find((node) => node.marks.has("self"));
   }
 
-  // The name of the machine that serves the page.
+  // The name of the machine that serves the web UI.
   get ownName() {
     return readable(this.status.name);
   }

@@ -1,0 +1,80 @@
+// The form beside the YAML, which adds a rule from pickers. smeg-api writes the YAML (smeg/rules/editing.py).
+
+import { choice, field, form, setOptions } from "./dialog.js";
+import { readable } from "./names.js";
+import { collator, h, splitWords } from "./words.js";
+
+const CUSTOM = "custom";
+const PORTS = [
+  ["ssh", "SSH (22)"],
+  ["http, https", "HTTP and HTTPS (80, 443)"],
+  ["icmp", "Ping (ICMP)"],
+  ["dns", "DNS (53)"],
+  ["rdp", "RDP (3389)"],
+  ["smb", "SMB (445)"],
+  ["postgres", "PostgreSQL (5432)"],
+  ["", "All traffic"],
+  [CUSTOM, "Other ports…"],
+];
+
+// `add` gets {source, destination, ports}. `refresh` takes the names of the groups in the text.
+export function ruleForm(world, mesh, add) {
+  const source = h("select", { name: "source", required: true });
+  const destination = h("select", { name: "destination", required: true });
+  const service = choice("service", PORTS);
+  const typed = h("input", { name: "ports", placeholder: "443, 8000-8100, 53/udp", autocomplete: "off" });
+  const custom = field("Port numbers", typed, "A number without a protocol means TCP and UDP.");
+  const adapt = () => {
+    typed.required = service.value === CUSTOM;
+    custom.hidden = !typed.required;
+  };
+  service.addEventListener("change", adapt);
+  adapt();
+  const fields = [field("Source", source), field("Destination", destination), field("Ports", service), custom];
+  const send = () => {
+    const ports = splitWords(typed.required ? typed.value.replace(/\s*([-/])\s*/g, "$1") : service.value);
+    // An empty list would allow all traffic.
+    if (typed.required && !ports.length) throw new Error("Enter at least one port.");
+    return add({ source: source.value, destination: destination.value, ports });
+  };
+  const refresh = (groups) => {
+    const { sources, destinations } = choices(world, mesh, groups);
+    setOptions(source, [["", "Choose a source"]], sources);
+    setOptions(destination, [["", "Choose a destination"]], destinations);
+  };
+  return { element: form(fields, "Add rule", send, { kind: null }), refresh };
+}
+
+// The machines of a mesh, each with the `word` by which rules name it. That is its id or its address if its name would
+// mean something else: a keyword, a group or several machines.
+export function machinesIn(world, mesh, groups) {
+  const rows = [...world.nodes.values()].flatMap((node) => node.rows.get(mesh.id) ?? []);
+  const labelOf = (row) => row.label ?? row.name;
+  const uses = new Map();
+  for (const name of ["all", "internet", ...groups, ...rows.flatMap((row) => [labelOf(row), row.alias])])
+    uses.set(name, (uses.get(name) ?? 0) + 1);
+  return rows.map((row) => {
+    if (uses.get(labelOf(row)) === 1) return { row, word: readable(labelOf(row)), title: readable(row.name) };
+    const word = row.role === "phone" ? row.address : row.node;
+    return { row, word, title: `${readable(row.name)} (${row.ipv4 ?? word})` };
+  });
+}
+
+// Each list has pairs of a heading and its options.
+function choices(world, mesh, groups) {
+  const machines = machinesIn(world, mesh, groups);
+  const sorted = (options) => options.sort((one, other) => collator.compare(one[1], other[1]));
+  const listed = (names) => sorted([...new Set(names)].map((name) => [readable(name), readable(name)]));
+  const all = ["all", "All machines and subnets"];
+  const shared = [
+    ["Groups", listed(groups)],
+    ["Tags", listed(machines.flatMap(({ row }) => row.tags.map((tag) => `tag:${tag}`)))],
+    ["Machines", sorted(machines.map(({ word, title }) => [word, title]))],
+    ["Subnets", listed(machines.flatMap(({ row }) => row.shares))],
+  ];
+  const others = world.meshes.filter((other) => other.id !== mesh.id).map((other) => `mesh:${other.name}`);
+  return {
+    sources: [["General", [all]], ...shared, ["Other meshes", listed(others)]],
+    destinations: [["General", [all, ["internet", "The internet, through an exit node"]]], ...shared],
+  };
+}

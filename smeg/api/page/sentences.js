@@ -1,0 +1,90 @@
+// Events and signed changes as sentences. The API has a code for each kind, a name, and details as text.
+
+import { readable } from "./names.js";
+
+// For each kind of event: the sentence, and its tone. NAME is the machine. A later daemon may send other kinds.
+const EVENTS = {
+  joined: ["NAME joined MESH", "good"],
+  back: ["NAME is online again", "good"],
+  pruned: ["NAME went offline"],
+  "daemon-down": ["The daemon on NAME is down", "warning"],
+  left: ["NAME left MESH"],
+  gone: ["NAME is no longer a member"],
+  evicted: ["NAME was evicted", "bad"],
+  forgotten: ["NAME was forgotten"],
+  hidden: ["The ephemeral member NAME is offline, and no longer listed"],
+  expired: ["The certificate of NAME expired", "warning"],
+  orphaned: ["NAME is no longer a member, because its admission was revoked", "warning"],
+  usurping: ["NAME was excluded, because it uses another member's key", "bad"],
+  quarantined: ["NAME was quarantined", "warning"],
+  leader: ["NAME became the leader"],
+  path: ["The connection to NAME changed"],
+  route: ["A route changed"],
+  uplink: ["The health check of this machine changed"],
+  problem: ["A problem began", "bad"],
+  solved: ["A problem was resolved", "good"],
+  "mesh-known": ["The daemon loaded MESH"],
+  "mesh-works": ["MESH is up on this machine", "good"],
+  "mesh-ended": ["MESH stopped on this machine", "warning"],
+  "device-added": ["The device NAME was added", "good"],
+  "device-connected": ["The device NAME connected", "good"],
+  "device-renewed": ["The device NAME got a new key"],
+  "device-disabled": ["The device NAME was disabled"],
+  "device-enabled": ["The device NAME was enabled"],
+  "device-removed": ["The device NAME was removed"],
+};
+
+// The same for the signed history. BY is the signer.
+const CHANGES = {
+  admitted: ["BY added NAME to the mesh", "good"],
+  changed: ["BY updated the certificate of NAME"],
+  evicted: ["BY evicted NAME", "bad"],
+  left: ["NAME left the mesh"],
+  "admin-added": ["NAME became an admin"],
+  "admin-removed": ["NAME is no longer an admin", "warning"],
+  "token-cancelled": ["BY cancelled a join token"],
+  "rules-changed": ["BY changed the access rules"],
+  "ipv4-changed": ["BY changed the IPv4 setting"],
+  "tags-changed": ["BY changed the tags of NAME"],
+  "names-changed": ["BY changed a DNS record"],
+  "device-evicted": ["BY evicted the device NAME", "bad"],
+};
+
+// Both functions return {parts, detail, tone}. `parts` are texts, and {name, isSubject} for each name.
+
+export function eventSentence({ kind, name, mesh, text }) {
+  const [template, tone] = EVENTS[kind] ?? [`NAME: ${kind}`];
+  // An event about many machines, or about none, has only its text.
+  if (!name && text && template.includes("NAME")) return { parts: [readable(text)], detail: "", tone };
+  // The details of the machine have its address.
+  const detail = ["joined", "mesh-works", "mesh-known"].includes(kind) ? "" : text;
+  return {
+    parts: filled(template, { NAME: name || "an unknown machine", MESH: mesh }),
+    detail: readable(detail),
+    tone,
+  };
+}
+
+export function changeSentence(row) {
+  const [template, tone] = specialChange(row) ?? CHANGES[row.what] ?? [`BY: ${row.what}`];
+  return {
+    parts: filled(template, { NAME: row.name || "an unknown machine", BY: row.by || "an unknown signer" }),
+    detail: readable(row.detail.replace(OF_DEVICE, "").replace(/(^|; )WireGuard key \S+$/, "")),
+    tone,
+  };
+}
+
+const OF_DEVICE = /^for one of its devices, /;
+const TOKEN_ID_LENGTH = 13;
+
+function specialChange({ what, name, id, by, detail }) {
+  if (what === "admitted" && name && name === by) return ["NAME joined the mesh", "good"];
+  if (what !== "tags-changed") return null;
+  if (OF_DEVICE.test(detail)) return ["BY changed the tags of a device on NAME"];
+  return id.length === TOKEN_ID_LENGTH ? ["BY set the tags of an invitation"] : null;
+}
+
+const filled = (template, names) =>
+  template
+    .split(/(NAME|BY|MESH)/)
+    .map((part, index) => (index % 2 ? { name: readable(names[part]), isSubject: part === "NAME" } : part));
