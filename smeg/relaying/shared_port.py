@@ -1,7 +1,7 @@
 """Uses WireGuard's UDP port beside WireGuard: relays packets between other members, and sends and answers probes.
 
 `table.py` decides where a packet goes. The daemon forwards each handshake and the first data of its session. It
-hands busy or lasting sessions to the kernel (`smeg/edges/wireguard/relay_offload.py`) in the background, and goes on
+hands busy sessions to the kernel (`smeg/edges/wireguard/relay_offload.py`) in the background, and goes on
 forwarding their data until that is done.
 """
 
@@ -24,6 +24,8 @@ REFRESH_FOR_HANDSHAKE = 1.0
 """Seconds after which the endpoints of the peers are read again when a handshake is to be passed on."""
 REFRESH_FOR_STRANGER = 0.05
 """The same when a packet comes from an unknown endpoint: a NAT may have changed the port of a peer."""
+REFRESH_PAUSE_FACTOR = 5.0
+"""The least pause after such a read, as a multiple of the time that it took. No packet is relayed during a read."""
 PAUSE_FACTOR = 20.0
 """The pause after an offload to the kernel, as a multiple of the time that it took."""
 MAX_ANSWERS = 64
@@ -56,6 +58,7 @@ class SharedPort:
         self._port: WireGuardPort | None = None
         self._relayed: frozenset[bytes] = frozenset()
         self._refreshed_at = -inf
+        self._refresh_seconds = 0.0
         self._sessions: frozenset[int] = frozenset()
         """The session numbers whose data packets the port receives."""
         self._flows: frozenset[Flow] = frozenset()
@@ -155,9 +158,10 @@ class SharedPort:
         return endpoint
 
     def _refresh_endpoints(self, port: WireGuardPort, max_age: float, now: float) -> None:
-        if now - self._refreshed_at >= max_age:
+        if now - self._refreshed_at >= max(max_age, REFRESH_PAUSE_FACTOR * self._refresh_seconds):
+            began = self._clock()
             self._table.set_endpoints(self._read_stats(), self._relayed, now)
-            self._refreshed_at = now
+            self._refreshed_at, self._refresh_seconds = now, self._clock() - began
             if self._flows:
                 self._offload(port, now)
 

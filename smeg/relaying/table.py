@@ -53,11 +53,10 @@ LEAST_TRANSFER_PACKET_BYTES = 1000
 TRANSFER_PAUSE_SECONDS = 0.3
 """A transfer gives way to another one of its sender when it has paused for so long."""
 OFFLOAD_PACKETS = 16
-OFFLOAD_AFTER = 10.0
-"""A new session is handed to the kernel after so many packets in one direction, or after so many seconds. Most pairs
-move to a direct path before that, and one run of `nft` costs as much CPU time as a hundred packets."""
+"""A new session is handed to the kernel after so many packets in one direction. Most pairs end or move to a direct path
+before that, and one run of `nft` costs as much CPU time as a hundred packets."""
 RENEWAL_OFFLOAD_AFTER = 0.3
-"""The same for a session that replaces an offloaded one. The kernel forwards data even while the daemon is down."""
+"""Seconds until the renewal of an offloaded session follows. The kernel forwards even while the daemon is down."""
 MAX_SENDERS = 4096
 """The most neighbours whose rate is tracked."""
 
@@ -273,7 +272,7 @@ class RelayTable:
         # The neighbour may be another relay. Only the response shows which member has started the handshake.
         ends = frozenset({initiation.member, self._receiver(packet) or initiation.neighbour})
         is_renewal = any(each.ends == ends and each.offload_at <= now for each in self._sessions.values())
-        times = now + RELAYED_SESSION_LIFETIME, now + (RENEWAL_OFFLOAD_AFTER if is_renewal else OFFLOAD_AFTER)
+        times = now + RELAYED_SESSION_LIFETIME, now + (RENEWAL_OFFLOAD_AFTER if is_renewal else inf)
         self._sessions[request] = _Session(initiation.neighbour, ends, *times)
         self._sessions[initiation.neighbour, number] = _Session(sender, ends, *times)
         return self._endpoints.get(initiation.neighbour)

@@ -7,7 +7,6 @@ from smeg.relaying.port import OffloadResult
 from smeg.relaying.shared_port import PAUSE_FACTOR, REFRESH_FOR_STRANGER
 from smeg.relaying.table import (
     MOVE_GRACE,
-    OFFLOAD_AFTER,
     OFFLOAD_PACKETS,
     RENEWAL_OFFLOAD_AFTER,
     TRANSFER_PACKETS,
@@ -49,11 +48,11 @@ def test_a_pair_that_soon_moves_to_a_direct_path_never_changes_the_kernel(monkey
     assert changes == []
 
 
-def test_a_quiet_session_is_offloaded_when_it_lasts_and_its_renewal_at_once() -> None:
-    bench = Bench(packets=0)
-    bench.passed(OFFLOAD_AFTER - 0.1)
+def test_a_session_is_offloaded_by_its_packets_and_its_renewal_at_once() -> None:
+    bench = Bench(OFFLOAD_PACKETS - 1)
+    bench.passed(100.0)
     assert bench.port.flows == set()
-    bench.passed(OFFLOAD_AFTER)
+    bench.passed(100.0, (A, data(TWO)))
     assert {flow.session for flow in bench.port.flows} == {ONE, TWO}
     bench.passed(120.0, (A, initiate(BOB, 5)), (B, answer(6, 5)))
     bench.passed(120.0 + RENEWAL_OFFLOAD_AFTER)
