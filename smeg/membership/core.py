@@ -7,7 +7,7 @@
 4. When the inbox is empty, `announcements.py` sends the other actors a snapshot of all that has changed. After an
    eviction, `MembersChanged` lacks the member: the WireGuard device actor then removes its tunnel, and the Gossip actor
    treats it as a stranger. The other actors get `FactsChanged`, which contains that message. On the evicted node
-   itself, `own_verdict` makes the Mesh actor drop the mesh. While members join in a burst, the snapshots come in
+   itself, `own_verdict` makes the Mesh actor drop the mesh. During a burst of news, the snapshots come in
    batches (`join_bursts.py`).
 
 A rumour can get lost, so replicas are also compared: at intervals (`repair_rounds.py`), and when heartbeats show that

@@ -1,4 +1,4 @@
-"""Notices when members join in a burst, and then lets their news be handled in batches.
+"""Detects bursts of joins, or of new records as after a relay's failure, and batches the news during a burst.
 
 Each new snapshot of the members wakes nearly all actors, and each rumour wakes all clients of a peer. So during a burst
 both wait for a moment, unless the news is urgent. The first few joins never wait. Times are monotonic seconds.
@@ -14,6 +14,9 @@ from smeg.schedule import Schedule
 
 SINGLE_JOINS = 4.0
 """Joins in quick succession that do not count as a burst."""
+SINGLE_CHANGES = 12.0
+CHANGE_RATE = 2.0
+"""The same for the documents of known members, and how many may follow each second."""
 BATCH_SECONDS = 1.0
 """How long news waits at the start of a burst. Later it waits as long as the burst has lasted."""
 LONGEST_BATCH_SECONDS = 3.0
@@ -25,14 +28,18 @@ QUIET_SECONDS = 3 * LONGEST_BATCH_SECONDS
 class JoinBursts:
     def __init__(self) -> None:
         self._single_joins = TokenBucket(1 / LONGEST_BATCH_SECONDS, SINGLE_JOINS)
+        self._single_changes = TokenBucket(CHANGE_RATE, SINGLE_CHANGES)
         self._began_at = self._ends_at = -inf
         self._pause = BATCH_SECONDS
         self._announced_at = -inf
         self._is_announcement_urgent = False
 
     def add(self, changes: LedgerChanges, now: float) -> float:
-        """Count the joins among new documents. Returns the seconds that may lie between two batches of such news."""
-        if not all(self._single_joins.take(now) for _ in changes.newly_certified):
+        """Count new documents. Returns the seconds that may lie between two batches of such news."""
+        buckets = (
+            self._single_joins if key in changes.newly_certified else self._single_changes for key in changes.changed
+        )
+        if not all(bucket.take(now) for bucket in buckets):
             if now >= self._ends_at:
                 self._began_at = now
             self._ends_at = now + QUIET_SECONDS

@@ -14,7 +14,13 @@ from smeg.documents.records import OwnRecord, read_record
 from smeg.membership import answer_limits, rumours
 from smeg.membership.answer_limits import TOTAL_REPAIR_BURST, AnswerLimits
 from smeg.membership.introductions import introduction_payload
-from smeg.membership.join_bursts import BATCH_SECONDS, LONGEST_BATCH_SECONDS, QUIET_SECONDS, SINGLE_JOINS
+from smeg.membership.join_bursts import (
+    BATCH_SECONDS,
+    LONGEST_BATCH_SECONDS,
+    QUIET_SECONDS,
+    SINGLE_CHANGES,
+    SINGLE_JOINS,
+)
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.builders import grant
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received
@@ -118,6 +124,14 @@ def test_the_first_joins_are_handled_at_once_and_the_rest_of_a_burst_together():
     assert [len(each.members) for each in of_type(m.MembersChanged, out)] == [23]
     (batch,) = of_type(m.Spread, out)
     assert {client(number).record().raw for number in range(14, 20)} <= set(unpack(batch.payload)[1])
+
+
+def test_the_new_records_after_a_failover_are_handled_together_too():
+    made = peer_with_clients()
+    outs = [tell(made, renaming(3 + number), 10.0 + number / 100) for number in range(30)]
+    assert sum(bool(of_type(m.MembersChanged, out)) for out in outs) == SINGLE_CHANGES
+    (snapshot,) = of_type(m.MembersChanged, made.settle(10.3 + BATCH_SECONDS))
+    assert snapshot.members[TALKER.key].record.name == "name-32"
 
 
 def test_batches_grow_in_a_long_burst_and_a_later_single_join_does_not_wait():
