@@ -33,6 +33,7 @@ from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.route_sizes import device_routes, ipv4_sizes, route_sizes
 from smeg.interface.underlay import Underlay
 from smeg.model.interface import Quality, Table
+from smeg.model.timeouts import Slack
 from smeg.model.tracked_map import changed_keys
 from smeg.paths.evidence.path_size import MIN_MTU, SMALL, PathSize
 from smeg.paths.evidence.traffic import longest_matches
@@ -63,7 +64,10 @@ HOST_PING_WAIT = 0.2
 class PathMeter:
     """Connects `MeasuredPaths` to one interface."""
 
-    def __init__(self, interface: Interface, planner: InterfacePlanner, underlay: Underlay) -> None:
+    def __init__(
+        self, interface: Interface, planner: InterfacePlanner, underlay: Underlay, slack: Slack[bytes]
+    ) -> None:
+        self._slack = slack
         self._interface = interface
         self._planner = planner
         self._underlay = underlay
@@ -90,7 +94,7 @@ class PathMeter:
         relays = {relayed[key] for key in self._paths.small_packets_only() & relayed.keys()}
         self._devices = device_routes(view, self._interface.planned)
         devices = longest_matches(addresses, self._devices)
-        self._paths.used([*{*members, *relays}, *devices], view.mtu, now, relayed)
+        self._paths.used([*{*members, *relays}, *devices], view.mtu, now, relayed, self._slack.direct_path_delay)
 
     def restart(self, members: Container[NodeKey]) -> None:
         """Packets to these members may take other paths from now on."""
@@ -194,8 +198,10 @@ class MeasuredPaths:
         self._mtu = 0
         self._numbers = count(1)
 
-    def used(self, members: Iterable[NodeKey], mtu: int, now: float, relayed: Container[NodeKey] = ()) -> None:
-        """Packets are exchanged with these members. `mtu` is that of the interface."""
+    def used(
+        self, members: Iterable[NodeKey], mtu: int, now: float, relayed: Container[NodeKey] = (), delay: float = 0.0
+    ) -> None:
+        """Packets are exchanged with these members. `mtu` is that of the interface. `delay` is for relayed paths."""
         if mtu != self._mtu:
             self._mtu = mtu
             self._paths.clear()
@@ -207,7 +213,7 @@ class MeasuredPaths:
                 path.is_idle = False
                 path.used_at = now
             elif self._make_room():
-                self._paths[key] = _Path(PathSize(mtu), now, now + RELAYED_DELAY if key in relayed else -inf)
+                self._paths[key] = _Path(PathSize(mtu), now, now + RELAYED_DELAY + delay if key in relayed else -inf)
 
     def _make_room(self) -> bool:
         """If necessary, forget the path that has been idle for the longest time. Returns whether there is room."""

@@ -97,7 +97,7 @@ class TunnelMonitor:
         self._diagnoser = Diagnoser(
             interface, planner, self.port, self._udp_tester, self._searches, self._slack, entropy, wall
         )
-        self._meter = PathMeter(interface, planner, underlay)
+        self._meter = PathMeter(interface, planner, underlay, self._slack)
         self._devices = DeviceTunnels(self._mesh, interface, wall)
         self._watch = descriptors.part()
         self._is_idle = False

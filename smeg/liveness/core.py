@@ -371,8 +371,9 @@ class Heartbeat(Scheduled):
         return out + self._anti_entropy.report(now)
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:
-        pinged = self._isolation.to_ping(self._recipients.members.rings.peers, schedule, self._hiding.hidden)
+        is_client = not self._recipients.is_peer
+        pinged = self._isolation.to_ping(self._recipients.members.rings.peers, schedule, self._hiding.hidden, is_client)
         # A client's own peers get its pings anyway if they are silent, and may be silent because they are overloaded.
-        own_peers = () if self._recipients.is_peer else self._probes.watched
+        own_peers = self._probes.watched if is_client else ()
         others = [key for key in pinged if key != self._own and key not in own_peers]
         return self._recipients.send_all(others, pack(PayloadKind.PING, [])) if others else []

@@ -16,6 +16,7 @@ from random import Random
 
 from smeg.documents.keys import NodeKey
 from smeg.model.rings import NOBODY
+from smeg.model.timeouts import client_ping_pause
 from smeg.schedule import Schedule
 
 SILENT_SHARE = 0.5
@@ -69,10 +70,12 @@ class Isolation:
         if key in self.contacts:
             self.contacts.remove(key)
 
-    def to_ping(self, peers: tuple[NodeKey, ...], schedule: Schedule, hidden: Set[NodeKey] = NOBODY) -> list[NodeKey]:
-        if not schedule.is_due(self._ping_at):
+    def to_ping(
+        self, peers: tuple[NodeKey, ...], schedule: Schedule, hidden: Set[NodeKey] = NOBODY, is_client: bool = False
+    ) -> list[NodeKey]:
+        if self.since is None or not schedule.is_due(self._ping_at):
             return []
-        self._ping_at = schedule.now + PING_EVERY
+        self._ping_at = schedule.now + max(PING_EVERY, is_client * client_ping_pause(schedule.now - self.since))
         if len(self.contacts) >= ENOUGH_CONTACTS:
             return []
         self._rounds += 1

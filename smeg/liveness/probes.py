@@ -23,15 +23,11 @@ from smeg.liveness.watched_member import (
 from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.members import Members
 from smeg.model.rings import NOBODY
-from smeg.model.timeouts import MAX_STALL, NEWCOMER_GRACE, GracePeriods, Slack, member_timeout
+from smeg.model.timeouts import MAX_STALL, NEWCOMER_GRACE, GracePeriods, Slack, client_ping_pause, member_timeout
 
 METERED_TIMEOUT = 4 * METERED_EVERY
 """In seconds, for a client on a metered link and for the peers that it watches."""
 TIMED_OUT_PING_INTERVAL = 1.0
-CLIENT_PAUSE_SHARE = 1 / 3
-MAX_CLIENT_PAUSE = 5.0
-"""A peer that is silent for longer than the shortest timeout may be overloaded. Between two pings, each of its clients
-then waits this share of the silence, up to so many seconds."""
 FEW_WATCHED = 50
 """So many watched members can be looked at after every message."""
 
@@ -197,7 +193,7 @@ class Probes:
             return METERED_EVERY
         member = self.watched[key]
         if not self._is_peer and member.silence(now) > self._suspect_after:
-            return max(PING_INTERVAL, min(CLIENT_PAUSE_SHARE * member.silence(now), MAX_CLIENT_PAUSE))
+            return max(PING_INTERVAL, client_ping_pause(member.silence(now)))
         return TIMED_OUT_PING_INTERVAL if member.timed_out else PING_INTERVAL
 
     def needs_alert(self, key: NodeKey, now: float) -> bool:

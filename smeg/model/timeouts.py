@@ -17,6 +17,8 @@ A node that is short of CPU declares no false failures, for three reasons:
 | any node | equal digests | `repair_delay` | News is still on its way, and a repair adds load. |
 | a client | the tunnel to its new relay | `relay_move_delay` | Each move adds a record to the relay's load. |
 | a tunnel | a handshake or an agreement | `Slack` | A retry voids the attempt that is on its way. |
+| a new pair | a direct path and a key | `Slack` | They cost its relays 17 messages, and most flows are short. |
+| a client | its next ping of a silent peer | `client_ping_pause` | The peer may be overloaded by such pings. |
 | a dialler | a gossip handshake | `handshake_factor` | A retry doubles the work of the other end. |
 
 All times are in seconds. This module reads no clock. `docs/internals/testing.md` names a test for each rule.
@@ -48,6 +50,11 @@ STALLS_FOR_A_MOVE = 2
 """A relay reads a client's new record after one lag, and has forwarded it after another."""
 MAX_LATENESS = 4.0
 """The most that the lag of peers adds to a `Slack`. WireGuard itself gives up a handshake after 5 s."""
+DIRECT_PATH_DELAY_PER_LAG = 4
+KEY_DELAY_PER_LAG = 15
+"""At most a minute, so that the key is still in time for the tunnel's second handshake."""
+CLIENT_PAUSE_SHARE = 1 / 3
+MAX_CLIENT_PAUSE = 5.0
 MAX_PATIENCE = 4
 """The highest `handshake_factor`."""
 
@@ -99,6 +106,10 @@ def repair_delay(own_lag: float, other_lag: float) -> float:
 
 def relay_move_delay(lag: float) -> float:
     return STALLS_FOR_A_MOVE * lag
+
+
+def client_ping_pause(silence: float) -> float:
+    return min(CLIENT_PAUSE_SHARE * silence, MAX_CLIENT_PAUSE)
 
 
 def handshake_factor(last_factor: int) -> int:
@@ -170,6 +181,16 @@ class Slack(Generic[Key]):
     def through_peers(self, key: Key) -> float:
         """The same for an answer that the daemons of peers have to forward."""
         return self.of(key) + self._lateness
+
+    @property
+    def direct_path_delay(self) -> float:
+        """How long a flow through relays has to last before it gets a direct path and its MTU is measured."""
+        return DIRECT_PATH_DELAY_PER_LAG * self._lateness
+
+    @property
+    def key_delay(self) -> float:
+        """How long a tunnel has to be in use before it gets a new preshared key."""
+        return KEY_DELAY_PER_LAG * self._lateness
 
     @property
     def least(self) -> float:

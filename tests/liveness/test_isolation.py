@@ -56,6 +56,12 @@ def test_an_isolated_node_pings_64_peers_a_second_and_later_only_a_few() -> None
     assert isolation.to_ping(KEYS, Schedule(100.0 + EAGER_ROUNDS + 4.5)) == [], "once a second"
 
 
+def test_an_isolated_client_pings_other_peers_ever_more_seldom() -> None:
+    isolation = isolated()
+    pinged_at = [second for second in range(30) if isolation.to_ping(KEYS, Schedule(100.0 + second), is_client=True)]
+    assert pinged_at == [0, 1, 2, 3, 4, 6, 8, 11, 15, 20, 25]
+
+
 def test_pinging_stops_at_twelve_contacts_and_further_contacts_are_limited() -> None:
     isolation = isolated()
     for key in KEYS[:11]:

@@ -96,6 +96,15 @@ def test_two_clients_that_talk_get_a_direct_path_and_leave_it_when_it_is_idle(bo
     assert not any(report.dialled for report in mesh.reports.values())
 
 
+def test_only_a_lasting_flow_asks_lagging_relays_for_a_direct_path() -> None:
+    mesh = Mesh()
+    mesh.send_all(m.PeersLate(MESH.id, 2))
+    mesh.talk(7.0)
+    assert mesh.messages == 0
+    mesh.talk(4.0)
+    assert mesh.hops() == (TWO, ONE)
+
+
 @pytest.mark.parametrize("living", range(len(PEERS)))
 def test_neighbours_find_each_other_without_a_relay(living: int) -> None:
     """All peers are dead, or only the relay is, and nobody has noticed it yet."""

@@ -190,6 +190,18 @@ def test_a_handshake_is_not_repeated_before_a_late_relay_can_have_passed_it_on(o
     assert min(b - a for a, b in pairwise([0.0, *times])) > 3.0
 
 
+@pytest.mark.parametrize(("lateness", "pings"), [(0.0, 10), (1.0, 2)])
+def test_a_lagging_relay_gets_no_repeated_pings(lateness: float, pings: int) -> None:
+    slack, sent = Slack[bytes](), 0
+    slack.peers_are_late(lateness)
+    searches = EndpointSearches(OWN, slack)
+    searches.set_peers({PEER}, relayed={PEER})
+    for poll in range(10):
+        searches.update({PEER: PeerStats(ENDPOINTS[0], 5.0, 500, 500 + 200 * poll)}, 0.41 * poll)
+        sent += len(searches.to_ping)
+    assert sent == pings
+
+
 def test_retries_back_off_until_they_outlast_a_relay_that_lags_more_than_it_reports() -> None:
     times = retries_through_a_relay(OWN, lateness=1.0)
     assert [round(b - a) for a, b in pairwise(times[:4])] == [3, 4, 5]

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.paths.agreements.preshared_keys import RENEW_AFTER
 from tests.helpers.variations import long_cases
-from tests.paths.key_exchange_bench import REJECT, Couple
+from tests.paths.key_exchange_bench import MESH, REJECT, Couple
 
 SOON = 15.0
 """Seconds within which two members that exchange packets have agreed on a key."""
@@ -27,6 +27,16 @@ def test_a_tunnel_in_use_has_a_key_within_seconds_and_another_after_an_hour(clie
     assert second != first
     assert couple.lost == 0
     assert sum(end.messages for end in couple.ends) == 8
+
+
+def test_a_key_waits_while_peers_lag_but_is_in_time_for_the_second_handshake() -> None:
+    couple = Couple(client=True)
+    for end in couple.ends:
+        end.send(m.PeersLate(MESH.id, 30))
+    couple.run(55.0)
+    assert [end.messages for end in couple.ends] == [0, 0]
+    couple.run(SOON)
+    assert couple.common() is not None
 
 
 @pytest.mark.slow

@@ -107,8 +107,7 @@ class KeyNegotiator:
         in_use = self._in_use.update(self._context.stats, now)
         if self._is_ready(now):
             for pair in self._pairs_of(in_use):
-                pair.first_used_at = min(pair.first_used_at, now)
-                pair.last_used_at = now
+                pair.used(now)
 
     def _pairs_of(self, wireguard: Collection[bytes]) -> list[Pair]:
         """The pairs with these WireGuard keys, if the keys belong to members."""
@@ -208,15 +207,16 @@ class KeyNegotiator:
         elif must_compare or (leads and pair.new is not None and self._has_fresh_session(pair, now)):
             pair.propose(pair.new or pair.key)
         used = now < pair.last_used_at + USED_FOR and now >= pair.offers_at and self._no_key_reason is None
+        used_for = now - pair.first_used_at - self._context.slack.key_delay
         if not leads:
-            awaits_offer = used and pair.key is None and now >= pair.first_used_at + ASK_FOR_OFFER_AFTER
+            awaits_offer = used and pair.key is None and used_for >= ASK_FOR_OFFER_AFTER
             body = KeyMessage(Step.ASK, name_of(pair.key), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if pair.unsure or awaits_offer else []
         if pair.unsure:
             # This end's interface has to have the key before the other end is told to rely on it.
             body = KeyMessage(Step.TAKE, name_of(pair.proposed), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if self._is_applied() else []
-        due = pair.since is None or now >= pair.since + RENEW_AFTER
+        due = used_for >= 0 if pair.since is None else now >= pair.since + RENEW_AFTER
         if self._ml_kem is None or not used or not due or pair.new is not None:
             return []
         seed, public = offer(self._entropy, self._ml_kem)
@@ -306,7 +306,7 @@ class KeyNegotiator:
                 pair.use_key(pair.key_named(body.key), now)
                 pair.propose(pair.key)
                 pair.pending = None
-                pair.last_used_at = now
+                pair.used(now)
                 pair.reset_pause()
         return []
 

@@ -68,6 +68,9 @@ class Pair(Struct):
     first_used_at: float = inf
     last_used_at: float = -inf
 
+    def used(self, now: float) -> None:
+        self.first_used_at, self.last_used_at = min(self.first_used_at, now), now
+
     def use_key(self, key: Secret | None, now: float) -> None:
         """Use this key from now on."""
         self.new = None

@@ -305,7 +305,7 @@ class EndpointSearches:
                 search = Search(since, now, suspected_at=now, has_higher_key=self._own > key, unconfirmed=True)
                 search.extra_handshakes = CAUTIOUS_HANDSHAKES - 1 if self._slack_of(key) or not can_ping else 0
                 self.pending[key] = search
-            elif can_ping and now < since + TUNNEL_SUSPECTED_AFTER:
+            elif can_ping and now < since + TUNNEL_SUSPECTED_AFTER and (now == since or not self._lag_of(key)):
                 self.to_ping += [key] * PINGS_PER_POLL
                 self._busy_poll_at = min(self._busy_poll_at, due, now + PING_INTERVAL)
             else:
@@ -332,10 +332,14 @@ class EndpointSearches:
     def _slack_of(self, key: bytes) -> float:
         return self._slack.through_peers(key) if key in self._relayed else self._slack.of(key)
 
+    def _lag_of(self, key: bytes) -> float:
+        """The lag of the relays. They would only queue repeated pings."""
+        return self._slack_of(key) - self._slack.of(key)
+
     def _due_at(self, key: bytes, search: Search) -> float:
         """An attempt is later on a slow link, and later still at one of the two ends, so that handshakes do not
         cross. Each retry voids the handshake before it, so the time for a lagging relay grows."""
-        backoff = (self._slack_of(key) - self._slack.of(key)) * min(search.retries, RELAYED_RETRIES)
+        backoff = self._lag_of(key) * min(search.retries, RELAYED_RETRIES)
         return search.next_attempt_at + self._slack_of(key) * (2 if search.has_higher_key else 1) + backoff
 
     def _silent_at(self, key: bytes, search: Search) -> float:
