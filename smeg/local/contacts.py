@@ -29,7 +29,8 @@ REFRESH_DELAY = 5.0
 MIN_REFRESH_INTERVAL = 60.0
 """The shortest time between two refreshes, in seconds."""
 INTRODUCTION_INTERVAL = 2.0
-"""Seconds between two rounds of introductions."""
+LONGEST_INTRODUCTION_INTERVAL = 8.0
+"""Seconds between two rounds of introductions. A busy contact answers each of them with all documents."""
 
 
 class StoredContacts(Behaviour):
@@ -92,13 +93,15 @@ class Introduction:
     def __init__(self, own: NodeKey) -> None:
         self._first_contact = int.from_bytes(own[:4], "big")
         self._rounds = 0
+        self._interval = INTRODUCTION_INTERVAL
         self._just_joined = False
         self._next_round_at: float | None = None
         self._more_contacts: tuple[Contact, ...] = ()
         """Peers that an interrupted transfer has made known."""
 
-    def begin(self, now: float, just_joined: bool) -> None:
-        """Start asking. `just_joined` says that the first contact has just let this node in."""
+    def begin(self, now: float, just_joined: bool, join_seconds: float = 0.0) -> None:
+        """Start asking. A contact that has just admitted this node may need as long again to answer."""
+        self._interval = min(max(INTRODUCTION_INTERVAL, 2 * join_seconds), LONGEST_INTRODUCTION_INTERVAL)
         self._next_round_at = now
         self._just_joined = just_joined
         if just_joined:
@@ -121,7 +124,7 @@ class Introduction:
         """Introduce this node to the next contacts, if it is time."""
         if not schedule.is_due(self._next_round_at):
             return []
-        self._next_round_at = schedule.now + INTRODUCTION_INTERVAL
+        self._next_round_at = schedule.now + self._interval
         stored_curves = {contact.curve for contact in stored.contacts}
         more = (contact for contact in self._more_contacts if contact.curve not in stored_curves)
         return introduce(stored, own, self._next_contacts((*stored.contacts, *more)))

@@ -7,6 +7,7 @@ disk. `MeshStopped` says that the mesh has ended on this node, and why. Then the
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from math import inf
 from random import Random
 
 from smeg import messages as m
@@ -65,6 +66,7 @@ class Mesh(Scheduled):
         self._origin = origin
         self._token = token
         self._joining: Joining | None = None
+        self._join_began_at = inf
         self._early_links: list[m.LinkFailed | m.LinkAccepted] = []
         """The results of the first dial that arrived before the device was ready."""
         self._activate_at = 0.0
@@ -231,6 +233,7 @@ class Mesh(Scheduled):
     def _begin_joining(self, token: Token, now: float) -> None:
         context = self._context
         self._progress.enter(State.JOINING)
+        self._join_began_at = now
         keys = JoinKeys(context.directory.own, self._saving.stored.wireguard, context.keys.curve)
         grant = self._behaviours.role.wanted_grant(token.invite.grant)
         # A node can join although its clock is years behind, as before NTP has set it, or years ahead.
@@ -294,7 +297,7 @@ class Mesh(Scheduled):
         # If there are members on disk, they know this node, and a repair brings what it has missed. If thousands of
         # nodes started at once and each asked for everything, that would move gigabytes.
         if self._context.directory.is_alone():
-            self._introduction.begin(now, just_joined=self._origin is Origin.JOINED)
+            self._introduction.begin(now, self._origin is Origin.JOINED, now - self._join_began_at)
         out: list[Message] = [m.MayAdmit(self._context.mesh, self._publishing.record.credential)]
         if self._behaviours.alarms.removed and self._origin is Origin.RESUMED:
             out += self._end(self._behaviours.alarms.why_removed())

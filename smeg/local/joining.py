@@ -57,7 +57,7 @@ ROUND_TRIPS = 6
 """Round trips from the start of a connection to the answer: four for the handshake, one for the hello, one for the
 question."""
 REPEAT_AFTER = 1.0
-"""Seconds after which an unanswered question is repeated, because it may have been lost with a connection."""
+"""Seconds after which an unanswered question is repeated, because it may have been lost. This time doubles."""
 JOIN_GIVE_UP_AFTER = 20.0
 """Seconds until joining is given up."""
 LONGEST_JOIN = 50.0
@@ -153,6 +153,7 @@ class ContactAttempts:
         if not schedule.is_due(self._ask_at):
             return False
         self._ask_at = now + self._repeat_interval
+        self._repeat_interval = max(self._repeat_interval, min(2 * self._repeat_interval, ASK_TIMEOUT))
         return True
 
     def ask_again(self, now: float) -> None:

@@ -56,6 +56,14 @@ def asked(introduction: Introduction, contacts: tuple[Contact, ...], attempts: i
     return found
 
 
+def test_a_contact_that_was_slow_to_admit_a_node_gets_more_time_for_its_documents() -> None:
+    for join_seconds, interval in (0.1, INTRODUCTION_INTERVAL), (3.0, 6.0), (40.0, 8.0):
+        introduction = Introduction(OWN.key)
+        introduction.begin(100.0, True, join_seconds)
+        assert introduction.poll(stored(CONTACTS), RECORD, Schedule(100.0))
+        assert next_at(introduction) == 100.0 + interval
+
+
 @given(st.binary(min_size=32, max_size=32), st.integers(0, 8))
 def test_one_is_asked_then_two_then_four_and_none_twice_before_all_were(own: bytes, count: int) -> None:
     introduction = Introduction(NodeKey(own))

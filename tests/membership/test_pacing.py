@@ -128,10 +128,11 @@ def test_the_first_joins_are_handled_at_once_and_the_rest_of_a_burst_together():
 
 def test_the_new_records_after_a_failover_are_handled_together_too():
     made = peer_with_clients()
-    outs = [tell(made, renaming(3 + number), 10.0 + number / 100) for number in range(30)]
+    records = [client(number % 10).record(2 + number // 10, OwnRecord(f"new-{number}")).raw for number in range(20)]
+    outs = [tell(made, news(record), 10.0 + number / 100) for number, record in enumerate(records)]
     assert sum(bool(of_type(m.MembersChanged, out)) for out in outs) == SINGLE_CHANGES
-    (snapshot,) = of_type(m.MembersChanged, made.settle(10.3 + BATCH_SECONDS))
-    assert snapshot.members[TALKER.key].record.name == "name-32"
+    (snapshot,) = of_type(m.MembersChanged, made.settle(10.2 + BATCH_SECONDS))
+    assert snapshot.members[client(9).key].record.name == "new-19"
 
 
 def test_batches_grow_in_a_long_burst_and_a_later_single_join_does_not_wait():
