@@ -40,7 +40,7 @@ OF_OTHER_PROGRAMS: Mapping[str, str] = {
     "authkey": "tokenFile",
     "dns": "dnsAddress",
     "endpoint": "publicEndpoint",
-    "exitnode": "exitUse to use an exit, or exitOffer to be one",
+    "exitnode": "exitUse to use an exit node, or exitOffer to be one",
     "hostname": "name",
     "listenport": "wireguardPort",
     "persistentkeepalive": "keepAliveWg",

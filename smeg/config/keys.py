@@ -97,7 +97,7 @@ class FileConfig:
         "members test whether this node is reachable.")] = "auto"
     metered: Annotated[bool, Key(
         BOOLEAN,
-        "Whether this node's connection is paid for by the byte. A metered node is a client, sends far fewer "
+        "Whether this node's connection is metered, such as mobile data. A metered node is a client, sends far fewer "
         "heartbeats, and detects failures later.",
     )] = False
     token_file: Annotated[str, Key(
@@ -175,7 +175,7 @@ class FileConfig:
 
     heart_beat_interval: Annotated[float, Key(
         duration_in(0.2, 3600),
-        "How often the leader refreshes the list of live members. A quiet mesh refreshes only every 24 intervals. A "
+        "How often the leader refreshes the list of live members. An idle mesh refreshes only every 24 intervals. A "
         "member that misses three refreshes is pruned: it gets no traffic until it answers again.",
         restart=True)] = 5.0
     suspect_after: Annotated[float, Key(
@@ -234,7 +234,7 @@ class FileConfig:
     )] = 1
     exit_probe: Annotated[tuple[PublicEndpoint, ...], Key(
         ValueType("[IPv6 address]:port, or a list of them", probe_target),
-        f"Servers that show whether this node's uplink works; at most {MAX_TARGETS}. The node advertises the networks "
+        f"Health check targets for this node's uplink; at most {MAX_TARGETS}. The node advertises the networks "
         "behind it only while one of the servers accepts TCP connections.",
         max_values=MAX_TARGETS)] = ()
 
@@ -251,13 +251,13 @@ class FileConfig:
         "Whether this node is an exit node, as with `smeg-cli exit offer`. That needs an admin's permission.",
         default="none")] = field(default=None, kw_only=True)
     exit_use: Annotated[str, Key(
-        ValueType("the name or id of an exit, any, or off", offers.exit_choice),
+        ValueType("the name or id of an exit node, any, or off", offers.exit_choice),
         "The exit node for this host, as with `smeg-cli exit use`. While it is unreachable, the kill switch blocks "
         "internet traffic.",
         default="none")] = field(default="", kw_only=True)
     exit_or_direct: Annotated[bool, Key(
         BOOLEAN,
-        "Whether internet traffic leaves directly while the exit node of exitUse is unreachable.",
+        "Whether to turn the kill switch off, so that traffic leaves directly while the exit node is unreachable.",
     )] = field(default=False, kw_only=True)
     exit_local_names: Annotated[bool, Key(
         BOOLEAN,
@@ -291,8 +291,8 @@ class FileConfig:
     )] = "smeg"
     dns_upstream: Annotated[tuple[PublicEndpoint, ...], Key(
         ValueType("an IP address, with or without a port ([address]:port for IPv6), or a list of them", dns_server),
-        f"The DNS servers that this node asks for the public names in accepted domains; at most {MAX_TARGETS}. A host "
-        "with dnsmasq or unbound needs this key.",
+        f"The upstream DNS servers for the public names in accepted domains; at most {MAX_TARGETS}. A host with "
+        "dnsmasq or unbound needs this key.",
         default="the servers of this host", max_values=MAX_TARGETS)] = field(default=(), kw_only=True)
     device_dns: Annotated[tuple[PublicEndpoint, ...], Key(
         ValueType("an IP address, with or without a port ([address]:port for IPv6)", dns_server),
@@ -326,7 +326,7 @@ class FileConfig:
         "Commands to run after the interface was removed, for at most 3 seconds.",
         max_values=MAX_COMMANDS, each_mesh=True)] = ()
     hook_timeout: Annotated[float, Key(
-        duration_in(0.1, 300), "How long the commands of one hook may take in all.")] = 10.0
+        duration_in(0.1, 300), "The timeout for all commands of one hook together.")] = 10.0
 
     # Metrics and the log.
 

@@ -30,9 +30,9 @@ _EMPTY = "is empty (leave the line out to keep the default)"
 _UNIQUE_LOCAL = IPv6Network("fc00::/7")
 _GROUP = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]{0,31}")
 _RESERVED_ZONES = {
-    "local": "which is for mDNS",
-    "localhost": "which is for this host",
-    "arpa": "which is for addresses",
+    "local": "which is reserved for mDNS",
+    "localhost": "which is reserved for loopback",
+    "arpa": "which is reserved for reverse DNS",
 }
 _HOME_ZONE = ".home.arpa"
 """The one zone in `arpa` that is for names: those of a home network (RFC 8375)."""

@@ -220,7 +220,7 @@ def test_an_endpoint_that_cannot_be_dialled_is_refused(text: str) -> None:
 def test_names_for_homes_may_be_in_the_zone_that_is_reserved_for_them() -> None:
     assert zone("home.arpa.") == "home.arpa"
     for taken in ("arpa", "ip6.arpa", "nothome.arpa"):
-        with pytest.raises(ValueError, match="for addresses"):
+        with pytest.raises(ValueError, match="reverse DNS"):
             zone(taken)
 
 

@@ -83,7 +83,7 @@ WRONG = {
     "restartGrace: 1:30": "1: restartGrace: .*write 1m30s or 1h30m",
     "restartGrace: 90 mnt": "1: restartGrace: .*unit 'mnt'",
     "ListenPort: 51820": "1: .*did you mean wireguardPort",
-    "exit-node: athens": "1: .*did you mean exitUse to use an exit, or exitOffer",
+    "exit-node: athens": "1: .*did you mean exitUse to use an exit node, or exitOffer",
     "advertise-routes: [2001:db8:7::/48]": r"1: .*did you mean advertise\?",
     "advertise_routes: true": r"1: .*did you mean advertiseRoutes\?",
     "gossipPort: 51,800": "1: gossipPort: .*did you mean 51800",
