@@ -62,12 +62,15 @@ def test_a_laptop_behind_nat_adds_two_bare_servers_and_a_second_run_changes_noth
 def test_without_sudo_here_and_with_prompts_and_then_through_a_jump_host(bed: Bed, laptop: Machine) -> None:
     cloud = boot_server(bed, laptop, "cloud", nat="cloud")
     laptop.run("rm /home/alice/.ssh/known_hosts")
-    with at_terminal(laptop, f"smeg-cli add bob@{cloud.public_address} --name berlin") as terminal:
+    with at_terminal(
+        laptop, f"smeg-cli add bob@{cloud.public_address} --name berlin --ipv4-address 10.0.1.2"
+    ) as terminal:
         terminal.type_after("continue connecting", "yes\n")
         terminal.type_after("Password for sudo", "wrong\n")
         terminal.type_after("Password for sudo", f"{PASSWORD}\n")
         assert terminal.exit_status() == 0
     laptop.run(ping("berlin.home.smeg"))
+    assert members(laptop)["berlin"]["ipv4"].endswith(".1.2")
     logged = terminal.screen + cloud.run("journalctl") + laptop.run("journalctl")
     assert "COMMAND=" in logged
     assert "$ecret" not in logged
