@@ -273,7 +273,7 @@ test-packages: | python-packages
 	  wireguard-go:wireguard-go wg:wireguard-tools nft:nftables ip6tables:iptables dbus-daemon:dbus-daemon \
 	  traceroute:traceroute dig:bind9-dnsutils dnsmasq:dnsmasq-base dot:graphviz curl:curl miniupnpd:miniupnpd \
 	  tayga:tayga ethtool:ethtool zbarimg:zbar-tools)) || true
-	@($(call need,chromium:chromium)) || true
+	@($(call need,chromium-headless-shell:chromium-headless-shell)) || ($(call need,chromium:chromium)) || true
 
 machine-packages:
 	@($(call need,mmdebstrap:mmdebstrap dnsmasq:dnsmasq-base nft:nftables ip:iproute2 git:git \

@@ -36,10 +36,12 @@ LONGEST = (
     "ring_of_meshes", "nat64", "clients", "at_home", "exits_on_hosts", "api", "api_schema",
     "watched_links", "preshared_keys", "short_names", "recovery", "bad_hosts", "names_on_hosts",
     "killed_commands", "full_disks", "tcp_fallback", "relay_offload", "static_clients", "hooks", "scenarios",
-    "true_verdicts", "report",
+    "true_verdicts", "report", "links", "broken_hosts", "two_exits", "workstation_upgrade", "demo", "detection",
 )  # fmt: skip
 """The test files that take longest. They run first, so that no worker is idle at the end. `--quick` leaves them out."""
-CHROMIUM = shutil.which("chromium") or shutil.which("chromium-browser") or shutil.which("google-chrome")
+_BROWSERS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
+"""The headless shell opens a page with a third of the CPU time of a whole browser."""
+CHROMIUM = next(filter(None, map(shutil.which, _BROWSERS)), None)
 
 # Programs that a shell starts in the background ignore SIGINT, and their children inherit that. Some tests interrupt
 # programs that they have started.
