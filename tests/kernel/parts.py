@@ -14,6 +14,8 @@ class Part(NamedTuple):
     """The quick clock hides faults of slowness, so some parts do without it."""
     smoke: bool = False
     """Whether it belongs to the quickest parts, which CI runs."""
+    smoke_options: tuple[str, ...] = ()
+    """Further options for that run."""
     machines: bool = False
     """Whether it boots whole machines, which only root can build."""
     laptop: bool = False
@@ -32,7 +34,7 @@ PARTS = (
     Part("tests/daemons/test_rules.py"),
     Part("tests/daemons/test_shared_networks.py"),
     # Exits.
-    Part("tests/daemons/test_exit_closed.py", smoke=True),
+    Part("tests/daemons/test_exit_closed.py", smoke=True, smoke_options=("-m", "also_quick")),
     Part("tests/daemons/test_exit_use.py"),
     Part("tests/daemons/test_exit_daemons.py", real_clock=True),
     Part("tests/daemons/test_default_route.py"),
@@ -40,7 +42,7 @@ PARTS = (
     # Devices.
     Part("tests/daemons/test_phones.py"),
     Part("tests/daemons/test_phone_at_home.py"),
-    Part("tests/daemons/test_spare_peers.py", smoke=True),
+    Part("tests/daemons/test_spare_peers.py"),
     # Path MTU, relays and TCP.
     Part("tests/daemons/test_bad_links.py"),
     Part("tests/path_matrix/test_path_matrix.py", ("-k", "narrow_at_laptop or narrow_beyond or narrow_relay")),

@@ -122,7 +122,8 @@ def _outcome(test: ElementTree.Element) -> str:
 def _parts(only: tuple[str, ...], smoke: bool) -> list[Part]:
     by_file = {part.file: part for part in PARTS}
     chosen = [by_file.get(test.partition("::")[0], Part(test))._replace(file=test) for test in only]
-    return chosen or [part for part in PARTS if part.smoke or not smoke]
+    quickest = [part._replace(options=part.options + part.smoke_options) for part in PARTS if part.smoke]
+    return chosen or (quickest if smoke else list(PARTS))
 
 
 def _prepared(parts: list[Part]) -> list[Part]:
