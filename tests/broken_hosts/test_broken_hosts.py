@@ -15,7 +15,6 @@ pytestmark = pytest.mark.slow
 IN_EVERY_RUN = (
     "a company's VPN takes private networks",
     "a route discards the packets for a peer's endpoint",
-    "the kill switch of a VPN rejects all other interfaces",
 )
 
 

@@ -93,6 +93,7 @@ def test_while_the_daemon_of_an_exit_is_down_only_the_queries_take_another_exit(
     wait_for_value("the problems", lambda: codes(office.laptop), ["exit-daemon-down"], 10)
 
 
+@pytest.mark.long
 def test_dead_servers_are_no_fault_of_the_exit_but_silent_servers_that_have_answered_are(world):
     office = Office(world)
     office.use_exit()

@@ -83,6 +83,7 @@ def test_names_in_the_hosts_file(world: World) -> None:
         await_notes(node)
 
 
+@pytest.mark.long
 def test_each_domain_that_dnsmasq_does_not_pass_on_is_noted(world: World) -> None:
     node = started(world, "own", dnsAddress="::1", dnsResolved=False, acceptNames=["example.org"])
     for name in ("wiki", "*.lab.example.org"):

@@ -12,7 +12,7 @@ from tests.daemons.fresh import fresh
 from tests.daemons.typing_up import cli
 from tests.helpers.nodes import ask_daemon, make_world, wait_for
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.long
 
 DATABASE = "/var/lib/smegmesh/state.db"
 RULES = "allow: [{from: all, to: server, ports: [8080]}]"

@@ -64,6 +64,7 @@ def private_key(node):
     return Secret(base64.b64decode(node.host.run(["wg", "show", INTERFACE, "private-key"]).stdout))
 
 
+@pytest.mark.long
 def test_a_client_whose_last_handshake_was_an_hour_ahead_reaches_its_relay_again():
     """For the relay's WireGuard, the clock of the client has gone back. The relay cannot begin a handshake itself,
     because it has followed that last handshake to a port that is closed."""

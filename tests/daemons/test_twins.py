@@ -32,6 +32,7 @@ def states(node: Node) -> list[str]:
     return [row["state"] for row in node.call("list-meshes")["meshes"]]
 
 
+@pytest.mark.long
 def test_a_clone_behind_nat_leaves_the_traffic_to_the_original_until_that_is_gone(world: World) -> None:
     admin = Node(world.host("admin"), world.wireguard())
     laptop, copy = (

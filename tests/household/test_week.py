@@ -42,7 +42,7 @@ def play(household: Household, events: Iterable[Event], patience: float) -> None
         pytest.fail("\n".join([*wrong, week.score()]), pytrace=False)
 
 
-@pytest.mark.slow
+@pytest.mark.long
 @pytest.mark.timeout(900 * PATIENCE)
 def test_on_a_day_with_a_sleeping_laptop_a_hotel_and_a_power_cut_no_machine_says_a_false_word(world: World) -> None:
     """Other tests run meanwhile, so the time limits are longer."""

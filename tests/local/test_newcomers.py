@@ -31,9 +31,10 @@ def join_at_once(world: AddressedMesh) -> int:
     return seconds
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("members", "off", "newcomers"),
-    [(45, 0, 5), pytest.param(1000, 900, 300, marks=[pytest.mark.long, pytest.mark.timeout(3600)])],
+    [(45, 0, 5), pytest.param(1000, 900, 300, marks=pytest.mark.timeout(3600))],
 )
 def test_no_member_loses_its_address_to_a_crowd_of_newcomers(members: int, off: int, newcomers: int) -> None:
     """A member that is off is the harder case, because it cannot say that it was earlier."""

@@ -16,7 +16,7 @@ from smeg.replacing import replace
 from tests.paths.random_networks import RandomNetwork
 
 NETWORKS = int(os.environ.get("SMEG_NETWORKS", "80"))
-NETWORKS_IN_CI = 6
+NETWORKS_IN_CI = 2
 
 
 def seeds_by_suite(in_ci: int, total: int) -> list:
@@ -34,7 +34,7 @@ def test_everybody_reaches_everybody_directly_where_the_networks_allow_it(seeds:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seeds", seeds_by_suite(NETWORKS_IN_CI // 3, NETWORKS // 4))
+@pytest.mark.parametrize("seeds", seeds_by_suite(NETWORKS_IN_CI, NETWORKS // 4))
 def test_members_of_an_older_version_are_reached_too(seeds: Iterable[int], monkeypatch: pytest.MonkeyPatch) -> None:
     """Relays have to decrypt their packets."""
     old = frozenset[str]()
