@@ -16,7 +16,7 @@ import click
 
 from smeg.cli import remote
 from smeg.cli.first_mesh import bring_up, needs_up
-from smeg.cli.names_ready import await_names
+from smeg.cli.names_ready import await_names, dns_names
 from smeg.cli.network_parameters import member_ipv4, prefix, tag
 from smeg.cli.parameters import name as name_type
 from smeg.cli.parameters import one_of, only_mesh
@@ -111,7 +111,7 @@ def add(
             if role is not None:
                 rights["role"] = role
             request = AddRequest(own, chosen, rights, name, ipv4_address)
-            results |= _run_all({host: Addition(request, newcomer) for host, newcomer in newcomers.items()})
+            results |= _run_all(request, {host: Addition(request, newcomer) for host, newcomer in newcomers.items()})
             _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
         else:
             report("note", "no machine was changed")
@@ -130,7 +130,7 @@ def _prepare(builds: Builds, host: str, destination: str, keys: list[Setting], c
     return Newcomer(machine, builds, partial(remote.report_about, host))
 
 
-def _run_all(additions: Mapping[str, Addition]) -> _Results:
+def _run_all(request: AddRequest, additions: Mapping[str, Addition]) -> _Results:
     results: _Results = {}
     with ThreadPoolExecutor(_MAX_PARALLEL) as pool:
         try:
@@ -143,7 +143,8 @@ def _run_all(additions: Mapping[str, Addition]) -> _Results:
                     # The steps before the failure may have changed the machine.
                     results[host] = {**_failure(host, error), "changed": True}
                     continue
-                remote.report_about(host, f"{added['name']} is a member, and answers at {added['address']}", "done")
+                name = dns_names(request.own, request.mesh["id"]).get(added["address"], added["name"])
+                remote.report_about(host, f"{name} is a member, and answers at {added['address']}", "done")
                 for problem in added["problems"]:
                     remote.report_about(host, problem, "problem")
                 for note in added["notes"]:

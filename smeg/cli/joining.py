@@ -24,15 +24,16 @@ from smeg.cli.program import report, with_settings
 from smeg.cli.same_name import check_same_name
 from smeg.cli.settings import CliSettings
 from smeg.clock import TOLERATED_SKEW, how_to_set, skew_text
+from smeg.commands.declaration import Ask
 from smeg.commands.members import MemberRow
 from smeg.commands.meshes import JOIN_MESH, OtherTags
-from smeg.commands.values import ID_SHOWN
 from smeg.config.foreign_files import foreign_file
 from smeg.decoding import decode
 from smeg.documents.pasted_tokens import bare_token, token_length
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
 from smeg.local.codes.short_codes import Code, is_code, parse_code
+from smeg.steps.granting import typed_name, with_admins
 from smeg.steps.joining import MAX_TOKEN
 
 MAX_PASTED = 4 * MAX_TOKEN
@@ -68,7 +69,7 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
     forget_token(invitation)
     settings.show(membership, show_membership)
     if "other_tags" in membership:
-        report_other_tags(membership["mesh"]["name"], membership["other_tags"])
+        report_other_tags(membership["mesh"]["name"], membership["other_tags"], settings.ask)
     report_clock(request["token"])
 
 
@@ -86,19 +87,20 @@ def invited_by(code: Code, members: Iterable[MemberRow]) -> bool:
     return any(endpoint.rpartition(":")[0].strip("[]") == code.endpoint.host for endpoint in endpoints)
 
 
-def report_other_tags(mesh: str, tags: OtherTags | None) -> None:
+def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
     """Warn if a member was given a token with other tags than it has."""
     if tags is None:
         return
     offered, kept = (f"the tags {', '.join(each)}" if each else "no tags" for each in (tags["token"], tags["member"]))
     report("warning", f"the token has {offered}, but this machine is a member already and still has {kept}")
     changes = {"grant": set(tags["token"]) - set(tags["member"]), "revoke": set(tags["member"]) - set(tags["token"])}
+    name = typed_name(ask, mesh, tags["node"])
     commands = [
-        f"`smeg-cli {command} {mesh} {tags['node'][:ID_SHOWN]} --tag {' --tag '.join(sorted(named))}`"
+        f"`smeg-cli {command} {mesh} {name} --tag {' --tag '.join(sorted(named))}`"
         for command, named in changes.items()
         if named
     ]
-    report("hint", f"an admin can change them: {' and '.join(commands)}")
+    report("hint", with_admins(ask, mesh, f"an admin can change them: {' and '.join(commands)}"))
 
 
 def report_clock(token: str) -> None:

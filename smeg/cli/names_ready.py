@@ -9,6 +9,7 @@ from contextlib import suppress
 from smeg.answers.short_names import NOTE_CODES
 from smeg.answers.wording import first_few
 from smeg.cli.settings import AsksDaemon
+from smeg.commands.members import MEMBERS
 from smeg.commands.names import LIST_NAMES, NameList
 from smeg.commands.node import STATUS
 from smeg.config.configuration import Config
@@ -26,6 +27,7 @@ _LONG_NAMES_TIMEOUT = 5.0
 """Seconds to wait until the long names of members resolve."""
 _SHORT_NAMES_TIMEOUT = 20.0
 """Seconds to wait for the short names. The daemon first asks the host's resolver, which may take 10 s to give up."""
+_CHECK_TIMEOUT = 3.0
 _LOOKUP_TIMEOUT = 1.0
 _GIVEN_NAMES_TIMEOUT = 5.0
 
@@ -34,7 +36,7 @@ def await_names(settings: AsksDaemon, members: Collection[str], mesh: str) -> li
     """Wait until this host can resolve the names of these members, if smeg-node is configured to provide that. Returns
     hints about the short names that do not lead to their members."""
     config = configured(None)
-    if not config.hosts_file and not (config.dns_address and config.dns_resolved and is_asked()):
+    if not config.hosts_file and not _uses_resolved(config):
         return []
     long = {name: f"{name}.{mesh}.{config.dns_zone}" for name in members}
     long_deadline = time.monotonic() + _LONG_NAMES_TIMEOUT
@@ -52,6 +54,29 @@ def await_names(settings: AsksDaemon, members: Collection[str], mesh: str) -> li
     if late := [name for name in missing_short if long[name] not in missing_long]:
         hints.append(f"there is no short name for {first_few(late)} yet: use {first_few(long[name] for name in late)}")
     return hints
+
+
+def await_own_name(settings: AsksDaemon, mesh: str) -> None:
+    """Wait until the daemon has checked that this host resolves the names of a mesh, if it is configured to."""
+    config = configured(None)
+    if config.hosts_file == HOSTS_FILE or _uses_resolved(config):
+        for _ in poll_for(_CHECK_TIMEOUT):
+            status = settings.ask(STATUS({"mesh": mesh}))
+            has_failed = any(note["code"] == NAMES_NOT_FOUND.code for note in status.get("notes", []))
+            if has_failed or any("dns_name" in row for row in status.get("meshes", [])):
+                break
+
+
+def dns_names(settings: AsksDaemon, mesh: str) -> dict[str, str]:
+    """The DNS names that this host resolves, by the addresses of their members. Empty if the daemon does not answer."""
+    with suppress(SmegError):
+        rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
+        return {row["address"]: row["dns_name"] for row in rows if "dns_name" in row}
+    return {}
+
+
+def _uses_resolved(config: Config) -> bool:
+    return bool(config.dns_address and config.dns_resolved and is_asked())
 
 
 def await_given_name(settings: AsksDaemon, mesh: str, name: str) -> list[str]:

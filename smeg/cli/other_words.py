@@ -74,7 +74,7 @@ WITHOUT_COUNTERPART: Mapping[str, str] = {
         "--accept-dns, --disable-dns"
     ),
     "The local network stays reachable while you use an exit node": "--exit-node-allow-lan-access",
-    "There is no built-in SSH server. Use `ssh USER@NAME` with the machine's own": "ssh, --ssh, --allow-server-ssh",
+    "There is no built-in SSH server. Run sshd there, and use `ssh USER@NAME`": "ssh, --ssh, --allow-server-ssh",
     "There is no built-in file transfer. Use `scp FILE NAME:`": "file, drive",
     "There is no built-in reverse proxy or public CA. See `smeg-cli manual https`": "serve, funnel, cert",
     "There are no user accounts. Tag each person's machines with `smeg-cli grant NODE --tag TAG`": (

@@ -24,14 +24,15 @@ from smeg.cli.daemon_process import NOT_AT_BOOT, check_may_start, daemon_answers
 from smeg.cli.entering import DEFAULT_MESH, check_not_evicted, find_or_create_mesh, join
 from smeg.cli.joining import read_invitation, report_other_tags
 from smeg.cli.kept_tokens import forget_token
-from smeg.cli.names_ready import await_names
+from smeg.cli.names_ready import await_names, await_own_name, dns_names
 from smeg.cli.network_parameters import member_ipv4
 from smeg.cli.parameters import FileOrText, one_of
 from smeg.cli.parameters import name as name_type
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.sudo import with_sudo
-from smeg.cli.tables import clean
+from smeg.cli.tables import clean, print_message
+from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.node import RELOAD, STATUS
@@ -48,6 +49,7 @@ from smeg.problems.interfaces import without_ipv6
 from smeg.public_addresses import is_public
 from smeg.steps.configuring import configured
 from smeg.steps.doctor import active_firewall, closed_ports, confinement_hint
+from smeg.steps.granting import with_admins
 from smeg.steps.inviting import may_be_admin, new_code, private_address_note
 from smeg.steps.polling import poll_for
 
@@ -139,12 +141,17 @@ def up(
     if code_or_token is not None and (reached or not silent):
         forget_token(code_or_token)
     name_hints = await_names(settings, reached, str(membership["mesh"]["name"]))
+    await_own_name(settings, mesh_id)
+    names = dns_names(settings, mesh_id)
+    others = _other_members(settings, mesh_id) if names else {}
     result = {
         **membership,
         **service,
         **chosen,
         "changed": service["changed"] or not membership.get("already"),
+        "dns_name": names.get(str(membership.get("address"))),
         "reached": reached,
+        "reached_as": [names.get(others.get(each, ""), each) for each in reached],
         "silent": silent,
         "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if silent and not reached else [],
         **(_without_code(settings) if no_invite else _next_steps(settings, mesh_id)),
@@ -155,7 +162,7 @@ def up(
         "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],
         "viewer": _user_needing_sudo(),
     }
-    settings.show(result, partial(_show_result, invites=not no_invite))
+    settings.show(result, partial(_show_result, invites=not no_invite, ask=settings.ask))
     return UNHEALTHY if silent and not reached else 0
 
 
@@ -281,23 +288,24 @@ def _user_needing_sudo() -> str:
     return "" if user == "root" or is_listed(user, VIEWERS) else user
 
 
-def _show_result(result: Mapping[str, Any], invites: bool) -> None:
+def _show_result(result: Mapping[str, Any], invites: bool, ask: Ask) -> None:
     mesh = str(result["mesh"]["name"])
     headline = "This machine is in" if result.get("already") else _HEADLINES[result["did"]]
-    click.echo(clean(f"{headline} the mesh {mesh}. Its address is {result.get('address')}"))
+    ending = f" as {clean(result['dns_name'])}.\n" if result["dns_name"] else ". "
+    print_message(f"{headline} the mesh {clean(mesh)}{ending}Its address is {clean(str(result.get('address')))}")
     if result.get("ipv4"):
-        click.echo(clean(f"Its IPv4 address is {result['ipv4']}"))
+        print_message(clean(f"Its IPv4 address is {result['ipv4']}"))
     if result.get("ipv4_refusal"):
         report("problem", clean(result["ipv4_refusal"]))
     if result["reached"]:
-        click.echo(clean(f"{', '.join(result['reached'])} answered."))
+        print_message(clean(f"{', '.join(result['reached_as'])} answered."))
     if result["silent"]:
         advice = "" if result["problems"] else "; run `smeg-cli doctor` to find out why"
         report("silent", f"{', '.join(result['silent'])} did not answer{advice}")
     for problem in result["problems"]:
         report("problem", clean(problem["message"]))
         report("hint", clean(problem["hint"]))
-    report_other_tags(mesh, result.get("other_tags"))
+    report_other_tags(mesh, result.get("other_tags"), ask)
     if result["confined"]:
         report("hint", clean(result["confined"]))
     if result["namesake"]:
@@ -315,18 +323,18 @@ def _show_result(result: Mapping[str, Any], invites: bool) -> None:
     if result["closed"]:
         commands = "\n".join(f"    {with_sudo(command)}" for command in result["closed"])
         firewall, how_to_persist = active_firewall(result["closed"])
-        click.echo(f"\n{firewall} is active on this machine. To let the others in:\n\n{commands}")
+        print_message(f"\n{firewall} is active on this machine. To let the others in:\n\n{commands}")
         if how_to_persist:
             report("hint", how_to_persist)
     if result["next"]:
-        click.echo(f"\nOn the next machine, within ten minutes:\n\n    {with_sudo(result['next'])}\n")
-        click.echo(f"`{with_sudo('smeg-cli invite --code')}` creates a code for one more.")
+        print_message(f"\nOn the next machine, within ten minutes:\n\n    {with_sudo(result['next'])}\n")
+        print_message(f"`{with_sudo('smeg-cli invite --code')}` creates a code for one more.")
     if user := result["viewer"]:
         report("hint", f"`smeg-cli service allow {user}` lets {user} see status and members without sudo")
     if result.get("did") == "made":
-        click.echo("To join an existing mesh instead, run the command that `up` prints on a member.")
+        print_message("To join an existing mesh instead, run the command that `up` prints on a member.")
     if result["note"]:
         report("hint", result["note"])
     elif invites and not result["next"]:
-        click.echo(f"To add another machine, run `{with_sudo('smeg-cli invite --code')}` on an admin's machine.")
-        click.echo("`smeg-cli admin list` shows the admins.")
+        advice = f"To add another machine, run `{with_sudo('smeg-cli invite --code')}` on an admin's machine."
+        print_message(with_admins(ask, str(result["mesh"]["id"]), advice))

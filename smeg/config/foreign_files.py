@@ -37,6 +37,7 @@ _FILES = (
         "translate it as `smeg-cli manual from-tailscale` explains, and enter it with `smeg-cli rules edit`",
     ),
     ForeignFile(r"^(?:pki|lighthouse|static_host_map):|^-+BEGIN NEBULA ", "a file of Nebula", _MIGRATE),
+    ForeignFile(r"^[ \t]*(?:in|out)bound:(?=\s*- *\{? *(?:port|proto):)", "a firewall of Nebula", _MIGRATE),
     ForeignFile(r"^(?:server_url|derp|noise):", "a configuration of Headscale", _MIGRATE),
     ForeignFile(r'"(?:ManagementURL|WgIface)" ?:', "a configuration of NetBird", _MIGRATE),
 )

@@ -68,13 +68,13 @@ ADVERTISE_REFUSED = ProblemKind(
     "advertise-refused",
     Gravity.PROBLEM,
     "The node lacks the permission to share a subnet, advertise a route or be an exit node.",
-    "run `smeg-cli grant NODE {option}` on an admin, with the name of this node",
+    "run `smeg-cli grant {mesh} {node} {option}` on an admin's machine",
 )
 OFFER_LIMITED = ProblemKind(
     "offer-limited",
     Gravity.NOTE,
     "The node may be a subnet router or an exit node in only some of its meshes.",
-    "if that mesh needs the offer, run `smeg-cli grant NODE {option}` on its admin, with the name of this node",
+    "if that mesh needs the offer, run `smeg-cli grant {mesh} {node} {option}` on an admin's machine",
 )
 ROUTE_REFUSED = ProblemKind(
     "route-refused",

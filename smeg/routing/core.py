@@ -352,10 +352,11 @@ class RoutingTable(Scheduled):
     def _problems_in(self, mesh: str) -> list[Problem]:
         """The present problems, but no more than a person would read."""
         routed = self._meshes[mesh]
-        found = list(routed.ipv4.problems())
+        found, own = list(routed.ipv4.problems()), routed.received.members.get(self._own)
+        name = own.record.name if own is not None else "NODE"
         for prefix in (*sorted(routed.refused), *map(mapped, sorted(routed.ipv4.refused))):
             is_offered = any(other.may_offer(prefix) for other in self._meshes.values() if other is not routed)
-            found.append(offer_limited(plain(prefix), routed.name) if is_offered else advertise_refused(plain(prefix)))
+            found.append((offer_limited if is_offered else advertise_refused)(plain(prefix), routed.name, name))
         found += [
             self._bridge_problem(apart, other) for apart, other in sorted(self._bridged_by_others) if apart == mesh
         ]

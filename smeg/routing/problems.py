@@ -31,15 +31,15 @@ NO_TARGET_ANSWERS = UPLINK_LOST.problem(
 )
 
 
-def advertise_refused(prefix: IPv4Network | IPv6Network) -> Problem:
+def advertise_refused(prefix: IPv4Network | IPv6Network, mesh_name: str, own_name: str) -> Problem:
     message = f"this node is set to advertise {prefix}, but its certificate in the mesh does not allow it"
-    return ADVERTISE_REFUSED.problem(message, option=_grant_option(prefix))
+    return ADVERTISE_REFUSED.problem(message, mesh=mesh_name, node=own_name, option=_grant_option(prefix))
 
 
-def offer_limited(prefix: IPv4Network | IPv6Network, mesh_name: str) -> Problem:
+def offer_limited(prefix: IPv4Network | IPv6Network, mesh_name: str, own_name: str) -> Problem:
     offer = "its exit" if prefix == DEFAULT else prefix
     message = f"this node does not offer {offer} in {mesh_name}, because its certificate there does not allow that"
-    return OFFER_LIMITED.problem(message, option=_grant_option(prefix))
+    return OFFER_LIMITED.problem(message, mesh=mesh_name, node=own_name, option=_grant_option(prefix))
 
 
 def _grant_option(prefix: IPv4Network | IPv6Network) -> str:

@@ -35,12 +35,6 @@ _FOREIGN_NAMES = (
     (_SEVERAL_WORDS, "a list is written [one, other]"),
 )
 """Names as other programs write them, and the advice for each."""
-_FOREIGN_FILES = (
-    (r"acls|tagOwners|grants|autoApprovers", "a policy of Tailscale or Headscale"),
-    (r"inbound|outbound", "a firewall of Nebula"),
-)
-"""Keys that only the files of other programs have."""
-_KEY_ALLOW = re.compile(r"""(^|[{,])[ "']*allow["' ]*:""", re.MULTILINE)
 _MISLEADING = re.compile("[\u202a-\u202e\u2066-\u2069\x85\u2028\u2029]")
 """Characters that reorder the text around them, and line breaks that YAML sees and editors do not."""
 
@@ -55,24 +49,9 @@ def advice_for_name(name: str) -> str:
     return ""
 
 
-def foreign_format(text: str) -> tuple[int, str] | None:
-    """The line and the message for a file of another program."""
-    if _KEY_ALLOW.search(text):
-        return None
-    for keys, what in _FOREIGN_FILES:
-        if found := re.search(rf"""(?<![\w-])({keys})["']? ?:""", text):
-            message = f"file: is in another program's format, {what}; expected rules as in `smeg-cli manual rules`"
-            return _line_at(text, found.start()), message
-    return None
-
-
 def misleading_characters(text: str) -> Iterator[tuple[int, str]]:
     """A mistake for each line that people read differently than the program does."""
     for number, line in enumerate(re.split(r"\r\n|[\r\n]", text), 1):
         if found := _MISLEADING.search(line):
             effect = "begins a line that editors do not show" if BREAK.match(found[0]) else "reorders the text after it"
             yield number, f"file: holds {character_name(found[0])}, which {effect}; expected the line without it"
-
-
-def _line_at(text: str, index: int) -> int:
-    return 1 + len(BREAK.findall(text[:index]))

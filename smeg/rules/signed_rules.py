@@ -17,6 +17,7 @@ from functools import cached_property, lru_cache
 import orjson
 from msgspec import Struct, field
 
+from smeg.config.foreign_files import foreign_file
 from smeg.config.yaml_causes import BREAK
 from smeg.dns_labels import label_or_text, readable
 from smeg.documents.signed_settings import LONGEST, Setting
@@ -28,7 +29,7 @@ from smeg.replacing import replace
 from smeg.rules.access import Access, Names, indexes
 from smeg.rules.entities import Entity, Kind, Network, as_network, with_named_networks
 from smeg.rules.expectations import run_tests
-from smeg.rules.hints import foreign_format, misleading_characters
+from smeg.rules.hints import misleading_characters
 from smeg.rules.name_lookup import MAX_GUESSES, NameLookup, Remarks
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.reading import MAX_TEXT, VERSION, Rules, read
@@ -151,8 +152,8 @@ def check(
     if misleading := list(misleading_characters(text)):
         return Checked(SignedRules(text), misleading)
     reading = read(text)
-    if reading.mistakes and (foreign := foreign_format(text)) is not None:
-        return Checked(SignedRules(text), [foreign])
+    if reading.mistakes and foreign_file(text):
+        return Checked(SignedRules(text), reading.mistakes)
     names = NameLookup(reading.rules, entities, meshes, present.names, former)
     signed = SignedRules(text, names.ids)
     if mistakes := sorted({*reading.mistakes, *reading.objections, *names.mistakes}):

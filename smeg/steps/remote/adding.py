@@ -24,7 +24,7 @@ from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.invitations import CANCEL_TOKEN, INVITE, Admitting
 from smeg.commands.members import MEMBERS, MemberRow
 from smeg.commands.node import STATUS
-from smeg.commands.values import ID_SHOWN, MeshName
+from smeg.commands.values import MeshName
 from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.edges.ssh.destinations import MAX_PORT
 from smeg.edges.ssh.logins import read_login, remember_login
@@ -32,6 +32,7 @@ from smeg.edges.underlay.addresses import connect, may_be_overlay
 from smeg.errors import LocalError, SmegError
 from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.steps.configuring import configured
+from smeg.steps.granting import typed_name, with_admins
 from smeg.steps.polling import poll_for
 from smeg.steps.remote.findings import Reported, silence_error, with_hints
 from smeg.steps.remote.members import address_of, find_member, why_silent
@@ -90,7 +91,8 @@ def mesh_to_add_to(own: OwnNode, text: str) -> MeshName:
     mesh = own.ask(MEMBERS({"mesh": text}))["mesh"]
     admins = own.ask(ADMIN_LIST({"mesh": mesh["id"]}))
     if not admins["root"] and not any(admin["self"] for admin in admins["admins"]):
-        hint = f"run this on one of its admins: `smeg-cli admin list {mesh['name']}` shows them"
+        hint = f"run this on an admin's machine; `smeg-cli admin list {mesh['name']}` lists all admins"
+        hint = with_admins(own.ask, mesh["id"], hint)
         raise LocalError("not-an-admin", f"this node is not an admin of {mesh['name']}", hint)
     return mesh
 
@@ -314,7 +316,9 @@ class Addition:
         if not up.at_boot:
             yield "smeg-node will not start at boot there: run `smeg-cli up` on that machine after every boot"
         if up.already and (lacking := _lacking_options(self._request.rights, member)):
-            grant = f"smeg-cli grant {self._request.mesh['name']} {member['node'][:ID_SHOWN]} {' '.join(lacking)}"
+            mesh = self._request.mesh
+            name = typed_name(self._request.own.ask, mesh["id"], member["node"])
+            grant = f"smeg-cli grant {mesh['name']} {name} {' '.join(lacking)}"
             yield f"a member keeps its tags and rights; to change them, run `{grant}`"
         if self._request.rights.get("ephemeral") and not member["ephemeral"]:
             yield "it is not ephemeral, because it was a member already"
