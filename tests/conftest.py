@@ -52,6 +52,9 @@ os.environ["PATH"] = path()
 for variable in ("no_proxy", "NO_PROXY"):
     os.environ[variable] = ",".join(filter(None, [os.environ.get(variable), "localhost,127.0.0.1,::1"]))
 
+# pytest loads readline, which exports COLUMNS past `os.environ`. Messages on a terminal would wrap at that width.
+os.unsetenv("COLUMNS")
+
 # With Python's threshold of 700, the garbage collector scans the collected tests and their modules again and again.
 gc.set_threshold(20_000)
 

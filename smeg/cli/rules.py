@@ -13,6 +13,7 @@ from tempfile import mkstemp
 
 import click
 
+from smeg.cli import tables
 from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.rules_here import problem_here
@@ -145,7 +146,7 @@ def _apply(settings: CliSettings, name: str, arguments: ApplyingRules, yes: bool
         if not is_asked:
             raise LocalError("unconfirmed", risks[0], "add --yes if that is intended")
         for risk in risks:
-            click.confirm(f"{risk}. Is that intended?", abort=True, err=True)
+            tables.confirm(f"{risk}. Is that intended?", abort=True)
     if warn_of_lockout(result) and is_asked and sys.stderr.isatty() and not arguments.get("trial"):
         arguments = {**arguments, "trial": offer_rollback(mesh)}
     return _show_when_loaded(settings, mesh, settings.ask(RULES_APPLY(arguments)), _show_applied)
