@@ -323,7 +323,7 @@ def _show_result(result: Mapping[str, Any], invites: bool, ask: Ask) -> None:
     if result["closed"]:
         commands = "\n".join(f"    {with_sudo(command)}" for command in result["closed"])
         firewall, how_to_persist = active_firewall(result["closed"])
-        print_message(f"\n{firewall} is active on this machine. To let the others in:\n\n{commands}")
+        print_message(f"\n{firewall} is active on this machine. To allow the other members to connect:\n\n{commands}")
         if how_to_persist:
             report("hint", how_to_persist)
     if result["next"]:

@@ -41,7 +41,7 @@ class RulesInForce(TypedDict):
     by: str
     """The name of the signer."""
     trial_until: int | None
-    """If the rules are on trial: when the former rules come back, in seconds since 1970."""
+    """If the rules are on trial: when they are rolled back, in seconds since 1970."""
     members: list[EnforcingMember]
     phones: int
     """The number of devices without a daemon."""
@@ -56,7 +56,7 @@ class RulesInForce(TypedDict):
 
 
 RULES = Command(
-    "rules", InMesh, RulesInForce, "The rules of a mesh, and which members enforce them.",
+    "rules", InMesh, RulesInForce, "The access rules (ACL) of a mesh, and which members enforce them.",
     by="control", who="viewers", needs=("members",), http=Http("GET /meshes/{mesh}/rules"),
 )  # fmt: skip
 
@@ -101,7 +101,7 @@ class CheckedRules(TypedDict):
 
 RULES_CHECK = Command(
     "rules-check", CheckingRules, CheckedRules,
-    "Find mistakes in new rules, and the access that members would gain or lose by them. Nothing is changed.",
+    "Validate new rules, and preview the access that members would gain or lose by them. Nothing is changed.",
     by="control", who="viewers", needs=("members",),
 )  # fmt: skip
 
@@ -117,7 +117,7 @@ class ProposedRules(RulesText):
 
 class ApplyingRules(ProposedRules):
     trial: NotRequired[Annotated[int, Value("duration", 0, LONGEST_TRIAL_SECONDS)] | None]
-    """The former rules come back after this time, unless an admin confirms the new rules."""
+    """Roll back after this time, unless an admin confirms the new rules."""
     meshes: NotRequired[dict[str, str]]
     """The names of this node's meshes by id, which rules may name. The Node actor adds them."""
 
@@ -141,11 +141,11 @@ RULES_CONFIRM = Command(
     by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/rules/confirm", "confirm_rules"),
 )  # fmt: skip
 RULES_UNDO = Command(
-    "rules-undo", InMesh, AppliedRules, "End a trial at once, and restore the previous rules.",
+    "rules-undo", InMesh, AppliedRules, "Roll back the rules that are on trial now.",
     by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/rules/undo", "undo_rules"),
 )  # fmt: skip
 RULES_REMOVE = Command(
-    "rules-remove", InMesh, AppliedRules, "Remove all rules, so that everybody reaches everything.",
+    "rules-remove", InMesh, AppliedRules, "Remove all rules, which allows all traffic.",
     by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/rules", "remove_rules"),
 )  # fmt: skip
 
@@ -154,7 +154,7 @@ class Connection(TypedDict):
     destination: NodeText
     """The member or device that receives the connection."""
     source: NotRequired[NodeText | None]
-    """The member or device that begins the connection. Default: this node."""
+    """The member or device that opens the connection. Default: this node."""
     port: NotRequired[Annotated[str, Value(high=40, example="443")] | None]
     """The port or service to ask about, such as `443`, `53/udp` or `ssh`."""
 

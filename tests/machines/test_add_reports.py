@@ -57,7 +57,7 @@ def test_the_problems_and_notes_of_a_server_are_shown_after_a_failure_and_a_succ
     (host,) = answer_to(laptop, add, status=1)["hosts"]
     assert "it reports: " in host["error"]["message"]
     assert "ip -6 rule del" in host["error"]["hint"]
-    assert "must let in" not in host["error"]["hint"]
+    assert "must allow" not in host["error"]["hint"]
     assert "firewall of laptop" not in host["error"]["hint"]
 
     web.run(f"ip -6 rule delete {BAD_RULE}")

@@ -209,7 +209,9 @@ class Addition:
         try:
             self._own.ask(CANCEL_TOKEN({"mesh": self._mesh, "token": token}))
         except SmegError as error:
-            self._progress(f"its token is not cancelled: {error.problem.message}; run `smeg-cli cancel-token {token}`")
+            self._progress(
+                f"its token could not be cancelled: {error.problem.message}; run `smeg-cli cancel-token {token}`"
+            )
         else:
             self._progress("its token is cancelled")
 
@@ -306,7 +308,7 @@ class Addition:
         known = [parse_endpoint(member["endpoints"][0]).port] if member and member["endpoints"] else []
         ports = in_words(peer_ports(daemon.gossip.port, known or [DEFAULT_WIREGUARD_PORT]))
         ports += "" if known else ", unless its WireGuard uses another port"
-        return [f"its firewall, and that of its cloud or router, must let in {ports}", *_firewall_advice(up)]
+        return [f"its firewall, and that of its cloud or router, must allow {ports}", *_firewall_advice(up)]
 
     def _remarks(self, member: MemberRow, up: _Up) -> Iterator[str]:
         if not self._request.is_for_clients:
@@ -319,7 +321,7 @@ class Addition:
             mesh = self._request.mesh
             name = typed_name(self._request.own.ask, mesh["id"], member["node"])
             grant = f"smeg-cli grant {mesh['name']} {name} {' '.join(lacking)}"
-            yield f"a member keeps its tags and rights; to change them, run `{grant}`"
+            yield f"a member keeps its tags and permissions; to change them, run `{grant}`"
         if self._request.rights.get("ephemeral") and not member["ephemeral"]:
             yield "it is not ephemeral, because it was a member already"
 
