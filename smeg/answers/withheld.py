@@ -51,7 +51,7 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
         groups: dict[tuple[NodeKey, str], list[str]] = {}
         for each in _of_concern(view, own, policy):
             if not each.is_last_resort:
-                what = "itself as an exit node" if each.prefix == DEFAULT else str(plain(each.prefix))
+                what = "exit node service" if each.prefix == DEFAULT else str(plain(each.prefix))
                 groups.setdefault((each.node, each.reason), []).append(what)
             elif each.node != own:
                 name = view.display_name(each.node)

@@ -8,13 +8,13 @@ NETWORK_LOST = ProblemKind(
     "network-lost",
     Gravity.PROBLEM,
     "The host has no route to a subnet that it is set to share or advertise.",
-    "restore the link or the route; the node then advertises again by itself",
+    "restore the link or the route; the node then resumes advertising",
 )
 UPLINK_LOST = ProblemKind(
     "uplink-lost",
     Gravity.PROBLEM,
     "No target of `exitProbe` accepts a connection.",
-    "repair the connection to the targets; the node then advertises again by itself",
+    "repair the connection to the targets; the node then resumes advertising",
 )
 IPV4_CLASH = ProblemKind(
     "ipv4-clash",
@@ -32,7 +32,7 @@ IPV4_CHANGED = ProblemKind(
     "ipv4-changed",
     Gravity.PROBLEM,
     "The node has lost its IPv4 address to another member.",
-    "`smeg-cli members` shows the new one; names lead there already",
+    "`smeg-cli members` shows the new one; DNS already has it",
 )
 IPV4_TAKEN = ProblemKind(
     "ipv4-taken",
@@ -56,7 +56,7 @@ RANGE_CHANGED = ProblemKind(
     "range-changed",
     Gravity.PROBLEM,
     "A shared subnet has lost its mapped subnet (1:1 NAT) to another site.",
-    "`smeg-cli shares` shows the present ranges",
+    "`smeg-cli shares` shows the mapped subnets",
 )
 RANGE_TAKEN = ProblemKind(
     "range-taken",
@@ -110,14 +110,14 @@ SHARE_HIDDEN = ProblemKind(
     "share-hidden",
     Gravity.NOTE,
     "A tunnel or a container network on the host overlaps a shared subnet.",
-    "give {interface} other addresses; or use the network's range, which `smeg-cli shares` shows",
+    "give {interface} other addresses; or use the mapped subnet, which `smeg-cli shares` shows",
 )
 OFFER_WITHHELD = ProblemKind(
     "offer-withheld",
     Gravity.NOTE,
     "A member is set to be a subnet router or an exit node, but cannot serve at the moment.",
-    "run `smeg-cli status` on {name}; the offer comes back by itself once that is fixed",
-    own="the offer comes back by itself once that is fixed",
+    "run `smeg-cli status` on {name}; the offer resumes once that is fixed",
+    own="the offer resumes once that is fixed",
 )
 CONTAINERS_BLOCKED = ProblemKind(
     "containers-blocked",

@@ -37,7 +37,7 @@ def advertise_refused(prefix: IPv4Network | IPv6Network, mesh_name: str, own_nam
 
 
 def offer_limited(prefix: IPv4Network | IPv6Network, mesh_name: str, own_name: str) -> Problem:
-    offer = "its exit" if prefix == DEFAULT else prefix
+    offer = "exit node service" if prefix == DEFAULT else prefix
     message = f"this node does not offer {offer} in {mesh_name}, because its certificate there does not allow that"
     return OFFER_LIMITED.problem(message, mesh=mesh_name, node=own_name, option=_grant_option(prefix))
 
@@ -64,7 +64,7 @@ def name_doubled(name: str, mesh: str) -> Problem:
 
 
 def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
-    message = f"this host has no IPv4 in its mesh, because another of its networks overlaps {mesh}"
+    message = f"this host has no mesh IPv4 address, because one of its networks overlaps {mesh}"
     free = free_range(taken) or "RANGE"
     return IPV4_CLASH.problem(message, free=free)
 
@@ -90,12 +90,12 @@ def address_unused(chosen: IPv4Address) -> Problem:
 
 
 def range_lost(network: IPv4Network, part: IPv4Network | None, rival: str) -> Problem:
-    message = f"{network} no longer has the range {part}: {rival} had taken it, too, and keeps it"
+    message = f"{network} no longer has the mapped subnet {part}: {rival} had taken it, too, and keeps it"
     return RANGE_CHANGED.problem(message)
 
 
 def range_taken(network: IPv4Network, part: IPv4Network, site: str) -> Problem:
-    message = f"{network} is shared without a range, because the site {site} has {part}"
+    message = f"{network} is shared without a mapped subnet, because the site {site} has {part}"
     return RANGE_TAKEN.problem(message, network=network)
 
 
@@ -106,14 +106,16 @@ def ipv4_full(mesh: IPv4Network) -> Problem:
 
 def exit_loop(names: Iterable[str]) -> Problem:
     """`names` are the exits that this one is set to use, but does not."""
-    message = f"this exit does not use {' or '.join(sorted(names)[:3])}, because the traffic could come back here"
+    message = f"this exit node does not use {' or '.join(sorted(names)[:3])}, because that could cause a routing loop"
     return EXIT_LOOP.problem(message)
 
 
 def exit_gone(name: str, blocks_ipv4: bool, blocks_devices: bool = False) -> Problem:
     """`blocks_devices`: whether the block also stops the DNS queries that this peer passes on for its devices."""
-    why = f"the exit {name} is gone" if name else "there is no exit"
-    message = f"{'Traffic' if blocks_ipv4 else 'IPv6 traffic'} to the internet is blocked, because {why}"
+    why = f"the exit node {name} is unavailable" if name else "there is no exit node"
+    message = (
+        f"{'Traffic' if blocks_ipv4 else 'IPv6 traffic'} to the internet is blocked by the kill switch, because {why}"
+    )
     if blocks_devices:
         also = "this also blocks the DNS queries of this peer's devices to the internet, even without --exit"
         return EXIT_GONE.problem(f"{message}; {also}", "devices")

@@ -172,7 +172,7 @@ def test_a_withheld_share_gives_way_to_a_site_that_takes_its_range() -> None:
 def test_the_users_are_told_why() -> None:
     world, gate, user = working()
     check(world, gate, DEFAULT, ipv4.mapped(OFFICE))
-    assert notes(world, user, USER) == [f"gate does not offer {OFFICE}, its exit in a at the moment: {REASON}"]
+    assert notes(world, user, USER) == [f"gate does not offer {OFFICE}, exit node service in a at the moment: {REASON}"]
     assert notes(world, user, RoutePolicy()) == [f"gate does not offer {OFFICE} in a at the moment: {REASON}"]
     assert notes(world, gate, GATE)[0].startswith("this node does not offer")
     (problem,) = status(world, user, USER, m.ProblemsChanged("", "exit", (exit_gone("gate", blocks_ipv4=True),)))[
