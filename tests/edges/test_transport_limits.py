@@ -193,7 +193,7 @@ def test_a_node_without_room_blames_its_limit_of_open_files_and_no_member(outsid
     outside.tcp(server)
     assert until(server.transport.problems, server)
     (full,) = server.transport.problems()
-    assert (full.code, "only 32 connections" in full.message) == ("connections-full", True)
+    assert (full.code, "limit of 32 connections" in full.message) == ("connections-full", True)
     assert "hard limit of open files" in full.hint
     server.step(time.monotonic() + SILENT_FLOOD_SHOWN_FOR)
     assert server.transport.problems() == []

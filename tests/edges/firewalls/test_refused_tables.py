@@ -58,7 +58,7 @@ flows = {Flow(Endpoint("10.77.0.8", 51820), 5, Endpoint("10.77.0.9", 51820), 145
 relay = RelayOffload(7)
 os.environ["REFUSED"] = "chain"
 assert not relay.set(flows)
-assert relay.problem.message.endswith("instead of the kernel: Error: refused")
+assert relay.problem.message.endswith("than in the kernel: Error: refused")
 assert not relay.set([]) and relay.problem is None
 
 os.environ["REFUSED"] = "nothing at all"
