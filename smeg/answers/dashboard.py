@@ -280,9 +280,8 @@ class Dashboard:
             "long_names": only_long,
             "exit": exit_status(self.meshes.values(), self.node, self.policy),
             "offers": own_offers(self.meshes.values(), self.node, self.policy),
+            "blocked_subnets": [net for each in problems if isinstance(each, BlockedSubnets) for net in each.subnets],
         }
-        if blocked := [net for each in problems if isinstance(each, BlockedSubnets) for net in each.subnets]:
-            status["blocked_subnets"] = blocked
         if self._dns is not None:
             status["names"] = _dns_status(self._dns)
         if self._uplink is not None:

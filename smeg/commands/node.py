@@ -77,7 +77,7 @@ class Status(TypedDict):
     exit: ExitStatus | None
     """Null if this node is not set to use an exit node."""
     offers: list[OwnOffer]
-    blocked_subnets: NotRequired[list[str]]
+    blocked_subnets: list[str]
     """The subnets that the problem `containers-blocked` is about."""
     names: NotRequired[DnsStatus]
     uplink: NotRequired[Uplink]

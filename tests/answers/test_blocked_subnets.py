@@ -12,4 +12,4 @@ def test_blocked_subnets_are_listed_while_the_problem_lasts() -> None:
     fed.feed(m.ProblemsChanged("", "exit", (BlockedSubnets(CONTAINERS_BLOCKED.code, "dropped", "", tuple(subnets)),)))
     assert fed.dashboard.status(None, NOW)["blocked_subnets"] == subnets
     fed.feed(m.ProblemsChanged("", "exit", ()))
-    assert "blocked_subnets" not in fed.dashboard.status(None, NOW)
+    assert fed.dashboard.status(None, NOW)["blocked_subnets"] == []

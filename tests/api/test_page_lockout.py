@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.api.pages import open_rules, press, rules_text
-from tests.api.test_links import Home, browser_on, open_in, request
+from tests.api.remote_browsers import Home, browser_on, open_in, request
 from tests.helpers.nodes import wait_for
 
 pytestmark = pytest.mark.long
