@@ -71,7 +71,7 @@ def test_it_keeps_trying_until_a_member_answers(world: World, admin: Node) -> No
     token = invite(admin)
     admin.stop()
     node.start("env", f"SMEG_TOKEN={token}", "SMEG_NAME=web-7")
-    wait_for("it says why", lambda: "by SMEG_TOKEN yet: no member of fleet answered" in said(node), 30)
+    wait_for("it says why", lambda: "with SMEG_TOKEN yet: no member of fleet answered" in said(node), 30)
     assert "no member of fleet answered" in node.log()
     admin.start()
     await_member(node)
