@@ -69,7 +69,7 @@ def changed(node: Node, command: str) -> Iterator[None]:
     [
         ("http", ["answers", "answers"], ""),
         ("81", ["refused", "refused"], "127.0.0.1"),
-        ("82", ["refused", "answers"], "only by IPv4"),
+        ("82", ["refused", "answers"], "only over IPv4"),
         ("83", ["no answer", "no answer"], "firewall"),
         ("84", ["failed", "failed"], "firewall"),
         ("80/udp", [], ""),
