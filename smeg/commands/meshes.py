@@ -30,7 +30,7 @@ class MeshRow(MeshName, DnsName):
     leader: str | None
     """The id of the leader, which is the member that regularly asks who is alive."""
     leader_name: str
-    admins: NotRequired[list[str]]
+    admins: list[str]
     """The names of the admins that are online, or of all admins if none is."""
     epoch: int
     rules_trial_until: int | None

@@ -120,7 +120,7 @@ def test_three_thousand_are_sorted_filtered_and_scrolled_with_few_rows_in_the_pa
     browser: Browser, daemon: CannedDaemon, api: Service
 ) -> None:
     many(3000).serve(daemon)
-    with opened(browser, api, width=1440) as page:
+    with opened(browser, api, width=1600) as page:
         page.locator("#shown").get_by_text("3,000 members", exact=True).wait_for()
         assert page.locator("#table").get_attribute("aria-rowcount") == "3001"
         assert page.locator(".rows .row").count() < 40
@@ -418,7 +418,7 @@ def test_the_preview_of_rules_begins_with_the_losses_and_counts_what_it_leaves_o
         page.get_by_text("Showing 40 of 42 losses.").wait_for()
         page.get_by_text("Showing 40 of 45 gains.").wait_for()
         listed = page.locator("li.lost, li.gained").all_inner_texts()
-        assert [each.split()[1] for each in listed] == ["loses"] * 40 + ["gains"] * 40
+        assert [each.split()[2] for each in listed] == ["lose"] * 40 + ["gain"] * 40
 
 
 @pytest.mark.long
@@ -441,7 +441,7 @@ def test_an_admin_tries_rules_before_all_members_enforce_them(
         # The first press shows what would change.
         rules_text(page).fill(RIGHT_RULES)
         press(page, "Apply")
-        page.get_by_text("cy loses everything on all").wait_for()
+        page.get_by_text("cy will lose everything on all").wait_for()
         assert rules() is None
         page.get_by_label("Roll back after").check()
         press(page, "Apply")

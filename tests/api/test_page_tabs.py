@@ -72,7 +72,7 @@ def test_many_rows_are_in_sight_despite_problems_and_notes(browser: Browser, can
     status = daemon.answers["status"]
     daemon.answers["status"] = lambda said: {**status(said), "notes": rows}
     with opened(browser, api) as page:
-        for width, height, least in ((1440, 800, 14), (360, 640, 5)):
+        for width, height, least in ((1440, 800, 15), (360, 640, 5)):
             page.set_viewport_size({"width": width, "height": height})
             until(page, f"({WHOLE_ROWS})() >= {least}")
             assert page.evaluate("document.documentElement.scrollWidth") == width

@@ -54,7 +54,7 @@ export function changes({ changes: rows, blocks_everything: isEmpty, moved, warn
         "span",
         {},
         h("b", {}, readable(from)),
-        gained ? " gains " : " loses ",
+        gained ? " will gain " : " will lose ",
         `${services} on `,
         h("b", {}, readable(to)),
       ),
