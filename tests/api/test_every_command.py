@@ -128,5 +128,5 @@ def test_every_list_in_an_answer_is_always_there() -> None:
 
 def test_a_field_is_described_by_its_docstring_also_if_it_is_inherited() -> None:
     member = described_api()["components"]["schemas"]["MemberRow"]["properties"]
-    assert member["tags"]["description"] == "The tags by which rules can name the member."
+    assert member["tags"]["description"] == "The member's ACL tags."
     assert member["relay"]["description"] == "The name of the relay."
