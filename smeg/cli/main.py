@@ -108,23 +108,23 @@ EVERYDAY = {
     "ping NAME": "Test the connection to a machine.",
     "doctor": "Check this machine's firewall, DNS, MTU and more.",
     "web": "Print a link to the web UI.",
+    "rename NAME": "Rename this machine.",
+    "device add NAME": "Add a phone, Mac or Windows PC (undo: `device remove`). "
+    "Run this on a publicly reachable machine.",
+    "share NETWORK": "Be a subnet router (non-admins need `grant --prefix`).",
+    "exit offer": "Be an exit node (non-admins need `grant --exit`).",
+    "exit use [NAME]": "Use a machine that ran `exit offer`, until `exit off`.",
+}
+FOR_ADMINS = {
     "add HOST": "Install smegmesh on HOST over ssh, and add it.",
     "invite [--code]": "Create a join token, or with --code a short code.",
     "cancel-token ID": "Cancel a join token; `list-tokens` shows the IDs.",
-    "device add NAME": "Add a phone, Mac or Windows PC (undo: `device remove`).",
     "evict NAME": "Remove a machine from the mesh permanently.",
-    "rename NAME": "Rename this machine.",
-    "grant NAME --tag T": "Tag a machine, for use in access rules.",
+    "grant NAME": "Allow `--prefix NETWORK` or `--exit`, or add a `--tag TAG`.",
     "rules edit": "Edit the access rules (ACL): who may reach which ports.",
-    "share NETWORK": "Be a subnet router for a LAN, such as 192.168.1.0/24.",
-    "exit use [NAME]": "Use an exit node from `exit list`, until `exit off`.",
-    "exit offer": "Be an exit node for the other machines.",
 }
-"""The commands of `--help`, which has to fit a terminal with 24 lines of 80 characters."""
-_MORE = """
-`smeg-cli COMMAND --help` explains a command and its options, such as --json.
-`smeg-cli --help-all` lists all commands.
-"""
+"""With `EVERYDAY`, the commands of `--help`, which has to fit a terminal with 24 lines of 80 characters."""
+_MORE = "`smeg-cli COMMAND --help` explains a command; `smeg-cli --help-all` lists all.\n"
 
 
 class SmegCli(OnDemand, Program):
@@ -134,6 +134,9 @@ class SmegCli(OnDemand, Program):
         self.format_usage(ctx, formatter)
         with formatter.indentation():
             formatter.write_dl(list(EVERYDAY.items()))
+        formatter.write_heading("Only on an admin's machine (`status` names an admin)")
+        with formatter.indentation():
+            formatter.write_dl(list(FOR_ADMINS.items()))
         formatter.write(_MORE)
 
     def whole_help(self, ctx: click.Context) -> str:

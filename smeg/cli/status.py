@@ -39,8 +39,8 @@ _ADDRESSES = {"dns": "dns_name", "ipv4": "ipv4", "ipv6": "address"}
 def status(settings: CliSettings, mesh: str | None) -> int:
     """Show whether smeg-node and its meshes are healthy.
 
-    The command also shows this machine's addresses, how many members are online, the exit node in use, and the subnets
-    that it shares. Each problem ends with its code, which `smeg-cli manual problems` explains.
+    The command also shows this machine's addresses, how many members are online, an admin, the exit node in use, and
+    the subnets that it shares. Each problem ends with its code, which `smeg-cli manual problems` explains.
 
     The exit status is 3 if there is a problem. Notes do not count as problems.
     """
@@ -66,7 +66,7 @@ def show_status(result: Status) -> None:
     """A terminal gets the everyday facts first. A pipe keeps the lines and the table of earlier releases in order."""
     is_terminal = sys.stdout.isatty()
     head = [("state", "healthy" if result.get("healthy") is True else "not healthy"), *labelled_fields(result, "name")]
-    everyday, daemon = list(_everyday_fields(result)), list(_daemon_fields(result, is_terminal))
+    everyday, daemon = list(_everyday_fields(result, is_terminal)), list(_daemon_fields(result, is_terminal))
     show_fields([*head, *everyday, *daemon] if is_terminal else [*head, *daemon, *everyday])
     problems, notes = result.get("problems", []), result.get("notes", [])
     for found, label, colour in ((problems, "problem", "red"), (notes, "note", "yellow")):
@@ -95,7 +95,7 @@ def show_status(result: Status) -> None:
         show_rows(failing, {"NAME": "name", "STATE": "state", "RESTARTS": "restarts", "LAST ERROR": "last_error"})
 
 
-def _everyday_fields(result: Status) -> Iterator[tuple[str, str]]:
+def _everyday_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:
     """No label is longer than `version`, because scripts may count on the column in which the values begin."""
     meshes = result.get("meshes", [])
     if not meshes:
@@ -106,6 +106,9 @@ def _everyday_fields(result: Status) -> Iterator[tuple[str, str]]:
         yield from ((label, cell_text(row, field)) for label, field in _ADDRESSES.items() if row.get(field))
         if row.get("members"):
             yield "online", _online_text(row)
+        if is_terminal and row.get("admins"):
+            # While an admin is online, the daemon leaves out those that are offline.
+            yield "admin", f"{', '.join(row['admins'])} (`smeg-cli admin list {name}` lists all)"
     # An older daemon does not say whether it uses an exit.
     if "exit" in result:
         yield "exit", _exit_text(result["exit"])

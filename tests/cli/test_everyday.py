@@ -38,6 +38,12 @@ def test_status_on_a_terminal_begins_with_the_everyday_facts(daemon: CannedDaemo
     ]
 
 
+def test_status_names_an_admin_only_on_a_terminal(daemon: CannedDaemon) -> None:
+    daemon.answers["status"] = {**STATUS, "meshes": [{**MESH, "admins": ["lyon"]}]}
+    assert "admin: lyon (`smeg-cli admin list paris` lists all)" in words(on_terminal(daemon, "status"))
+    assert "lyon" not in run(daemon, "status").stdout
+
+
 def test_status_in_a_pipe_keeps_its_first_lines_and_its_table(daemon: CannedDaemon) -> None:
     daemon.answers["status"] = FULL_STATUS
     lines = run(daemon, "status").stdout.splitlines()

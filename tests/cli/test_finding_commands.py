@@ -11,7 +11,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from smeg.cli.main import EVERYDAY, main
+from smeg.cli.main import EVERYDAY, FOR_ADMINS, main
 from smeg.cli.other_words import TRIED, WITHOUT_COUNTERPART, advice_for
 from smeg.cli.sections import subcommands
 from tests.cli.calls import mistake
@@ -27,7 +27,7 @@ def test_the_help_fits_a_small_terminal_and_leads_to_the_whole_help() -> None:
 
 
 def test_the_help_and_the_suggestions_name_only_commands_that_exist() -> None:
-    assert [each for each in (*EVERYDAY, *TRIED) if mistake("smeg-cli", each.split())] == []
+    assert [each for each in (*EVERYDAY, *FOR_ADMINS, *TRIED) if mistake("smeg-cli", each.split())] == []
 
 
 PLACEHOLDERS = {"NETWORK": "192.168.1.0/24", "CODE": "7-amber-fox@192.0.2.1"}
