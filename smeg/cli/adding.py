@@ -81,7 +81,7 @@ def add(
     USER must be root, or be allowed to use sudo on HOST. Your ssh keys, your agent and ~/.ssh/config apply, also under
     sudo.
 
-    If this machine has no mesh, the command first creates one, like `up --no-invite`.
+    Like `up --no-invite`, the command first creates a mesh if this machine has none.
 
     It is safe to run again, and resumes an interrupted run.
     """

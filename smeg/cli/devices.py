@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import sys
 import time
 from collections.abc import Callable, Mapping
@@ -163,12 +164,12 @@ def _hand_over(
         made = stack.enter_context(new_device(settings.ask, wishes, public_key, is_renewal, warn))
         for write, text in zip(writers, _texts(made).values(), strict=False):
             write(text)
-        if settings.machine_format is None:
-            # After a code, these lines would push it out of the window.
-            for remark in (each for each in made["remarks"] if each not in shown):
-                report("warning" if remark in made["warnings"] else "note", remark)
         settings.show(_with_paths(made, paths), lambda _: _show_files(made, shows_codes, bool(paths)))
         sys.stdout.flush()
+        if settings.machine_format is None:
+            # Above a code, these lines would scroll out of the window unread.
+            for remark in (each for each in made["remarks"] if each not in shown):
+                report("warning" if remark in made["warnings"] else "note", remark)
     if settings.machine_format is None:
         outcome = (
             ("has a new key, and its old file no longer works; it is")
@@ -176,7 +177,7 @@ def _hand_over(
             else f"is now in {wishes['mesh']} as"
         )
         report("done", f"{made['name']} {outcome} {made['dns_name']}, at {made['ipv4']} and {made['address']}")
-        _explain(made, paths, shows_codes)
+        _explain(made, wishes["mesh"], paths, shows_codes)
 
 
 def _confirm(warnings: list[str], asks: bool) -> None:
@@ -217,7 +218,7 @@ def _show_files(made: NewFiles, as_codes: bool, are_written: bool) -> None:
             click.echo(text, nl=False)
 
 
-def _explain(made: NewFiles, paths: list[Path], shows_codes: bool) -> None:
+def _explain(made: NewFiles, mesh: str, paths: list[Path], shows_codes: bool) -> None:
     for path, heading in zip(paths, _texts(made), strict=False):
         report("note", f"{path} is {heading}" if len(paths) > 1 else f"its file is {path}")
     if paths and not is_accepted(paths[0].name):
@@ -229,6 +230,9 @@ def _explain(made: NewFiles, paths: list[Path], shows_codes: bool) -> None:
         report("hint", "the private key is missing: in the app, paste the other lines below the device's PrivateKey")
     elif shows_codes:
         report("hint", "scan this with the WireGuard app; keep it secret, because it has the private key")
+        if not paths:
+            command = shlex.join(["smeg-cli", "device", "renew", mesh, made["name"], "--output", made["file_name"]])
+            report("hint", f"for a Mac or PC, replace the code with a file: `{command}`")
     elif paths:
         report("hint", "import this into the WireGuard app, and delete it here, because it has the private key")
 

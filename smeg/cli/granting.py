@@ -43,7 +43,7 @@ def grant(
     result = settings.ask(
         GRANT({"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": role, "tags": list(tags)})
     )
-    settings.show(result, lambda _: _show_rights(result, bool(tags)))
+    settings.show(result, lambda _: _show_rights(result, bool(tags), bool(prefixes), exit_, bool(role)))
 
 
 @click.command()
@@ -71,17 +71,23 @@ def revoke(
             {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "revoke": True, "tags": list(tags)}
         )
     )
-    settings.show(result, lambda _: _show_rights(result, bool(tags)))
+    settings.show(result, lambda _: _show_rights(result, bool(tags), bool(prefixes), exit_, False))
 
 
-def _show_rights(result: RightsOfNode, with_tags: bool) -> None:
-    named = [str(prefix) for prefix in result.get("prefixes") or ()]
-    # `::/0` stands for any prefix. The right to be an exit is separate: `exit`.
-    prefixes = "any prefix" if "::/0" in named else ", ".join(named) or "no prefixes"
-    can = "can" if result.get("exit") is True else "cannot"
+def _show_rights(result: RightsOfNode, with_tags: bool, with_prefixes: bool, with_exit: bool, with_role: bool) -> None:
+    """Report the present state of those rights that the command was about."""
     found = name_and_id(result.get("name"), result.get("node"), result.get("device") is True)
     if with_tags and "tags" in result:
         report("done", f"the tags of {found}: {', '.join(result['tags']) or 'none'}")
     if result.get("device"):
         return
-    report("done", f"{found} may be a {result.get('role')}, may advertise {prefixes}, and {can} be an exit node")
+    may = "may" if result.get("already") else "may now"
+    if with_prefixes:
+        named = [str(prefix) for prefix in result.get("prefixes") or ()]
+        # `::/0` stands for any prefix. The right to be an exit is separate: `exit`.
+        subnets = "any subnet" if "::/0" in named else ", ".join(named)
+        report("done", f"{found} {may} share {subnets}" if subnets else f"{found} may not share any subnet")
+    if with_exit:
+        report("done", f"{found} {may if result.get('exit') is True else 'may not'} be an exit node")
+    if with_role:
+        report("done", f"{found} {may} be {'a peer' if result.get('role') == 'peer' else 'only a client'}")

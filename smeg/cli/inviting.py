@@ -30,7 +30,8 @@ from smeg.commands.members import RoleName
 from smeg.edges.system.argument_types import Whole
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.limits import LIFETIME
-from smeg.steps.inviting import CODE_SECONDS, new_code, new_token, private_address_note, tokens_of
+from smeg.notation import duration_text
+from smeg.steps.inviting import CODE_SECONDS, new_code, new_token_with_id, private_address_note, tokens_of
 
 _CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --uses, --expires and --output"
 
@@ -104,18 +105,29 @@ def invite(
         raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
     arguments: Inviting = {**rights, "uses": uses, "expires": expires}
     if output is None:
-        token = new_token(settings.ask, arguments)
+        token, token_id = new_token_with_id(settings.ask, arguments)
         settings.show({"token": token, "changed": True}, lambda _: click.echo(token))
         if settings.machine_format is None:
+            _explain_token(mesh, token_id, uses, expires)
             report("next", "save the token in a file on the new machine, and run `smeg-cli up FILE` there")
             report("hint", "`smeg-cli invite --code` prints a short code that you can type instead")
         return
     with new_file(output, PRIVATE) as write:
-        write(f"{new_token(settings.ask, arguments)}\n")
+        token, token_id = new_token_with_id(settings.ask, arguments)
+        write(f"{token}\n")
     message = f"the token is in {output}; delete the file after use"
     show_done(settings, {"file": str(output), "changed": True}, message)
     if settings.machine_format is None:
+        _explain_token(mesh, token_id, uses, expires)
         report("next", f"copy the file to the new machine, and run `smeg-cli up {shlex.quote(output.name)}` there")
+
+
+def _explain_token(mesh: str, token_id: str | None, uses: int, expires: int) -> None:
+    machines = "1 machine" if uses == 1 else f"{uses} machines"
+    report("note", f"keep the token secret: {machines} can join with it, and it expires in {duration_text(expires)}")
+    if token_id:
+        command = shlex.join(["smeg-cli", "cancel-token", mesh, token_id])
+        report("note", f"its ID is {token_id}; to cancel it, run `{command}`")
 
 
 def _show_code(settings: CliSettings, rights: Admitting, qr: bool) -> None:

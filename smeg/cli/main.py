@@ -124,7 +124,7 @@ FOR_ADMINS = {
     "rules edit": "Edit the access rules (ACL): who may reach which ports.",
 }
 """With `EVERYDAY`, the commands of `--help`, which has to fit a terminal with 24 lines of 80 characters."""
-_MORE = "`smeg-cli COMMAND --help` explains a command; `smeg-cli --help-all` lists all.\n"
+_MORE = "`COMMAND --help` lists options, such as --json. `--help-all` lists all commands.\n"
 
 
 class SmegCli(OnDemand, Program):

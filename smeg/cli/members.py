@@ -192,11 +192,17 @@ def path_fields(row: PathFields) -> dict[str, str]:
     return {
         "path": _timed_path(row),
         "lost earlier": _loss(row) and f"{_loss(row)} of the test pings that smeg-node sent recently",
-        "reason": str(row.get("reason") or ""),
+        "reason": _reason_text(str(row.get("reason") or "")),
         "since": "" if age is None else ago(age),
         "path mtu": f"{size} bytes" if size else "",
         "preshared key": _preshared_key_text(row),
     }
+
+
+def _reason_text(reason: str) -> str:
+    """Beside the details of another member, "this node" would seem to mean that member."""
+    text = reason.replace("this node is a client", "the local machine is a client")
+    return f"{text}; a direct path is tried only when there is traffic" if reason.endswith(" is a client") else text
 
 
 def _preshared_key_text(row: PathFields) -> str:

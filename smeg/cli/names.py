@@ -65,8 +65,7 @@ def _show_renamed(result: Renamed) -> None:
     before = f", no longer {result['former']}" if result["changed"] else " already"
     report("done", f"this node is called {result['name']}{before}")
     if result["replaces"]:
-        replaced = f"{result['replaces']} from the configuration or the host name"
-        report("note", f"this replaces {replaced}, until you change `name` in the configuration")
+        report("note", "the new name persists across restarts; the host name and the configuration file are unchanged")
 
 
 @click.command("put-alias")

@@ -55,7 +55,7 @@ def shared_options(command: _F, formats: Sequence[str] = FORMATS) -> _F:
     `CliSettings`."""
     for option in (
         click.option("--timeout", type=seconds, metavar="TIME", expose_value=False,
-                     callback=_store_option, help="How long to wait for an answer from smeg-node, such as 30s."),
+                     callback=_store_option, help="How long to wait for smeg-node, such as 30s."),
         click.option("--format", type=one_of(formats), expose_value=False, callback=_store_option,
                      help="The output format."),
         click.option("--json", is_flag=True, expose_value=False, callback=_store_option, help="Print JSON."),

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import sys
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from tempfile import mkstemp
 
@@ -38,12 +39,14 @@ from smeg.decoding import UNDECODED
 from smeg.edges.system.user_files import read_text
 from smeg.errors import LocalError
 from smeg.steps.errors import problem_fields
+from smeg.steps.granting import not_an_admin
+from smeg.steps.inviting import may_be_admin
 
 _EXAMPLE = """\
 # Access rules (ACL). Whatever no rule allows is denied; replies always pass.
 # `from` and `to` take members, devices, groups, tags (tag:web) and subnets.
 # Without `to` or `ports`, a rule allows every destination or port.
-# `smeg-cli manual rules` has the full syntax.
+# `smeg-cli manual acls` has the full syntax.
 allow:
   # This rule allows everything. Replace it with your own, such as those below.
   - {from: all}
@@ -149,7 +152,7 @@ def _apply(settings: CliSettings, name: str, arguments: ApplyingRules, yes: bool
             tables.confirm(f"{risk}. Is that intended?", abort=True)
     if warn_of_lockout(result) and is_asked and sys.stderr.isatty() and not arguments.get("trial"):
         arguments = {**arguments, "trial": offer_rollback(mesh)}
-    return _show_when_loaded(settings, mesh, settings.ask(RULES_APPLY(arguments)), _show_applied)
+    return _show_when_loaded(settings, mesh, settings.ask(RULES_APPLY(arguments)), partial(_show_applied, mesh))
 
 
 def _show_when_loaded(
@@ -166,7 +169,7 @@ def _show_when_loaded(
     return UNHEALTHY
 
 
-def _show_applied(result: AppliedRules, is_loaded: bool) -> None:
+def _show_applied(mesh: str, result: AppliedRules, is_loaded: bool) -> None:
     version = result.get("version")
     if result.get("already"):
         report("done", f"the mesh has these rules already: version {version}")
@@ -179,6 +182,9 @@ def _show_applied(result: AppliedRules, is_loaded: bool) -> None:
         report("note", f"these rules replace version {overwritten}, which is newer than the file's `# version:`")
     if result.get("trial_until"):
         report("next", "run `smeg-cli rules confirm` in time, or the rules are rolled back")
+        report("hint", f"to undo this now, run `smeg-cli rules undo {mesh}`")
+    else:
+        report("hint", f"to undo this, apply the previous rules; `smeg-cli rules remove {mesh}` allows all traffic")
     report("hint", "`smeg-cli rules status` shows who enforces it")
 
 
@@ -189,6 +195,8 @@ def _show_applied(result: AppliedRules, is_loaded: bool) -> None:
 def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
     """Change the rules in your editor, and apply them. Run this on an admin."""
     present = settings.ask(RULES({"mesh": mesh}))
+    if not may_be_admin(settings.ask, mesh):
+        raise not_an_admin(settings.ask, present["mesh"])
     before, version = present.get("text") or _EXAMPLE, present["version"]
     descriptor, name = mkstemp(prefix="rules-", suffix=".yaml")
     with open(descriptor, "w", encoding="utf-8") as file:

@@ -9,6 +9,7 @@ import click
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import clean, coloured
+from smeg.cli.wrapping import wrapped
 from smeg.commands.rules import RULES_CHECK, CheckedRules, CheckingRules, RulesChange
 from smeg.edges.system.processes import ssh_login
 
@@ -31,16 +32,18 @@ def show_changes(result: CheckedRules) -> None:
     for gained, verb, kind, colour in ((False, "lose", "losses", "red"), (True, "gain", "gains", "green")):
         rows = [row for row in changes if row["gained"] == gained]
         for row in rows[:_MAX_CHANGES]:
-            line = _sentence(row) if sys.stdout.isatty() else f"{verb}  {row['from']}: {row['services']} on {row['to']}"
-            click.echo(coloured(clean(line), colour))
+            if sys.stdout.isatty():
+                line = wrapped(clean(_sentence(row, verb)), sys.stdout, "+ " if gained else "- ")
+            else:
+                line = clean(f"{verb}  {row['from']}: {row['services']} on {row['to']}")
+            click.echo(coloured(line, colour))
         if len(rows) > _MAX_CHANGES:
             click.echo(coloured(f"that is {_MAX_CHANGES} of {len(rows)} {kind}; `rules diff --json` lists all", colour))
     if not changes:
         click.echo("nothing changes for anybody")
 
 
-def _sentence(row: RulesChange) -> str:
-    sign, verb = ("+", "gain") if row["gained"] else ("-", "lose")
+def _sentence(row: RulesChange, verb: str) -> str:
     who = "everybody" if row["from"] == "all" else row["from"]
     where = {"all": "every machine", "internet": "the internet"}.get(row["to"], row["to"])
     everything, _, kept = row["services"].partition(" but ")
@@ -48,7 +51,7 @@ def _sentence(row: RulesChange) -> str:
         what = f"{row['services']} on {where}"
     else:
         what = f"access to {where}, except for {kept}" if kept else f"all access to {where}"
-    return f"{sign} {who} {verb}{'' if ' and ' in who else 's'} {what}"
+    return f"{who} {verb}{'' if ' and ' in who else 's'} {what}"
 
 
 def warn_of_lockout(result: CheckedRules) -> bool:

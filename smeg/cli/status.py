@@ -184,8 +184,7 @@ def metrics(settings: CliSettings) -> None:
 def reload(settings: CliSettings) -> None:
     """Apply a changed configuration without dropping tunnels.
 
-    The command lists what changed, and which settings need a restart of smeg-node. If the file has an error, nothing
-    changes.
+    The command lists what changed, and which settings need a restart. If the file has an error, nothing changes.
     """
     settings.show(settings.ask(RELOAD({})), _show_reloaded)
 

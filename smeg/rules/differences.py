@@ -54,7 +54,7 @@ def _changes(before: Access, after: Access) -> Iterator[Change]:
         for destinations, sources in sources_by_destinations.items():
             merged[sources] |= destinations
         for sources, destinations in merged.items():
-            names = describe(sources), describe(destinations)
+            names = describe(sources, destinations), describe(destinations, sources)
             if old == EVERYTHING:
                 yield Change(False, *names, f"everything but {listed(new)}" if new else "everything")
                 continue
@@ -87,13 +87,13 @@ def _changed_access(before: Access, after: Access) -> Mapping[tuple[Services, Se
     return found
 
 
-def _changed_rules(before: Access, after: Access, describe: Callable[[int], str]) -> Iterator[Change]:
+def _changed_rules(before: Access, after: Access, describe: Callable[[int, int], str]) -> Iterator[Change]:
     """The added and the removed rules. Other rules may allow the same."""
     old, new = _keys(before), _keys(after)
     for gains, rules in ((True, new - old), (False, old - new)):
         for sources, destinations, services in rules:
             if sources and destinations:
-                yield Change(gains, describe(sources), describe(destinations), listed(services))
+                yield Change(gains, describe(sources, destinations), describe(destinations, sources), listed(services))
 
 
 def _keys(access: Access) -> set[tuple[int, int, Services]]:
@@ -129,15 +129,18 @@ def _services(rules: Iterable[ResolvedRule], sources: int) -> Services:
     return united(service for each in rules if each.sources & sources for service in each.rule.services)
 
 
-def _describer(access: Access) -> Callable[[int], str]:
-    """Makes a function that puts entities into words: as `all`, as a group, or by their names."""
+def _describer(access: Access) -> Callable[[int, int], str]:
+    """Makes a function that puts one end of a change into words: as `all`, as a group, or by names. If the other end is
+    a single entity, the names leave it out, because no rule applies between a machine and itself."""
     names: dict[int, str] = {}
     for name in (ALL, *access.groups):
         names.setdefault(access.bitmap(name), name)
         names.setdefault(access.bitmap(name) & access.initiators, name)
 
     @cache
-    def describe(bitmap: int) -> str:
+    def describe(bitmap: int, other_end: int) -> str:
+        if bitmap not in names and other_end.bit_count() == 1:
+            bitmap = bitmap & ~other_end or bitmap
         return names.get(bitmap) or in_words((access.entities[index] for index in indexes(bitmap)), "and")
 
     return describe

@@ -29,9 +29,9 @@ def default_endpoint_warning(device: PreparedDevice, command: str) -> str:
     if not peer:
         return private_endpoint_warning(endpoint)
     if is_private(endpoint.host):
-        cause = f"this node knows only a private address, so the device reaches {endpoint} only from this LAN"
+        cause = f"the device could connect only from this LAN: this machine knows only a private address ({endpoint})"
     else:
-        cause = f"this node is behind NAT or a firewall, so the device may not reach {endpoint}"
+        cause = f"this machine is behind NAT or a firewall, so the device may not reach {endpoint}"
     return f"{cause}; {peer} accepts incoming connections, so run `{command}` on {peer} instead"
 
 

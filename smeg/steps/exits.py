@@ -100,7 +100,7 @@ def _matching_exits(known: ExitList, node: str | None) -> list[ExitRow]:
     """The rows of the exit that `node` names, or all rows if it is None. Raises `LocalError` if there is none."""
     rows = known["exits"]
     if not rows:
-        hint = "run `smeg-cli exit offer` on the machine that should be the exit node"
+        hint = f"run `smeg-cli exit offer` on {node or 'the machine that should be the exit node'}, then run this again"
         raise LocalError("no-exit", "no member offers to be an exit node", hint)
     if node is None:
         return rows

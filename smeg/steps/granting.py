@@ -10,7 +10,7 @@ from smeg.commands.admins import GRANT
 from smeg.commands.declaration import Ask
 from smeg.commands.details import SHOW
 from smeg.commands.node import STATUS
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import ID_SHOWN, MeshName
 from smeg.dns_labels import is_label
 from smeg.errors import LocalError, SmegError
 
@@ -49,6 +49,14 @@ def with_admins(ask: Ask, mesh: str, hint: str) -> str:
         for row in ask(STATUS({"mesh": mesh})).get("meshes", ()):
             return naming_admins(hint, row.get("admins", ()))
     return hint
+
+
+def not_an_admin(ask: Ask, mesh: MeshName) -> LocalError:
+    """The error of a command that stops before the daemon would refuse it."""
+    hint = f"run this on an admin's machine; `smeg-cli admin list {mesh['name']}` lists all admins"
+    return LocalError(
+        "not-an-admin", f"this node is not an admin of {mesh['name']}", with_admins(ask, mesh["id"], hint)
+    )
 
 
 def _is_inactive(ask: Ask, mesh: str) -> bool:

@@ -25,9 +25,15 @@ minutes."""
 
 
 def new_token(ask: Ask, arguments: Inviting) -> str:
-    match ask(INVITE(arguments)):
+    return new_token_with_id(ask, arguments)[0]
+
+
+def new_token_with_id(ask: Ask, arguments: Inviting) -> tuple[str, str | None]:
+    """An older daemon does not report the id."""
+    answer = ask(INVITE(arguments))
+    match answer:
         case {"token": str(token)} if token.isascii() and token.isprintable():
-            return token
+            return token, answer.get("id")
     raise RemoteError("bad-reply", "smeg-node sent no token", "use the same release of smeg-cli and smeg-node")
 
 

@@ -40,6 +40,15 @@ def test_the_preview_on_a_terminal_says_who_loses_and_gains_what(capsys, monkeyp
     ]
 
 
+def test_only_an_admin_gets_the_editor(daemon, tmp_path, monkeypatch):
+    monkeypatch.setenv("VISUAL", f"touch {tmp_path}/opened")
+    daemon.answers["rules"] = {"mesh": {"name": "home", "id": "h" * 32}, "version": 0, "text": None}
+    daemon.answers["admin-list"] = {"root": False, "admins": [{"node": "n" * 52, "self": False}]}
+    said = run(daemon, "rules", "edit", "home")
+    assert (said.exit_code, (tmp_path / "opened").exists()) == (1, False)
+    assert "not an admin of home" in said.stderr
+
+
 @pytest.fixture
 def applying(daemon, tmp_path, monkeypatch):
     """The arguments that apply rules which end this ssh login. The daemon only records the request."""

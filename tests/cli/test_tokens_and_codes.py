@@ -45,6 +45,13 @@ def test_the_token_is_alone_on_standard_output(daemon: CannedDaemon) -> None:
     assert run(daemon, "invite", "paris", "--output", "-").stdout == f"{TOKEN}\n"
 
 
+def test_an_invitation_says_its_limits_and_how_to_cancel_it(daemon: CannedDaemon) -> None:
+    daemon.answers["invite"] = {"token": TOKEN, "id": "k3n5dzyt"}
+    said = run(daemon, "invite", "paris", "--uses", "3", "--expires", "90m").stderr
+    assert "secret: 3 machines can join with it, and it expires in 1h30m" in said
+    assert "`smeg-cli cancel-token paris k3n5dzyt`" in said
+
+
 def test_the_token_goes_to_a_private_file_and_nowhere_else(daemon: CannedDaemon, tmp_path: Path) -> None:
     daemon.answers["invite"] = {"token": TOKEN}
     file = tmp_path / "token"

@@ -63,10 +63,10 @@ def test_every_change_of_access_is_reported(before, after):
 def test_gained_and_lost_access_is_described_in_words():
     after = signed([{"from": ["team"]}, {"from": ["all"], "to": ["web"], "ports": ["22/tcp"]}])
     lines = [str(change) for change in differences(None, after, ENTITIES)]
-    assert "lost by cy, phone and web: everything but ssh on web" in lines
+    assert "lost by cy and phone: everything but ssh on web" in lines
     more = signed([{"from": ["team"]}, {"from": ["all"], "to": ["web"], "ports": ["22/tcp", "icmp"]}])
     changes = differences(after, more, ENTITIES)
-    assert [str(change) for change in changes] == ["gained by cy, phone and web: icmp on web"]
+    assert [str(change) for change in changes] == ["gained by cy and phone: icmp on web"]
 
 
 def test_another_mesh_is_named_when_it_gains_or_loses():

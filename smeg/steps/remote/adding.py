@@ -32,7 +32,7 @@ from smeg.edges.underlay.addresses import connect, may_be_overlay
 from smeg.errors import LocalError, SmegError
 from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.steps.configuring import configured
-from smeg.steps.granting import typed_name, with_admins
+from smeg.steps.granting import not_an_admin, typed_name
 from smeg.steps.polling import poll_for
 from smeg.steps.remote.findings import Reported, silence_error, with_hints
 from smeg.steps.remote.members import address_of, find_member, why_silent
@@ -91,9 +91,7 @@ def mesh_to_add_to(own: OwnNode, text: str) -> MeshName:
     mesh = own.ask(MEMBERS({"mesh": text}))["mesh"]
     admins = own.ask(ADMIN_LIST({"mesh": mesh["id"]}))
     if not admins["root"] and not any(admin["self"] for admin in admins["admins"]):
-        hint = f"run this on an admin's machine; `smeg-cli admin list {mesh['name']}` lists all admins"
-        hint = with_admins(own.ask, mesh["id"], hint)
-        raise LocalError("not-an-admin", f"this node is not an admin of {mesh['name']}", hint)
+        raise not_an_admin(own.ask, mesh)
     return mesh
 
 
