@@ -144,7 +144,7 @@ class MeshWithLiar(World):
         board, runtime = self.victim.dashboard, self.victim.runtime
         query = Query(board, runtime.now(), runtime.wall())
         for command, answer in QUERIES.items():
-            arguments = checked(command, _ARGUMENTS)
+            arguments = checked(command, _ARGUMENTS | ({"port": 22} if command.name == "rules-check" else {}))
             with suppress(LocalError):
                 result = answer(query, arguments)
                 # The text of the rules is the file of an admin, and is given out unchanged.
