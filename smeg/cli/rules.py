@@ -193,7 +193,10 @@ def _show_applied(mesh: str, result: AppliedRules, is_loaded: bool) -> None:
 @_trial_option
 @with_settings
 def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
-    """Change the rules in your editor, and apply them. Run this on an admin."""
+    """Change the rules in your editor, and apply them. Run this on an admin.
+
+    Without an editor, write the rules to a file and run `smeg-cli rules apply FILE`.
+    """
     present = settings.ask(RULES({"mesh": mesh}))
     if not may_be_admin(settings.ask, mesh):
         raise not_an_admin(settings.ask, present["mesh"])
