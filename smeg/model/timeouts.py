@@ -120,7 +120,8 @@ def handshake_factor(last_factor: int) -> int:
 class GracePeriods:
     """The time at which the timeout of a member begins, unless its first heartbeat comes earlier.
 
-    - A member that has to find its observers gets `NEWCOMER_GRACE`.
+    - A member that has to find its observers gets `NEWCOMER_GRACE`. A new member cannot report its lag before it has
+      verified all documents, so it also gets the longest lag of the others.
     - After this node's start, all members do. Thousands of clients need longer to connect, so each client that arrives
       gives the others `ARRIVAL_GRACE` more, until `MAX_START_GRACE` after the start. That does not hold for the members
       that were pruned before the start. `pruned_before` has the beginnings of their keys.
@@ -138,9 +139,9 @@ class GracePeriods:
         self.for_all_until = now + (NEWCOMER_GRACE if is_peer else self._shortest_timeout)
         self._arrivals_end_at = now + MAX_START_GRACE if is_peer else -inf
 
-    def grant(self, keys: Iterable[NodeKey], now: float) -> None:
+    def grant(self, keys: Iterable[NodeKey], now: float, lag: float = 0.0) -> None:
         self._until = {key: until for key, until in self._until.items() if until > now}
-        self._until.update(dict.fromkeys(keys, now + NEWCOMER_GRACE))
+        self._until.update(dict.fromkeys(keys, now + NEWCOMER_GRACE + lag))
 
     def arrived(self, key: NodeKey, now: float) -> None:
         """The first heartbeat of this member has come."""

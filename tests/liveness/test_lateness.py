@@ -27,6 +27,7 @@ from tests.liveness.liveness_bench import (
     THIRD,
     OneCore,
     all_but,
+    changed,
     members,
     received,
     refresh,
@@ -167,6 +168,18 @@ def test_only_the_newest_answers_have_to_reach_the_clients_of_a_crowded_peer() -
     refreshes = [each for each in to_all if each.payload[:1] == PayloadKind.REFRESH.value]
     assert {each.is_replaceable for each in refreshes} == {True}
     assert len(read(unpack(refreshes[-1].payload)[1])[2]) == SILENT_EPOCHS
+
+
+@pytest.mark.parametrize(("lag", "is_pruned"), [(0.0, True), (9.0, False)])
+def test_a_newcomer_gets_the_lag_of_the_other_members_for_its_first_heartbeat(lag: float, is_pruned: bool) -> None:
+    peer, more = Peer(3), members(1, 4)
+    peer.run(NEWCOMER_GRACE)
+    peer.hear(peer.clients, beat(stall=lag))
+    peer.deliver(changed(more))
+    peer.run(NEWCOMER_GRACE + 7.0)
+    assert peer.ever_pruned == (set(more) - set(peer.known) if is_pruned else set())
+    peer.run(9.0)
+    assert peer.pruned == set(more) - set(peer.known)
 
 
 def test_a_client_pings_its_silent_peer_ever_more_seldom() -> None:
