@@ -112,7 +112,7 @@ class Probes:
 
     def beat_received(self, key: NodeKey, stall: float, now: float) -> None:
         member = self.watched[key]
-        member.stall, member.timeout = stall, self._timeout(key, stall)
+        member.stall, member.timeout = stall, self._timeout(key, max(stall, self.grace.assumed_lag(key, now)))
         if not member.was_heard:
             self.grace.arrived(key, now)
         member.was_heard = True

@@ -120,8 +120,8 @@ def handshake_factor(last_factor: int) -> int:
 class GracePeriods:
     """The time at which the timeout of a member begins, unless its first heartbeat comes earlier.
 
-    - A member that has to find its observers gets `NEWCOMER_GRACE`. A new member cannot report its lag before it has
-      verified all documents, so it also gets the longest lag of the others.
+    - A member that has to find its observers gets `NEWCOMER_GRACE`. A new member has not measured its lag yet. So
+      it gets the longest lag of the others on top, and its timeout assumes that lag meanwhile.
     - After this node's start, all members do. Thousands of clients need longer to connect, so each client that arrives
       gives the others `ARRIVAL_GRACE` more, until `MAX_START_GRACE` after the start. That does not hold for the members
       that were pruned before the start. `pruned_before` has the beginnings of their keys.
@@ -131,6 +131,7 @@ class GracePeriods:
         self._shortest_timeout = shortest_timeout
         self._pruned_before = pruned_before
         self._until: dict[NodeKey, float] = {}
+        self._lags: dict[NodeKey, float] = {}
         self.for_all_until = 0.0
         self._arrivals_end_at = -inf
 
@@ -141,7 +142,11 @@ class GracePeriods:
 
     def grant(self, keys: Iterable[NodeKey], now: float, lag: float = 0.0) -> None:
         self._until = {key: until for key, until in self._until.items() if until > now}
-        self._until.update(dict.fromkeys(keys, now + NEWCOMER_GRACE + lag))
+        self._until.update(granted := dict.fromkeys(keys, now + NEWCOMER_GRACE + lag))
+        self._lags = {key: each for key, each in self._lags.items() if key in self._until} | dict.fromkeys(granted, lag)
+
+    def assumed_lag(self, key: NodeKey, now: float) -> float:
+        return self._lags[key] if now < self._until.get(key, now) else 0.0
 
     def arrived(self, key: NodeKey, now: float) -> None:
         """The first heartbeat of this member has come."""

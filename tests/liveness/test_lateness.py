@@ -170,16 +170,20 @@ def test_only_the_newest_answers_have_to_reach_the_clients_of_a_crowded_peer() -
     assert len(read(unpack(refreshes[-1].payload)[1])[2]) == SILENT_EPOCHS
 
 
+@pytest.mark.parametrize("is_heard_once", [False, True])
 @pytest.mark.parametrize(("lag", "is_pruned"), [(0.0, True), (9.0, False)])
-def test_a_newcomer_gets_the_lag_of_the_other_members_for_its_first_heartbeat(lag: float, is_pruned: bool) -> None:
+def test_a_newcomer_gets_the_lag_of_the_other_members(lag: float, is_pruned: bool, is_heard_once: bool) -> None:
     peer, more = Peer(3), members(1, 4)
+    newcomers = set(more) - set(peer.known)
     peer.run(NEWCOMER_GRACE)
     peer.hear(peer.clients, beat(stall=lag))
     peer.deliver(changed(more))
-    peer.run(NEWCOMER_GRACE + 7.0)
-    assert peer.ever_pruned == (set(more) - set(peer.known) if is_pruned else set())
+    peer.run(NEWCOMER_GRACE - 1.0)
+    peer.hear(newcomers if is_heard_once else ())
+    peer.run(8.0)
+    assert peer.ever_pruned == (newcomers if is_pruned else set())
     peer.run(9.0)
-    assert peer.pruned == set(more) - set(peer.known)
+    assert peer.pruned == newcomers
 
 
 def test_a_client_pings_its_silent_peer_ever_more_seldom() -> None:
