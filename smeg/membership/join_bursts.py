@@ -22,7 +22,7 @@ BATCH_SECONDS = 1.0
 LONGEST_BATCH_SECONDS = 3.0
 """The longest time for which news waits. It is a burst if members keep joining more often than once in this time."""
 QUIET_SECONDS = 3 * LONGEST_BATCH_SECONDS
-"""A burst ends so long after its last join. Joins arrive in batches, and each newcomer soon updates its record."""
+"""A burst ends so long after its last news. Joins arrive in batches, and each newcomer soon updates its record."""
 
 
 class JoinBursts:

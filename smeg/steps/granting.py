@@ -28,13 +28,13 @@ def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit
 
 
 def grant_hint(ask: Ask, mesh: str, mesh_name: str, node: str, options: str) -> str:
-    """The hint for a command that has failed because `node` lacks a right."""
+    """The hint for a command that has failed because `node` lacks a permission."""
     command = f"smeg-cli grant {mesh_name} {typed_name(ask, mesh, node)} {options}"
     return with_admins(ask, mesh, f"run `{command}` on an admin's machine, then run this again")
 
 
 def typed_name(ask: Ask, mesh: str, node: str) -> str:
-    """What to type for the member with this id: its name, unless that means another member too."""
+    """The name of the member with this id, or its short id if the name is ambiguous or unknown."""
     with suppress(SmegError):
         if (member := ask(SHOW({"mesh": mesh, "name": node}))["member"]) and is_label(member["name"]):
             meant = ask(SHOW({"mesh": mesh, "name": member["name"]}))["member"]

@@ -1,4 +1,4 @@
-"""What the command line says around a first rule: the template, the preview, a lockout, and a ping that is denied."""
+"""The messages about a first rule: the template, the preview, a lockout, and a ping that is denied."""
 
 from __future__ import annotations
 
