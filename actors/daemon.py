@@ -1,8 +1,8 @@
 """The daemon: gives the actors their real sockets, disk and interfaces, starts `Node`, and waits for signals.
 
-SIGINT, SIGTERM and SIGUSR1 end it, in the stages of `node_parts/stop_order.py`. They differ in what they leave for the
+SIGINT, SIGTERM and SIGUSR1 end it, in the stages of `node/stop_order.py`. They differ in what they leave for the
 next daemon, so that a restart loses no packet (`LEFT_BY_SIGNAL`). A second signal ends it at once. On SIGHUP it opens
-its log file again and reads its configuration again (`node_parts/reloading.py`). SIGHUP does no harm if there is
+its log file again and reads its configuration again (`node/reloading.py`). SIGHUP does no harm if there is
 neither, as when its terminal closes. The exit status is 0 after an orderly end, and 1 if the daemon could not start.
 """
 
@@ -17,12 +17,12 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 
-from actors.control import ControlActor
-from actors.gossip import CLIENT_LIMITS, LIMITS, GossipActor
-from actors.node import Node
-from actors.node_parts.environment import ActorEnvironment
-from actors.node_parts.optional import optional_actors
-from actors.node_parts.stop_order import LEAVE_TIMEOUT_SECONDS, STAGES
+from actors.control.actor import ControlActor
+from actors.gossip.actor import CLIENT_LIMITS, LIMITS, GossipActor
+from actors.node.actor import Node
+from actors.node.environment import ActorEnvironment
+from actors.node.optional_actors import optional_actors
+from actors.node.stop_order import LEAVE_TIMEOUT_SECONDS, STAGES
 from actors.runtimes.logs import configure_logs, log
 from actors.runtimes.runtime import Runtime
 from actors.runtimes.threads import ThreadedRuntime

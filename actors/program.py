@@ -72,7 +72,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
                 else:
                     loading.enter_context(reserved(folder))
             loading.enter_context(_without_collection())
-            from actors.node_parts.config_file import ConfigFile
+            from actors.node.config_file import ConfigFile
 
             file = ConfigFile(path, state_dir, environ)
             if check:

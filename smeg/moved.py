@@ -22,6 +22,8 @@ _LINES = Path(__file__).with_suffix(".txt").read_text().splitlines()
 PRESENT_NAMES = dict(line.split() for line in _LINES if line and not line.startswith("#"))
 """The present name of each `module`, `module:name` and `module:Class.attribute`, by its old one."""
 _MODULES_WITH_OLD_NAMES = {old.partition(":")[0] for old in PRESENT_NAMES if ":" in old}
+_REMOVED_PACKAGES = ("actors.node_parts", "actors.parts")
+"""Packages whose modules have all moved. They are imported as empty packages."""
 _OLD_ATTRIBUTES = [old for old in PRESENT_NAMES if "." in old.partition(":")[2]]
 
 
@@ -82,6 +84,8 @@ class _Finder:
     def find_spec(fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         if fullname in PRESENT_NAMES and (present := find_spec(PRESENT_NAMES[fullname])) and present.origin:
             return ModuleSpec(fullname, _MovedModuleLoader(fullname, present.origin), origin=present.origin)
+        if fullname in _REMOVED_PACKAGES:
+            return ModuleSpec(fullname, None, is_package=True)
         if fullname in _MODULES_WITH_OLD_NAMES and (spec := PathFinder.find_spec(fullname, path)) and spec.origin:
             spec.loader = _OldNamesLoader(fullname, spec.origin)
             return spec

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from actors.node_parts.mesh_entry import MeshEntry
+from actors.node.mesh_entry import MeshEntry
 from smeg import messages as m
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret

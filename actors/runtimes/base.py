@@ -4,7 +4,7 @@
 each handles a part of the outside world: a socket, an interface, a disk. Actors never call each other, and never wait.
 They know nothing about threads: a runtime calls `receive` with one message after another.
 
-An actor that raises an exception is closed and reported to Node, which starts a new one (`actors/node.py`).
+An actor that raises an exception is closed and reported to Node, which starts a new one (`actors/node/actor.py`).
 """
 
 from __future__ import annotations

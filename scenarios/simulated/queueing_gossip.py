@@ -6,9 +6,9 @@ from collections import deque
 from collections.abc import Iterable, Iterator
 from math import ceil
 
-from actors.gossip import LIMITS
-from actors.parts.catch_ups import CatchUps
-from actors.parts.send_queue import SendQueue
+from actors.gossip.actor import LIMITS
+from actors.gossip.catch_ups import CatchUps
+from actors.gossip.send_queue import SendQueue
 from actors.runtimes.runtime import Runtime
 from scenarios.simulated import costs
 from scenarios.simulated.gossip import LaterGossip, SimulatedGossip

@@ -8,8 +8,8 @@ from functools import partial
 from ipaddress import IPv6Address, IPv6Network
 from typing import Any
 
-from actors.node_parts.environment import ActorEnvironment, OptionalActor
-from actors.parts.own_addresses import REFRESH_SOON
+from actors.gossip.own_addresses import REFRESH_SOON
+from actors.node.environment import ActorEnvironment, OptionalActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind, Addressable
 from actors.runtimes.base import Actor

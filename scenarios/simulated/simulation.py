@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from actors.node import Node
-from actors.node_parts.environment import ActorEnvironment
+from actors.node.actor import Node
+from actors.node.environment import ActorEnvironment
 from actors.runtimes.address import Address
 from actors.runtimes.base import Actor
 from actors.runtimes.virtual import WALL_START, VirtualHost, VirtualRuntime

@@ -14,8 +14,8 @@ By = Literal["control", "node", "host", "mesh", "membership", "paths"]
 """The actor that answers. The last three exist once for each mesh, and the argument `mesh` chooses among them.
 
 - `control` answers from its snapshots, even while other actors are stuck: `@answers` of `smeg/answers/queries.py`.
-- `node` creates meshes and reloads: `@carries_out` of `actors/node_parts/node_commands.py`.
-- `host` answers once the machine follows a setting that was saved: `@switches` of `actors/node_parts/switches.py`.
+- `node` creates meshes and reloads: `@carries_out` of `actors/node/commands.py`.
+- `host` answers once the machine follows a setting that was saved: `@switches` of `actors/node/overrides.py`.
 - `mesh` signs and saves: `@carries_out` or `@method_carries_out` of `smeg/local/carrying_out.py`.
 - `membership` and `paths` answer a few commands in their cores.
 """

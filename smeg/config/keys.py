@@ -4,8 +4,8 @@ To add a key:
 
 1. Add a field to `FileConfig`, with `kw_only=True` so that it shifts no argument. The reader, the environment variable,
    `smeg-cli config init` and `smeg-cli reload` follow from it. Set `restart=True` if a reload cannot apply it.
-2. Pass `config.<field>` to the code that needs it: in `actors/node_parts/factory.py` for an actor of a mesh, or in
-   `actors/node_parts/optional.py` for an actor that runs only if the configuration asks for it. There, also add the
+2. Pass `config.<field>` to the code that needs it: in `actors/node/factory.py` for an actor of a mesh, or in
+   `actors/node/optional_actors.py` for an actor that runs only if the configuration asks for it. There, also add the
    value to `depends_on` of the `OptionalActor`, so that a reload replaces the actor when the value has changed.
 3. Run `python -m tests.generated_pages`, which writes the table in `docs/reference/configuration.md`.
 4. Add a wrong value to `WRONG` in `tests/config/test_config.py`.

@@ -1,6 +1,6 @@
 """Joining a mesh by a token, from `smeg-cli join-mesh` to the first tunnel.
 
-For the command, the Node actor starts the actors of a new mesh (`actors/node_parts/meshes.py`). Then, in the Mesh
+For the command, the Node actor starts the actors of a new mesh (`actors/node/meshes.py`). Then, in the Mesh
 actor:
 
 1. The joiner signs its own node certificate with the token's key.

@@ -72,7 +72,7 @@ def use_exit(
 
 
 def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
-    """The last result of the daemon's test (`actors/parts/exit_check.py`). Raises `LocalError`."""
+    """The last result of the daemon's test (`actors/control/exit_check.py`). Raises `LocalError`."""
     result: ExitTest = {"works": None, "problem": None, "notes": []}
     for _ in poll_for(seconds):
         try:

@@ -10,7 +10,7 @@ import dns.message
 import dns.query
 import pytest
 
-from actors.container_dns import ContainerDnsActor
+from actors.dns.container_actor import ContainerDnsActor
 from actors.runtimes.threads import ThreadedRuntime
 from actors.runtimes.wiring import Directory
 from smeg import messages as m

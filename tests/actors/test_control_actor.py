@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import zmq
 
-from actors.control import LOADING_TIMEOUT, ControlActor
+from actors.control.actor import LOADING_TIMEOUT, ControlActor
 from actors.runtimes.address import ActorKind, Work
 from actors.runtimes.virtual import VirtualRuntime
 from actors.runtimes.wiring import Directory

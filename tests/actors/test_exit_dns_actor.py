@@ -11,7 +11,7 @@ import dns.query
 import dns.rcode
 import pytest
 
-from actors.exit_dns import ExitDnsActor
+from actors.dns.exit_actor import ExitDnsActor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.threads import ThreadedRuntime

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from actors.gossip import CLIENT_LIMITS
+from actors.gossip.actor import CLIENT_LIMITS
 from smeg import messages as m
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord

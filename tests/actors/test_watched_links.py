@@ -12,7 +12,7 @@ from contextlib import closing
 
 import pytest
 
-from actors.parts.outbox import HELD_FOR
+from actors.gossip.outbox import HELD_FOR
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import x25519_public

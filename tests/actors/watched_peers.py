@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import zmq
 
-from actors.gossip import GossipActor
+from actors.gossip.actor import GossipActor
 from actors.runtimes.threads import ThreadedRuntime
 from smeg import messages as m
 from smeg.core import Message

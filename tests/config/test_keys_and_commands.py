@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from actors.node_parts.factory import host_settings
-from actors.node_parts.switches import SWITCHES, overridden_keys
+from actors.node.factory import host_settings
+from actors.node.overrides import SWITCHES, overridden_keys
 from smeg.commands.catalogue import find
 from smeg.config.configuration import Config, parse
 from smeg.errors import LocalError

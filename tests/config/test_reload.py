@@ -18,8 +18,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from actors.daemon import production
-from actors.node_parts.factory import ActorFactory
-from actors.node_parts.reloading import outdated_actors
+from actors.node.factory import ActorFactory
+from actors.node.reloading import outdated_actors
 from actors.runtimes.address import ActorKind
 from actors.runtimes.virtual import VirtualRuntime
 from smeg import messages as m

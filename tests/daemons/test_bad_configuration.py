@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from actors.node_parts.config_file import ConfigFile
+from actors.node.config_file import ConfigFile
 from smeg.errors import LocalError
 from tests.helpers.loopback import Daemon
 

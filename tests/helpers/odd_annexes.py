@@ -11,7 +11,7 @@ from typing import Any
 
 import orjson
 
-from actors.node_parts.environment import ActorEnvironment, OptionalActor
+from actors.node.environment import ActorEnvironment, OptionalActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.virtual import WALL_START

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from ipaddress import IPv4Interface
 from typing import Any
 
-from actors.node_parts.environment import ActorEnvironment
+from actors.node.environment import ActorEnvironment
 from scenarios.simulated.network import Network
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World

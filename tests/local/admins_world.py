@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 from typing import Any
 
-from actors.node_parts.environment import ActorEnvironment, OptionalActor
+from actors.node.environment import ActorEnvironment, OptionalActor
 from actors.rules import RulesActor
 from actors.runtimes.address import ActorKind
 from scenarios.simulated.simulation import Host, World

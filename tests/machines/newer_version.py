@@ -12,8 +12,8 @@ FAULT = "/etc/fault.py"
 OBEYS_FAULT = {"actors/daemon.py": f"import os\nif os.path.exists({FAULT!r}):\n    exec(open({FAULT!r}).read())\n"}
 ENDS_AT_ONCE = "raise SystemExit(1)"
 HAS_A_PROBLEM = """
-import actors.hosts, smeg.errors
-actors.hosts.HostsActor.problems = lambda self: [smeg.errors.Problem("hosts-file", "a fault of this version")]
+import actors.dns.hosts_actor, smeg.errors
+actors.dns.hosts_actor.HostsActor.problems = lambda self: [smeg.errors.Problem("hosts-file", "a fault of this version")]
 """
 # The table belongs to the process of nft, so it lasts as long as this daemon.
 CUTS_THE_MESH_OFF = """

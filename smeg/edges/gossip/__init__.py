@@ -2,7 +2,7 @@
 
 A node has a message for a member to which it has no connection. The cores know nothing of connections, so:
 
-1. `actors/parts/outbox.py` holds the message, and has `transport.py` dial the member's endpoints (`dialler.py`).
+1. `actors/gossip/outbox.py` holds the message, and has `transport.py` dial the member's endpoints (`dialler.py`).
 2. At the other end, `listener.py` accepts the TCP connection. The CURVE handshake proves the caller's key, and `zap.py`
    decides whether that key may connect.
 3. `sender.py` sends the message. If nobody has answered within 5 s, it is dropped and counted instead, and a later

@@ -6,7 +6,7 @@ challenge:
 1. When something has changed, a daemon sends a call to its witnesses (`witnesses.py`).
 2. A witness mirrors the call to every connection that has proved the caller's key. It keeps no state.
 3. A twin answers the same way, and says for how long it has been at work. No wall clock is read.
-4. The daemon that started later gives way (`actors/node_parts/giving_way.py`). It goes on calling, and answers no
+4. The daemon that started later gives way (`actors/node/duplicate_identity.py`). It goes on calling, and answers no
    calls. When its calls are no longer answered, it returns, and counts as newly started.
 
 A daemon that was restored from a backup never gives way. The other daemon ends its membership (`restored.py`).

@@ -1,0 +1,239 @@
+"""The actor behind the control socket, at which every command of `smeg-cli` and of the API arrives.
+
+A command that only shows something is answered here, from the newest snapshots of the other actors
+(`smeg/answers/queries.py`). So `status` works even while another actor is stuck. Every other command goes to Node as a
+`Request` with a ticket, and the `Reply` with that ticket goes back to the client. Only `exit-check` goes to
+`exit_check.py` instead.
+
+This actor also writes the events of `smeg/answers/journal.py` to the log, and each change that a command makes. It
+feeds the watchdog of the service manager, unless an actor is stuck (`stuck_actors.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+
+from msgspec import Struct
+
+from actors.control import exit_check
+from actors.control.stuck_actors import StuckActors
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from actors.runtimes.wiring import short_name
+from smeg import messages as m
+from smeg.answers.change_log import change_fields
+from smeg.answers.dashboard import Dashboard
+from smeg.answers.journal import Event
+from smeg.answers.mesh_view import SHORT_ID_LENGTH
+from smeg.answers.metrics import Queue
+from smeg.answers.queries import OBJECTIONS, QUERIES, Query, is_early, lacks_members
+from smeg.commands.catalogue import find
+from smeg.commands.checking import checked
+from smeg.commands.exits import EXIT_CHECK
+from smeg.commands.node import METRICS, MetricsText, Rights
+from smeg.commands.routes import WHY
+from smeg.config.configuration import Config
+from smeg.core import Message
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import node_key
+from smeg.edges.host_setup.trace_check import checked_by_kernel
+from smeg.edges.serving.control import ControlServer
+from smeg.edges.system.own_process import own_process
+from smeg.edges.system.service_notice import Watchdog
+from smeg.errors import LocalError, Problem
+from smeg.local.settings import Keys
+from smeg.problems.catalogue import is_problem
+from smeg.problems.daemon import ACTOR_STUCK
+from smeg.problems.kind import USUAL
+from smeg.replacing import replace
+from smeg.requests import Command
+from smeg.schedule import Schedule
+
+REQUEST_TIMEOUT = 60.0
+"""Seconds that another actor has to answer a request."""
+MAX_WAITING = 256
+"""Requests that may wait for an answer."""
+LOADING_TIMEOUT = 5.0
+"""Seconds that a request waits for the first snapshots of a mesh."""
+
+
+class _Pending(Struct, frozen=True):
+    """A request that has not been answered yet."""
+
+    client: bytes
+    command: Command
+    since: float
+
+
+class ControlActor(Actor):
+    kind = ActorKind.CONTROL
+
+    def __init__(self, runtime: Runtime, keys: Keys, config: Config, rights: Rights | None = None) -> None:
+        super().__init__(runtime)
+        self._path = config.control_socket
+        self._group = config.control_group
+        node, run = node_key(keys.identity), runtime.entropy(8).hex()
+        self._dashboard = Dashboard(
+            node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run, config.dns_zone
+        )
+        self._dashboard.rights = rights
+        self._exit_checker = exit_check.ExitChecker(self._dashboard, config.has_interfaces)
+        self._has_interfaces = config.has_interfaces
+        self._watchdog = Watchdog()
+        self._stuck_actors = StuckActors()
+        self._server: ControlServer | None = None
+        # An answer to a request of an earlier Control actor must not match a ticket of this one.
+        self._ticket = int.from_bytes(runtime.entropy(4)) << 32
+        self._forwarded: dict[int, _Pending] = {}
+        """The requests that other actors have to answer, by ticket."""
+        self._deferred: list[_Pending] = []
+        """The requests that wait for the first snapshots of a mesh."""
+
+    def begin(self, now: float) -> Iterable[Message]:
+        self._server = ControlServer(self._path, self._group)
+        self.address.watch((self._server.descriptor,))
+        return [m.ControlReady()]
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        match message:
+            case m.Reply():
+                if pending := self._forwarded.pop(message.ticket, None):
+                    self._log_change(pending.command, message)
+                    problem = message.problem and self._naming_admins(message.problem, pending.command)
+                    self._reply(pending.client, problem or message.result or {})
+            case m.MetricsAsked():
+                return [m.MetricsPage(self._metrics(now))]
+            case m.Tick():
+                # `act` runs only when the inbox is empty, which may take long on an overloaded node.
+                self._check_actors(Schedule(now))
+            case _:
+                for event in self._dashboard.update(message, self.runtime.wall(), now):
+                    self._log(event)
+                if isinstance(message, m.LivenessChanged):
+                    leader = node_id(message.leader)[:SHORT_ID_LENGTH] if message.leader else "none"
+                    self.runtime.log("debug", "liveness", mesh=message.mesh, pruned=len(message.pruned), leader=leader)
+        return []
+
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        assert self._server is not None, "begin opened it"
+        self._check_actors(schedule)
+        self._expire_forwarded(schedule)
+        out: list[Message] = []
+        deferred, self._deferred = self._deferred, []
+        for pending in deferred:
+            out += self._request(pending, schedule)
+        # This comes last: after an answer, the socket's descriptor no longer reports the requests that came before.
+        while (received := self._server.receive()) is not None:
+            client, command = received
+            out += self._request(_Pending(client, command, schedule.now), schedule)
+        return out
+
+    def problems(self) -> Iterable[Problem]:
+        remedy = "watchdog" if self._watchdog.is_enabled else USUAL
+        return [ACTOR_STUCK.problem(message, remedy) for message in self._stuck_actors.found]
+
+    def close(self) -> None:
+        self.address.watch(())
+        if self._server is not None:
+            problem = Problem("daemon-stopping", "smeg-node is stopping", "start it again with `smeg-cli up`")
+            for pending in (*self._forwarded.values(), *self._deferred):
+                self._reply(pending.client, problem)
+            self._server.close()
+
+    def _check_actors(self, schedule: Schedule) -> None:
+        """Feed the watchdog, unless an actor is stuck."""
+        if self._directory is not None:
+            self._stuck_actors.act(self._directory.slots, schedule)
+        if not self._stuck_actors.found:
+            self._watchdog.act(schedule)
+
+    def _request(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
+        """Defer a request, answer it, or forward it."""
+        try:
+            return self._carry_out(pending, schedule)
+        except LocalError as error:
+            self._reply(pending.client, error.problem)
+        except Exception as failure:
+            # This actor only reads its snapshots for a request. If it ended, one request could lock everybody out.
+            self.runtime.failed(self.name, failure)
+            message = f"smeg-node failed to answer {pending.command.name}: {type(failure).__name__}"
+            self._reply(pending.client, Problem("internal", message, "the log of smeg-node has the details"))
+        return []
+
+    def _carry_out(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
+        """Raises `LocalError`. No code sees the arguments before they have the types that the command declares."""
+        command, now = find(pending.command.name, pending.command.arguments), schedule.now
+        arguments = checked(command, pending.command.arguments)
+        query, mesh = Query(self._dashboard, now, self.runtime.wall()), arguments.get("mesh", "")
+        may_wait = len(self._deferred) < MAX_WAITING and is_early(self._dashboard, command, mesh)
+        if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
+            self._deferred.append(pending)
+        elif lacks_members(self._dashboard, command, mesh):
+            raise LocalError("mesh-not-ready", "the members are still being loaded", "try again in a moment")
+        elif command is METRICS:
+            self._reply(pending.client, MetricsText(text=self._metrics(now)))
+        elif command is WHY and self._has_interfaces:
+            self._reply(pending.client, checked_by_kernel(QUERIES[command](query, arguments)))
+        elif command in QUERIES:
+            self._reply(pending.client, QUERIES[command](query, arguments))
+        else:
+            if command in OBJECTIONS:
+                OBJECTIONS[command](query, arguments)
+            schedule.wake_at(now + REQUEST_TIMEOUT)
+            request = self._forward(replace(pending, command=Command(command.name, arguments)), now)
+            if command is not EXIT_CHECK:
+                return [request]
+            self._exit_checker.check(query.wall, lambda answer: self.address.tell(m.Reply(request.ticket, answer)))
+        return []
+
+    def _forward(self, pending: _Pending, now: float) -> m.Request:
+        """The request for the actor that has to answer. Raises `LocalError`."""
+        if len(self._forwarded) >= MAX_WAITING:
+            raise LocalError("busy", f"too many requests are waiting ({MAX_WAITING})", "try again in a moment")
+        self._ticket += 1
+        self._forwarded[self._ticket] = replace(pending, since=now)
+        return m.Request(self._ticket, pending.command.name, pending.command.arguments)
+
+    def _metrics(self, now: float) -> str:
+        addresses = self._directory.slots if self._directory is not None else {}
+        queues = {short_name(slot): Queue(address.waiting, address.dropped) for slot, address in addresses.items()}
+        return self._dashboard.metrics(now, queues, own_process())
+
+    def _naming_admins(self, problem: Problem, command: Command) -> Problem:
+        with suppress(LocalError):
+            if mesh := command.arguments.get("mesh"):
+                return self._dashboard.find(str(mesh)).naming_admins(problem)
+        return problem
+
+    def _reply(self, client: bytes, answer: Mapping[str, object] | Problem) -> None:
+        assert self._server is not None, "begin opened it"
+        self._server.reply(client, answer)
+
+    def _expire_forwarded(self, schedule: Schedule) -> None:
+        problem = Problem("timeout", "smeg-node did not finish in time", "see `smeg-cli status`")
+        for ticket, pending in list(self._forwarded.items()):
+            if schedule.is_due(pending.since + REQUEST_TIMEOUT):
+                del self._forwarded[ticket]
+                self._reply(pending.client, problem)
+
+    def _log_change(self, command: Command, reply: m.Reply) -> None:
+        if find(command.name, command.arguments).effect == "shows":
+            return
+        if reply.problem is not None:
+            # The arguments of a failed command may be anything, such as a key that was pasted by mistake.
+            self.runtime.log("info", "command failed", command=command.name, code=reply.problem.code)
+        elif reply.result and reply.result.get("changed"):
+            self.runtime.log("info", "changed", **change_fields(command.name, command.arguments, reply.result))
+
+    def _log(self, event: Event) -> None:
+        fields = {"mesh": event.mesh, "node": event.node, "name": event.name, "code": event.code, "text": event.text}
+        self.runtime.log(_level(event), event.kind, **{name: value for name, value in fields.items() if value})
+
+
+def _level(event: Event) -> str:
+    """The leader changes with ordinary joins and sleeps, and means nothing to the owner of a mesh."""
+    if event.kind == "problem" and is_problem(event.code):
+        return "warning"
+    return "debug" if event.kind == "leader" else "info"

@@ -1,0 +1,277 @@
+"""The actor that answers DNS queries for the names of members.
+
+1. Names, aliases and services arrive with the members' records, in `FactsChanged`. The `Zone` indexes them.
+2. A `DnsServer` listens at each configured address, by UDP and TCP. It only moves bytes.
+3. `smeg/names/choice.py` decides who answers. Mostly the `Responder` does, from the zone.
+4. If systemd-resolved runs, `ResolvedLinks` makes it send the queries for the meshes' zones here. So `dig` and all
+   other programs of this host find the names. Where that would do harm, `ResolvedAvoided` asks for the Hosts actor.
+5. It also sends the queries for accepted outside domains here. `OutsideQueries` passes on what the zone does not have.
+6. `NameCheck` looks up a name in each domain through the host's resolver, so `status` can say whether that works.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from ipaddress import IPv4Address, IPv6Address
+from pathlib import Path
+
+from actors.dns.forwarded_queries import OutsideQueries
+from actors.dns.name_check import NameCheck, Probe
+from actors.dns.short_names import ShortNameKeeper
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from smeg import messages as m
+from smeg.core import Message
+from smeg.edges.dns.resolved import ResolvedLinks
+from smeg.edges.dns.resolved_fallback import FIXED_IN, FallbackWatch
+from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
+from smeg.errors import LocalError, Problem
+from smeg.model.settings.given_names import GivenName
+from smeg.names.choice import FromZone, OtherMember, Reply, ThisHost, choose_answerer
+from smeg.names.dns_messages import Responder
+from smeg.names.forwarding import ToOffice, ToUpstream
+from smeg.names.short_names import Decision
+from smeg.names.zone import Zone
+from smeg.names.zone_meshes import SHORT
+from smeg.problems.names import RESOLVED_FALLBACK
+from smeg.schedule import Schedule
+
+RETRY_INTERVAL = 5.0
+"""Seconds between two attempts to listen at an address. An address of a mesh exists only while its interface does."""
+REPORT_INTERVAL = 10.0
+"""Seconds between two reports of how many queries there were."""
+SHORT_NAMES_INTERVAL = 5.0
+"""Seconds between two checks of which short names have another meaning on this host."""
+SHORT_NAMES_DELAY = 0.5
+"""Seconds from a change of the zone until such a check."""
+_ONLY_FALLBACK = RESOLVED_FALLBACK.problem(
+    "the names of members are in the hosts file, because systemd-resolved has only its FallbackDNS= servers, and "
+    f"before version {FIXED_IN} it would stop asking them if smeg-node registered there"
+)
+
+
+class DnsActor(Actor):
+    kind = ActorKind.DNS
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        meanings: Path,
+        addresses: tuple[IPv4Address | IPv6Address, ...],
+        port: int,
+        resolved: bool,
+        zone: str = "smeg",
+        is_metered: bool = False,
+        upstream: tuple[tuple[str, int], ...] = (),
+        checks_resolver: bool = False,
+    ) -> None:
+        """`meanings` is the file that keeps the meanings of short names. `resolved`: whether to register with
+        systemd-resolved, where it runs. `upstream` is the key `dnsUpstream`. `checks_resolver`: whether to check that
+        the host's resolver asks this server."""
+        super().__init__(runtime)
+        self._addresses = addresses
+        self._port = port
+        self._resolved = ResolvedLinks(fallback=FallbackWatch(self._listening, self._log_unasked)) if resolved else None
+        self._zone = Zone(addresses, tuple(zone.split(".")))
+        self._responder = Responder(self._zone)
+        self._outside = OutsideQueries(upstream, self._listening)
+        self._asked_outside = 0
+        self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=False, is_metered=is_metered)
+        self._decision = Decision({}, ())
+        """The last decision about the short names."""
+        self._check = NameCheck(self, self._is_resolver_told) if checks_resolver else None
+        self._given: frozenset[tuple[str, GivenName]] = frozenset()
+        self._undecided: frozenset[str] = frozenset()
+        self._in_force_for: object = None
+        """Everything from which `_given`, `_undecided` and the probes were made."""
+        self._short_names_at = 0.0
+        self._short_names_version = 0
+        """The version of the zone for which the short names were checked last."""
+        self._domains_version = 0
+        """The version of the zone from which the domains for systemd-resolved were taken last."""
+        self._servers: dict[IPv4Address | IPv6Address, DnsServer] = {}
+        self._unusable: dict[IPv4Address | IPv6Address, Problem] = {}
+        self._retry_at: float | None = None
+        self._counts = 0, 0
+        """The queries that were asked and dropped, as `status` shows them."""
+        self._count_at = 0.0
+
+    def begin(self, now: float) -> Iterable[Message]:
+        self._listen(now)
+        return []
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        self._zone.update(message)
+        match message:
+            case m.Readable():
+                self._serve(now)
+            case m.MeshStarted() if self._retry_at is not None:
+                # One of the addresses may belong to this mesh.
+                self._retry_at = now
+            case m.MeshStopped(mesh) if self._resolved is not None:
+                self._resolved.remove(mesh)
+            case m.ResolvedTurnedOff() if self._resolved is not None and self._servers:
+                for error in self._resolved.withdraw_outside(next(iter(self._servers.values())).endpoint):
+                    self.runtime.log("warning", "systemd-resolved may still have the accepted domains", problem=error)
+                self._resolved = None
+            case m.SleptOrMoved():
+                self._outside.forget_network()
+                if self._check is not None:
+                    self._check.restart(now)
+            case m.Resolved():
+                # The host's resolver has answered for a short name.
+                self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
+        return []
+
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        if schedule.is_due(self._retry_at):
+            self._listen(schedule.now)
+        for server in self._servers.values():
+            server.act(schedule)
+        self._outside.act(schedule)
+        if self._zone.outside.accepted:
+            self._outside.check_upstream(schedule)
+        out: list[Message] = []
+        if self._resolved is not None and self._servers:
+            out += self._register(self._resolved, schedule)
+        # `name accept` shows the notes as soon as the acceptance is applied, so the report comes first.
+        out += [*self._report(schedule), self._names_in_force(schedule)]
+        if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
+            out.append(m.AcceptanceApplied(self.kind.value, self._zone.outside.accepted))
+        return out
+
+    def problems(self) -> Iterable[Problem]:
+        untold = self._resolved.problems if self._resolved is not None else ()
+        avoided = [_ONLY_FALLBACK] if self._avoids_resolved else []
+        return (*self._unusable.values(), *untold, *avoided, *self._outside.problems())
+
+    def close(self) -> None:
+        self.address.watch(())
+        self._short_names.close()
+        self._outside.close()
+        for server in self._servers.values():
+            server.close()
+        if self._resolved is not None:
+            self._resolved.close()
+
+    def _listening(self) -> list[tuple[str, int]]:
+        return [(str(address), server.port) for address, server in self._servers.items()]
+
+    def _log_unasked(self, error: str) -> None:
+        self.runtime.log("warning", "could not ask systemd-resolved for its servers", problem=error)
+
+    def _serve(self, now: float) -> None:
+        self._outside.forwarder.receive(now)
+        for server in self._servers.values():
+            for query in server.receive(self._zone.allows_client, now):
+                is_own = query.client.is_loopback or query.client == server.address
+                self._answer(query, ThisHost(self._zone) if is_own else OtherMember(self._zone), now)
+
+    def _answer(self, query: ReceivedQuery, asker: ThisHost | OtherMember, now: float) -> None:
+        if self._check is not None:
+            self._check.note_query(query.raw)
+        choice = choose_answerer(query.raw, asker)
+        self._asked_outside += not isinstance(choice, FromZone)
+        match choice:
+            case FromZone():
+                query.reply(self._responder.answer(query.raw, query.tcp, now))
+            case Reply(raw):
+                query.reply(raw)
+            case ToOffice() | ToUpstream():
+                self._outside.pass_on(choice, query, now)
+
+    def _listen(self, now: float) -> None:
+        """Listen at all addresses where this actor does not listen yet."""
+        self._retry_at = None
+        for address in self._addresses:
+            if address in self._servers:
+                continue
+            try:
+                self._servers[address] = DnsServer(address, self._port)
+                self._unusable.pop(address, None)
+                self.runtime.log("info", "serving DNS", at=self._servers[address].endpoint)
+            except LocalError as error:
+                self._retry_at = now + RETRY_INTERVAL
+                self._unusable[address] = error.problem
+        self.address.watch((self._outside.forwarder.descriptor, *(each.descriptor for each in self._servers.values())))
+
+    def _register(self, resolved: ResolvedLinks, schedule: Schedule) -> Iterable[Message]:
+        """Keep this server registered with systemd-resolved, which then also completes short names."""
+        if self._domains_version != self._zone.version:
+            self._domains_version = self._zone.version
+            search_domain = f".{SHORT}.{'.'.join(self._zone.apex)}"
+            for mesh in self._zone.started.values():
+                outside = tuple(self._zone.outside.domains(mesh.id))
+                resolved.add(mesh.id, mesh.interface, (*self._zones(mesh.id), search_domain), outside)
+        first_server = next(iter(self._servers.values()))
+        problem = resolved.register(first_server.endpoint, schedule)
+        if problem is not None:
+            self.runtime.log("warning", "could not register with systemd-resolved", problem=str(problem))
+        if resolved.is_avoided is not None:
+            yield m.ResolvedAvoided(resolved.is_avoided)
+        if resolved.is_registered:
+            yield from self._update_short_names(schedule)
+
+    def _zones(self, mesh: str) -> tuple[str, ...]:
+        """The zones of a mesh for which resolvers have to ask this server."""
+        return (*self._zone.mesh_zones(mesh), *self._zone.reverse_zones(mesh))
+
+    def _update_short_names(self, schedule: Schedule) -> Iterable[Message]:
+        """Allow as short names the labels that have no other meaning on this host."""
+        now = schedule.now
+        if self._zone.version != self._short_names_version:
+            self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
+        if not schedule.is_due(self._short_names_at):
+            return []
+        self._short_names_at = now + SHORT_NAMES_INTERVAL
+        decision = self._short_names.decide(now)
+        self._zone.set_short_names({label: name.mesh for label, name in decision.given.items()})
+        self._short_names_version, self._decision = self._zone.version, decision
+        return self._short_names.report(decision.clashes)
+
+    def _names_in_force(self, schedule: Schedule) -> m.NamesInForce:
+        inputs = self._zone.version, bool(self._servers), self._decision, self._is_registered, self._avoids_resolved
+        if inputs != self._in_force_for:
+            self._in_force_for = inputs
+            self._given = frozenset((mesh.id, given) for mesh, given in self._zone.given_names() if self._servers)
+            labels = (given.key for _, given in self._given if "." not in given.key and self._is_registered)
+            self._undecided = self._decision.undecided(labels)
+            if self._check is not None:
+                self._check.set_probes(
+                    self._probes() if self._servers and not self._avoids_resolved else {}, schedule.now
+                )
+        if self._check is not None:
+            self._check.act(schedule)
+        results = None if self._check is None else dict(self._check.results)
+        return m.NamesInForce(self.kind.value, self._given, self._undecided, results)
+
+    def _probes(self) -> dict[str, Probe]:
+        """A resolver is configured for each domain separately, so each domain is checked."""
+        zone = self._zone
+        return {
+            domain: Probe(zone.started[mesh].networks)
+            for label, mesh in zone.mesh_ids().items()
+            for domain in (".".join((label, *zone.apex)), *zone.outside.domains(mesh))
+        }
+
+    @property
+    def _is_registered(self) -> bool:
+        return self._resolved is not None and self._resolved.is_registered
+
+    @property
+    def _avoids_resolved(self) -> bool:
+        return self._resolved is not None and bool(self._resolved.is_avoided)
+
+    def _is_resolver_told(self) -> bool:
+        """Before its registration, systemd-resolved would send a lookup to a server outside."""
+        return self._resolved is None or not self._resolved.is_behind()
+
+    def _report(self, schedule: Schedule) -> Iterable[Message]:
+        """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""
+        endpoints = tuple(server.endpoint for server in self._servers.values())
+        zones = tuple(zone for mesh in self._zone.started for zone in self._zones(mesh) if not self._avoids_resolved)
+        counts = self._responder.asked + self._asked_outside, self._responder.dropped
+        if counts != self._counts and schedule.is_due(self._count_at):
+            self._counts, self._count_at = counts, schedule.now + REPORT_INTERVAL
+        return [m.NamesServed(endpoints, *self._counts, zones, self._outside.lacks_upstream)]

@@ -1,0 +1,178 @@
+"""The actor that writes the names of members into /etc/hosts, and removes them when the daemon ends."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from ipaddress import IPv4Network
+from pathlib import Path
+
+from actors.dns.name_check import NameCheck, Probe
+from actors.dns.short_names import ShortNameKeeper
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from smeg import messages as m
+from smeg.core import Message
+from smeg.edges.dns.host_resolver import HOSTS_FILE
+from smeg.edges.dns.hosts_file import hosts_file_at
+from smeg.edges.dns.local_servers import serves_dns_to_network
+from smeg.edges.dns.short_names import Network
+from smeg.edges.netlink.host_routes import RoutedIpv4
+from smeg.errors import LocalError, Problem
+from smeg.model.settings.given_names import GivenName
+from smeg.names.hosts_file import usable, without_addresses_in
+from smeg.names.short_names import Decision
+from smeg.names.zone import Zone
+from smeg.schedule import Schedule
+
+FIRST_WRITE_DELAY = 10.0
+"""Seconds after which the names that a dead daemon has left are removed, if there is still no mesh."""
+WRITE_DELAY = 0.2
+"""Seconds for which changes are collected before the file is written."""
+MIN_WRITE_INTERVAL_SECONDS = 2.0
+CHECK_INTERVAL = 5.0
+"""Seconds between two checks: whether the file still has the names, and whether the resolver gives other answers."""
+
+
+def _clashing_networks(meshes: Iterable[Network], routed: list[IPv4Network]) -> list[Network]:
+    """The IPv4 networks of meshes in which this host has no IPv4, because it reaches another network with the same
+    addresses."""
+    return [mesh for mesh in meshes if isinstance(mesh, IPv4Network) and any(map(mesh.overlaps, routed))]
+
+
+class HostsActor(Actor):
+    kind = ActorKind.HOSTS
+
+    def __init__(
+        self, runtime: Runtime, meanings: Path, path: str, zone: str = "smeg", is_metered: bool = False
+    ) -> None:
+        """`meanings` is the file that keeps the meanings of short names, and `path` the hosts file."""
+        super().__init__(runtime)
+        self._file = hosts_file_at(path, zone)
+        self._zone = Zone((), tuple(zone.split(".")))
+        is_of_host = Path(path) == Path(HOSTS_FILE)
+        self._short_names = ShortNameKeeper(
+            self, self._zone, meanings, overrules_resolver=True, is_metered=is_metered,
+            serves_dns=lambda: is_of_host and serves_dns_to_network(),
+        )  # fmt: skip
+        self._check = NameCheck(self) if is_of_host else None
+        """None for any file but /etc/hosts, because the C library reads only that file."""
+        self._given: frozenset[tuple[str, GivenName]] = frozenset()
+        """The given names that the file is known to have."""
+        self._undecided: frozenset[str] = frozenset()
+        self._routed = RoutedIpv4()
+        self._has_waited_for_resolver = False
+        self._written_version = 0
+        self._written_from: object = None
+        """Everything from which the file was written last, if that has succeeded."""
+        self._write_at = runtime.now() + FIRST_WRITE_DELAY
+        self._earliest_write = 0.0
+        self._problem: Problem | None = None
+        """The first failure since the file was written last."""
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        self._zone.update(message)
+        changed = self._zone.version != self._written_version or isinstance(message, m.Resolved)
+        if changed and self._zone.started:
+            self._write_at = min(self._write_at, max(now + WRITE_DELAY, self._earliest_write))
+        return []
+
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        out = self._write(schedule.now) if schedule.is_due(self._write_at) else []
+        if self._check is not None:
+            self._check.act(schedule)
+        results = None if self._check is None else dict(self._check.results)
+        return [*out, m.NamesInForce(self.kind.value, self._given, self._undecided, results)]
+
+    def problems(self) -> Iterable[Problem]:
+        return [self._problem] if self._problem is not None else []
+
+    def release(self) -> None:
+        self.emit([m.ShortNamesDecided(self.kind.value, (), None, {})])
+        try:
+            self._file.write((), self._zone.zones_by_network(), last=True)
+        except LocalError as error:
+            self.runtime.log("warning", "names stay in the hosts file", problem=str(error.problem))
+
+    def close(self) -> None:
+        self._short_names.close()
+        self._routed.close()
+
+    def _write(self, now: float) -> Iterable[Message]:
+        decision = self._short_names.decide(now)
+        if self._short_names.awaits_resolver and not self._has_waited_for_resolver:
+            # Most resolvers answer at once. Then one write brings both names of a new member.
+            self._has_waited_for_resolver = True
+            self._write_at = now + WRITE_DELAY
+            return []
+        self._has_waited_for_resolver = False
+        self._written_version = self._zone.version
+        self._write_at = now + CHECK_INTERVAL
+        self._earliest_write = now + MIN_WRITE_INTERVAL_SECONDS
+        try:
+            clashing = _clashing_networks(self._zone.zones_by_network(), self._routed.networks())
+            inputs = (self._zone.revision, decision, clashing, self._file.fingerprint())
+            if inputs == self._written_from:
+                return self._report(decision)
+            is_written = self._write_names(decision, clashing, now)
+        except LocalError as error:
+            self._written_from, self._given = None, frozenset()
+            self._problem = self._problem or error.problem
+            return []
+        self._problem = None
+        if not is_written:
+            # Another program has the file open.
+            self._written_from = None
+            self._write_at = self._earliest_write
+            return []
+        self._written_from = inputs
+        self._note_written(decision, clashing, now)
+        return self._report(decision)
+
+    def _note_written(self, decision: Decision, clashing: list[Network], now: float) -> None:
+        zone, long_names = self._zone, {name for name, _ in self._zone.long_entries()}
+        self._given = frozenset(
+            (mesh.id, given)
+            for mesh, given in zone.given_names()
+            if usable(mesh.addresses_of(given.target), clashing) and (not given.is_outside or given.base in long_names)
+        )
+        self._undecided = decision.undecided(given.key for _, given in self._given if "." not in given.key)
+        if self._check is not None:
+            self._check.set_probes(self._probes(clashing), now)
+
+    def _probes(self, clashing: list[Network]) -> dict[str, Probe]:
+        """One name in each mesh. A failed lookup may reach a server outside, so this node's own name is preferred."""
+        zone, probes = self._zone, {}
+        ids, apex = zone.mesh_ids(), ".".join(zone.apex)
+        for label, mesh_label, addresses in without_addresses_in(clashing, zone.host_entries()):
+            mesh, domain = zone.started[ids[mesh_label]], f"{mesh_label}.{apex}"
+            if domain not in probes or str(addresses[0]) == mesh.own_address:
+                probes[domain] = Probe(mesh.networks, f"{label}.{domain}")
+        return probes
+
+    def _report(self, decision: Decision) -> list[Message]:
+        applied = m.AcceptanceApplied(self.kind.value, self._zone.outside.accepted)
+        return [*self._short_names.report(self._clashes(decision)), applied]
+
+    def _write_names(self, decision: Decision, clashing: list[Network], now: float) -> bool:
+        """Returns False if another program has the file open. Raises `LocalError`."""
+        meshes, ids = self._zone.zones_by_network(), self._zone.mesh_ids()
+        long_names = [(name, usable(addresses, clashing)) for name, addresses in self._zone.long_entries()]
+        names = without_addresses_in(clashing, self._zone.host_entries())
+        owners = {(name.label, name.mesh) for name in decision.given.values()}
+        # The first entry with a label gets the short name.
+        names.sort(key=lambda entry: (entry[0], ids[entry[1]]) not in owners)
+        withheld = {label for label, _, _ in names} - decision.given.keys()
+        try:
+            return self._file.write(names, meshes, withheld, now, long_names=long_names)
+        except LocalError:
+            if long_names:
+                # The root helper may have refused an outside name. The names of members must not depend on that.
+                self._file.write(names, meshes, withheld, now)
+            raise
+
+    def _clashes(self, decision: Decision) -> list[m.ShortNameClash]:
+        """The clashes of the decision, and those with other lines of the file."""
+        left_out = [name for label, name in decision.given.items() if label not in self._file.short_names]
+        found = {name.long: m.ShortNameClash(name.label, name.long, m.ShortNameOwner.HOSTS_FILE) for name in left_out}
+        return [*found.values(), *(clash for clash in decision.clashes if clash.long not in found)]

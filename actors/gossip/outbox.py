@@ -1,0 +1,169 @@
+"""The sending half of the Gossip actor. It finds the connection to the receiver of a message. If there is none, it
+dials the receiver and holds the message back."""
+
+from __future__ import annotations
+
+from collections import deque
+
+from actors.gossip.heartbeats import Beats
+from smeg import messages as m
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.edges.gossip.transport import Transport
+from smeg.edges.underlay.resolver import Resolver
+from smeg.errors import RemoteError
+from smeg.membership.switchboard import ConnectionTarget, Switchboard
+from smeg.schedule import Schedule
+
+HELD_FOR = 5.0
+"""Seconds for which messages wait for a connection."""
+MAX_HELD_MESSAGES = 64
+"""The limit for each receiver."""
+MAX_HELD_BYTES = 512 * 1024
+"""The limit for each receiver."""
+MAX_HELD_RECEIVERS = 1024
+
+Outgoing = m.SendMember | m.SendStranger
+
+
+class HeldMessages:
+    """The messages for one receiver, which wait until `until`. If there are too many, the oldest are dropped."""
+
+    def __init__(self, endpoints: tuple[Endpoint, ...], until: float) -> None:
+        self.endpoints = endpoints
+        self.until = until
+        self.messages: deque[Outgoing] = deque()
+        self._bytes = 0
+
+    def add(self, message: Outgoing) -> None:
+        self.messages.append(message)
+        self._bytes += len(message.payload)
+        while len(self.messages) > MAX_HELD_MESSAGES or self._bytes > MAX_HELD_BYTES:
+            self._bytes -= len(self.messages.popleft().payload)
+
+    def drop(self, mesh: str, channel: m.Channel) -> None:
+        self.messages = deque(each for each in self.messages if (each.mesh, each.channel) != (mesh, channel))
+        self._bytes = sum(len(each.payload) for each in self.messages)
+
+
+class Outbox:
+    """Nodes are named by their CURVE keys. Times are monotonic seconds."""
+
+    def __init__(self, transport: Transport, switchboard: Switchboard, resolver: Resolver, beats: Beats) -> None:
+        self.transport = transport
+        self._switchboard = switchboard
+        self._resolver = resolver
+        self._beats = beats
+        self._held: dict[bytes, HeldMessages] = {}
+        self.unanswered = 0
+        """Messages that were dropped because no connection was made in time."""
+        self.unknown_receivers = 0
+        """Messages that were dropped because the switchboard does not know their receiver."""
+
+    def send(self, message: Outgoing, now: float) -> None:
+        try:
+            target = self._switchboard.target_of(message)
+        except RemoteError:
+            self.unknown_receivers += 1
+            return
+        if self._is_ready(target):
+            self._transmit(target.curve, message)
+        else:
+            self._hold(target, message, now)
+
+    def spread(self, message: m.Spread, now: float) -> bool:
+        """Returns whether the message went to all receivers as a datagram."""
+        connected: list[bytes] = []
+        datagrams = 0
+        for key in message.to:
+            try:
+                target = self._switchboard.member(message.mesh, key)
+            except RemoteError:
+                self.unknown_receivers += 1
+                continue
+            if not self._is_ready(target):
+                self._hold(target, m.SendMember(message.mesh, message.channel, key, message.payload), now)
+            elif self._beats.send(target, message, self.transport, self.resolve, now):
+                datagrams += 1
+            else:
+                connected.append(target.curve)
+        if connected:
+            self.transport.spread(connected, message.mesh, message.channel.value, message.payload)
+        return datagrams == len(message.to)
+
+    def send_to_holders(self, message: m.SendToHolders, now: float) -> None:
+        self._switchboard.greeted(message)
+        target, channel = ConnectionTarget(message.curve, message.endpoints), m.Channel.TWINS
+        if self._is_ready(target):
+            self.transport.send_to_holders(target.curve, message.mesh, channel.value, message.payload)
+        else:
+            self._hold(target, m.SendStranger(message.mesh, channel, target.curve, message.payload), now)
+
+    def send_packets(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> bool:
+        """Send WireGuard packets over the gossip connection. They are never held back. Returns whether they were
+        sent."""
+        try:
+            target = self._switchboard.member(mesh, key)
+        except RemoteError:
+            return False
+        if self._is_ready(target):
+            return self.transport.send(target.curve, mesh, m.Channel.TUNNEL.value, payload)
+        self.dial(target.curve, target.endpoints, now)
+        return False
+
+    def flush(self, curve: bytes) -> None:
+        """Send the messages that have waited for this connection."""
+        if held := self._held.pop(curve, None):
+            for message in held.messages:
+                self._transmit(curve, message)
+
+    def hold_until(self, curve: bytes, until: float) -> None:
+        """A connection is being made, and may take until this time on a slow link. Hold its messages until then."""
+        if held := self._held.get(curve):
+            held.until = max(held.until, until)
+
+    def mesh_stopped(self, mesh: str) -> None:
+        """Drop the requests of a join that has failed. The next join would take their refusal for its own."""
+        for held in self._held.values():
+            held.drop(mesh, m.Channel.JOIN)
+
+    def expire(self, schedule: Schedule) -> None:
+        for curve in [curve for curve, held in self._held.items() if schedule.is_due(held.until)]:
+            self.unanswered += len(self._held.pop(curve).messages)
+
+    def _is_ready(self, target: ConnectionTarget) -> bool:
+        """Whether there is a connection, or no endpoint at which to make one. Held messages are sent first."""
+        if not self.transport.reaches(target.curve):
+            return not target.endpoints
+        self.flush(target.curve)
+        return True
+
+    def _hold(self, target: ConnectionTarget, message: Outgoing, now: float) -> None:
+        self.dial(target.curve, target.endpoints, now)
+        if len(self._held) < MAX_HELD_RECEIVERS or target.curve in self._held:
+            self._held.setdefault(target.curve, HeldMessages(target.endpoints, now + HELD_FOR)).add(message)
+        else:
+            self.unanswered += 1
+
+    def _transmit(self, curve: bytes, message: Outgoing) -> None:
+        self.transport.send(curve, message.mesh, message.channel.value, message.payload)
+
+    # Dialling.
+
+    def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
+        if resolved := self.resolve(endpoints, now):
+            self.transport.dial(curve, resolved, now)
+
+    def name_resolved(self, now: float) -> None:
+        """The resolver has found an address, so more endpoints may be usable now."""
+        for curve, held in self._held.items():
+            self.dial(curve, held.endpoints, now)
+        for curve in self.transport.dialled():
+            if not self.transport.reaches(curve):
+                self.dial(curve, self._switchboard.endpoints_of(curve), now)
+
+    def resolve(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
+        """The literal addresses of these endpoints, without the one of this daemon's own socket."""
+        resolved = self._resolver.in_order(endpoints, now)
+        port = self.transport.port
+        return tuple(each for each in resolved if each.port != port or not self._resolver.is_own(each.host, now))

@@ -1,0 +1,138 @@
+"""The part of the Gossip actor that dials some peers again and again while this node hears no member of a mesh.
+
+It reports the last result at each endpoint, from which `smeg/answers/cut_off.py` takes the cause and the remedy. The
+results begin with the search, and are forgotten when this host has slept or moved. Times are monotonic seconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec import Struct, field
+
+from actors.gossip.outbox import Outbox
+from smeg import messages as m
+from smeg.documents.endpoints import Endpoint, is_private
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member
+from smeg.edges.gossip.events import ConnectFailed, Reason
+from smeg.edges.gossip.targets import literal
+from smeg.edges.gossip.transport import Transport
+from smeg.edges.underlay.addresses import reachable
+from smeg.edges.underlay.resolver import Resolver
+from smeg.membership.switchboard import Switchboard
+from smeg.messages import DialResult
+from smeg.schedule import Schedule
+
+DIAL_EVERY = 4.0
+"""Seconds between two rounds."""
+MAX_PEERS = 8
+"""Peers that are dialled in each round."""
+_RESULTS = {
+    Reason.UNREACHABLE: DialResult.NO_ANSWER,
+    Reason.REFUSED: DialResult.REFUSED,
+    Reason.CLOSED: DialResult.OTHER_NODE,
+    Reason.NO_HANDSHAKE: DialResult.OTHER_NODE,
+    Reason.HANDSHAKE_TIMEOUT: DialResult.NO_HANDSHAKE,
+    Reason.NO_ANSWER: DialResult.NO_HANDSHAKE,
+    Reason.DENIED: DialResult.NO_HANDSHAKE,
+}
+
+
+class _Peer(Struct):
+    key: NodeKey
+    published: dict[Endpoint, Endpoint] = field(default_factory=dict)
+    """For each endpoint that is dialled, the endpoint that the peer has published. They differ for a host name."""
+    results: dict[Endpoint, DialResult] = field(default_factory=dict)
+    former: tuple[m.DialledEndpoint, ...] = ()
+    """The results of the last round. When a host name gets another address, they stand until that address has one."""
+    was_connected: bool = False
+    """Whether there was a connection in the last round, and no attempt has failed since."""
+    is_silent: bool = False
+    """Whether that connection has lasted for a whole round."""
+
+    def dialled(self) -> Iterator[m.DialledEndpoint]:
+        lacking = set(self.published.values())
+        for endpoint, published in self.published.items():
+            if result := DialResult.SILENT if self.is_silent else self.results.get(endpoint):
+                address = endpoint.host if endpoint != published else ""
+                lacking.discard(published)
+                yield m.DialledEndpoint(self.key, published, result, address)
+        yield from (each for each in self.former if each.endpoint in lacking)
+
+
+class _Search(Struct):
+    round_at: float
+    peers: dict[bytes, _Peer] = field(default_factory=dict)
+    """By CURVE key."""
+
+
+class PeerSearch:
+    def __init__(self, own: NodeKey, switchboard: Switchboard, resolver: Resolver) -> None:
+        self._own = own
+        self._switchboard = switchboard
+        self._resolver = resolver
+        self._searches: dict[str, _Search] = {}
+        """By mesh."""
+
+    def hearing_changed(self, message: m.HearingChanged, now: float) -> list[m.PeersDialled]:
+        if message.hears_nobody:
+            self._searches.setdefault(message.mesh, _Search(now))
+            return []
+        return [m.PeersDialled(message.mesh, ())] if self._searches.pop(message.mesh, None) else []
+
+    def mesh_stopped(self, mesh: str) -> None:
+        self._searches.pop(mesh, None)
+
+    def begin_again(self, now: float) -> None:
+        """This host has slept or moved, so the results say nothing about the present."""
+        self._searches = {mesh: _Search(now) for mesh in self._searches}
+
+    def connect_failed(self, event: ConnectFailed, transport: Transport) -> None:
+        for search in self._searches.values():
+            peer = search.peers.get(event.curve)
+            if peer is not None and event.endpoint in peer.published and (result := self._result(event, transport)):
+                peer.was_connected = peer.is_silent = False
+                peer.results[event.endpoint] = result
+
+    def _result(self, event: ConnectFailed, transport: Transport) -> DialResult | None:
+        """None if the endpoint was not tried."""
+        if event.reason is Reason.ENDPOINT_IN_USE and transport.is_connected_to(event.endpoint):
+            return DialResult.OTHER_NODE
+        result, host = _RESULTS.get(event.reason), event.endpoint.host
+        if result is not DialResult.NO_ANSWER:
+            return result
+        if not reachable(event.endpoint):
+            return DialResult.NO_ROUTE
+        return DialResult.OTHER_NETWORK if is_private(host) and not self._switchboard.is_near(host) else result
+
+    def act(self, outbox: Outbox, schedule: Schedule) -> Iterator[m.PeersDialled]:
+        """Dial the peers if a round is due. Yields the results so far."""
+        for mesh, search in self._searches.items():
+            if schedule.is_due(search.round_at):
+                search.round_at = schedule.now + DIAL_EVERY
+                search.peers = {
+                    member.certified.curve: self._dial(mesh, member, search, outbox, schedule.now)
+                    for member in self._switchboard.best_peers(mesh, self._own, MAX_PEERS)
+                }
+            yield m.PeersDialled(mesh, tuple(each for peer in search.peers.values() for each in peer.dialled()))
+
+    def _dial(self, mesh: str, member: Member, search: _Search, outbox: Outbox, now: float) -> _Peer:
+        """Returns the peer with its present endpoints, and with the results that are still about them."""
+        target, transport = self._switchboard.member(mesh, member.key), outbox.transport
+        before, peer = search.peers.get(target.curve) or _Peer(member.key), _Peer(member.key)
+        for published in target.endpoints:
+            addresses = filter(None, map(literal, outbox.resolve((published,), now)))
+            peer.published |= dict.fromkeys(addresses, published) or {published: published}
+        peer.results = {each: result for each, result in before.results.items() if each in peer.published}
+        peer.results |= dict.fromkeys(self._resolver.unresolved(target.endpoints), DialResult.NAME_NOT_FOUND)
+        self._resolver.resolve_again(target.endpoints, now)
+        transport.end_backing_off((target.curve,), now)
+        peer.was_connected = transport.reaches(target.curve)
+        peer.is_silent = peer.was_connected and before.was_connected
+        if peer.was_connected:
+            peer.results.clear()
+        else:
+            peer.former = tuple(each for each in before.dialled() if each.result is not DialResult.SILENT)
+            transport.redial(target.curve, outbox.resolve(target.endpoints, now), None, now)
+        return peer

@@ -1,0 +1,342 @@
+"""The root actor of a daemon: it starts the other actors, replaces those that fail, and stops all of them in order.
+
+**Start.** The Store reads the state folder. Then the other actors of the daemon start. When Gossip and Control have
+their sockets, the meshes start. If an actor fails before that, the daemon ends. `configured_join.py` then
+joins the mesh of a configured token.
+
+**Failure.** An actor of the daemon is started again alone, after a wait that grows with each failure. The actors of a
+mesh are restarted together (`meshes.py`). A command that the failed actor has not answered gets an error.
+
+**Commands** that change something arrive from Control. `commands.py` carries them out, or passes them
+on.
+
+**End.** `stop_order.py` stops the actors in stages. If no other daemon follows, an ephemeral member leaves
+first.
+
+Steps that have to wait for another actor are taken in `act`, which runs after the messages. `_publish_state` then tells
+the others what has changed. `supervision.py` knows which actors run, and `factory.py` constructs
+them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from math import inf
+
+from actors.node.commands import Task, carry_out
+from actors.node.configured_join import ConfiguredJoin
+from actors.node.device_support import DeviceSupport
+from actors.node.duplicate_identity import GivingWay
+from actors.node.environment import ActorEnvironment, ActorInsteadOfResolved
+from actors.node.factory import ActorFactory
+from actors.node.mesh_entry import MeshEntry, MeshPhase, MeshProgress
+from actors.node.meshes import Meshes
+from actors.node.overrides import overridden_keys
+from actors.node.reloading import ReloadHandler
+from actors.node.stop_order import LEAVE_TIMEOUT_SECONDS, StagedStop
+from actors.node.supervision import DAY, NodeProblems, Supervisor
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from actors.runtimes.wiring import Directory
+from smeg import messages as m
+from smeg.core import Message
+from smeg.errors import LocalError, Problem
+from smeg.local.settings import Keys
+from smeg.model.stored import StoredMesh
+from smeg.problems.members import REPLACED, SECOND_DAEMON
+from smeg.replacing import replace
+from smeg.schedule import Schedule
+
+STORE_FAILURE_SHOWN_FOR = 10.0
+"""In seconds. Writes are tried again every 5 s, so by then another one would have failed."""
+
+
+class Node(Actor):
+    kind = ActorKind.NODE
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        environment: ActorEnvironment,
+        finished: Callable[[Problem | None], None],
+        clean_up_only: bool = False,
+    ) -> None:
+        """`clean_up_only`: start no mesh, but remove the interfaces that an earlier daemon has left, and end."""
+        super().__init__(runtime)
+        self._finished = finished
+        self._clean_up_only = clean_up_only
+        self._factory = ActorFactory(runtime, environment)
+        self._supervisor = Supervisor(runtime, self.address)
+        self._problems = NodeProblems()
+        self._meshes = Meshes(runtime, self._factory, self._supervisor, self._problems)
+        self._reloading = ReloadHandler(runtime, self._factory, self._supervisor, self._problems, self._meshes)
+        self._configured_join = ConfiguredJoin(runtime, self._factory, self._meshes)
+        self._devices = DeviceSupport(self._factory, self._supervisor)
+        self._giving_way: GivingWay | None = None
+        """None until the Store has read the keys."""
+        self._avoids_resolved: bool | None = None
+        self._has_control_socket = False
+        self._is_ready = False
+        """Whether the meshes on disk were started."""
+        self._deferred: list[m.Request] = []
+        """Requests that came before the daemon was ready, and requests to join a mesh that is still ending, or that a
+        configured token is joining. Control limits their number."""
+        self._stop: StagedStop | None = None
+        """Set while the daemon is ending."""
+        self._leaves_until: float | None = None
+        """Set while it leaves the meshes in which it is ephemeral, before it ends."""
+
+    def open(self) -> None:
+        """Start the daemon. Like every actor, this one begins when it gets its first directory."""
+        self.address.tell(Directory(1, {(ActorKind.NODE, ""): self.address}))
+
+    def handle(self, message: Message, now: float) -> Iterable[Message]:
+        self._devices.handle(message)
+        out = self._giving_way.handle(message, now) if self._giving_way is not None else []
+        out += self._handle(message, now)
+        return [*self._publish_state(now), *out]
+
+    def act(self, schedule: Schedule) -> Iterable[Message]:
+        now = schedule.now
+        out = self._meshes.act(schedule)
+        if self._leaves_until is not None and (not self._meshes.ephemeral() or schedule.is_due(self._leaves_until)):
+            self._leaves_until = None
+            self._shut_down(None)
+        if self._stop is None:
+            self._start_meshes()
+            out += self._giving_way.act(schedule) if self._giving_way is not None else []
+        # A request may change the configuration, so this comes before the steps that follow from such a change.
+        deferred, self._deferred = self._deferred, []
+        for request in deferred:
+            out += self._request(request, now)
+        if self._stop is None:
+            self._start_daemon_actors(schedule)
+            out += self._reloading.confirm_switches()
+            if self._is_ready:
+                out += self._reloading.end_pause(schedule)
+                self._reloading.settle_turned_off()
+                self._configured_join.act(schedule)
+        elif self._stop.advance(now):
+            self.address.tell(m.Stop())
+        out += self._supervisor.act(schedule)
+        self._problems.act(schedule)
+        return [*self._publish_state(now), *out]
+
+    def problems(self) -> Iterable[Problem]:
+        found = [*self._problems.all(), *self._supervisor.problems(), *self._configured_join.problems()]
+        found += self._giving_way.problems() if self._giving_way is not None else []
+        return found + self._devices.problems() + overridden_keys(self._factory.config)
+
+    def _handle(self, message: Message, now: float) -> list[Message]:
+        match message:
+            case m.Request():
+                return self._request(message, now)
+            case m.ActorFailed():
+                return self._actor_failed(message, now)
+            case m.ActorStopped(_, actor_id) if slot := self._supervisor.slot_of(actor_id):
+                return self._supervisor.ended(slot)
+            case m.DiskFailed(mesh, problem):
+                self._problems.add(problem, now + STORE_FAILURE_SHOWN_FOR)
+                self._meshes.load_failed(mesh, now)
+                if problem.code == "database-damaged":
+                    # The store has begun a new database. The documents are still in memory.
+                    return [m.DocumentsLost(each) for each in self._meshes]
+            case m.InterfaceReady(mesh) if mesh in self._meshes:
+                self._meshes[mesh].port = message.listen_port
+            case m.MeshStarted():
+                self._configured_join.entered(message.mesh)
+                return self._meshes.started(message)
+            case m.MeshStopped(mesh, problem):
+                self._configured_join.ended(mesh, problem)
+                self._meshes.stop(mesh, problem, now)
+            case m.MeshForgotten(mesh, keys_folder):
+                return self._mesh_deleted(mesh, keys_folder)
+            case _ if self._stop is not None:
+                # The messages below would start or configure something.
+                pass
+            case m.Loaded():
+                return self._loaded(message, now)
+            case m.ControlReady():
+                self._has_control_socket = True
+            case m.ResolvedAvoided(is_avoided):
+                self._avoids_resolved = is_avoided
+            case m.GossipReady():
+                self._factory.gossip = message
+                return self._configure_records()
+            case m.AddressesFound():
+                return self._addresses_found(message)
+            case m.MeshRekeyed(mesh):
+                return self._meshes.rekeyed(mesh, now)
+            case m.MeshLoaded(stored):
+                self._meshes.loaded(stored)
+            case m.StateSetAside(folder):
+                # `actors/program.py` starts the daemon again, with new keys.
+                self.runtime.log("warning", "the copied state is set aside, to join as a new member", folder=folder)
+                self._shut_down(SECOND_DAEMON.problem(f"the copied state was moved to {folder}"))
+            case m.Reload() if self._factory.keys is not None:
+                return self._reloading.reload(None, now)
+            case m.Shutdown(m.Leftovers.NOTHING) if self._meshes.ephemeral():
+                self._meshes.leave_ephemeral()
+                self._leaves_until = now + LEAVE_TIMEOUT_SECONDS
+            case m.Shutdown(stays):
+                self._shut_down(None, stays)
+        return []
+
+    def _publish_state(self, now: float) -> list[Message]:
+        """Send a new directory to all actors if other actors run now. Returns the states of this actor."""
+        assert self._directory is not None, "this actor has begun"
+        running = self._supervisor.running()
+        slots = {**running, (ActorKind.NODE, ""): self.address}
+        if slots != self._directory.slots:
+            directory = Directory(self._directory.version + 1, slots)
+            self._use_directory(directory, now)
+            for address in running.values():
+                address.tell(directory)
+        return [m.SupervisorReport(self._supervisor.states()), *self._reloading.accepted_names()]
+
+    # Starting.
+
+    def _start_daemon_actors(self, schedule: Schedule) -> None:
+        """Start the actors that should run and do not. After a failure, they have to wait."""
+        supervisor, wanted = self._supervisor, [ActorKind.STORE]
+        if self._factory.keys is not None:
+            wanted += [ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL]
+            wanted += filter(self._is_needed, self._devices.optional_actors())
+        for kind in wanted:
+            restart_at = supervisor.restart_time((kind, ""))
+            if supervisor.have_ended([(kind, "")]) and (restart_at is None or schedule.is_due(restart_at)):
+                supervisor.start(self._factory.make_daemon_actor(kind))
+                if kind is ActorKind.CONTROL:
+                    self._announce_meshes()
+        # A reload has turned these actors off, or the last device is gone.
+        unwanted = [(kind, mesh) for kind, mesh in supervisor.slots if not mesh and kind not in wanted]
+        for slot in supervisor.running().keys() & unwanted:
+            supervisor.replace(slot, schedule.now)
+        supervisor.forget(slot for slot in unwanted if supervisor.have_ended([slot]))
+
+    def _is_needed(self, kind: ActorKind) -> bool:
+        actor = self._factory.environment.optional[kind]
+        if not isinstance(actor, ActorInsteadOfResolved):
+            return True
+        return actor.has_leftovers if self._avoids_resolved is None else self._avoids_resolved
+
+    def _announce_meshes(self) -> None:
+        """A new Control actor has to know the meshes before it gets snapshots about them."""
+        for entry in self._meshes.values():
+            if not entry.is_ending:
+                self._supervisor.tell((ActorKind.CONTROL, ""), entry.announcement())
+
+    def _loaded(self, loaded: m.Loaded, now: float) -> list[Message]:
+        """The Store has read the state folder."""
+        if self._factory.keys is not None:
+            # The Store was replaced. Requests to the one before may be lost, so they are repeated.
+            requests = [request for entry in self._meshes.values() for request in entry.store_requests()]
+            return [*requests, *(m.DocumentsLost(mesh) for mesh in self._meshes)]
+        keys = self._factory.keys = Keys(loaded.identity, loaded.curve)
+        self._giving_way = GivingWay(self.runtime, keys, self._supervisor, self._meshes, self._configured_join)
+        self._meshes.update({stored.id: MeshEntry(stored, MeshProgress.SAVED) for stored in loaded.meshes})
+        for problem in loaded.problems:
+            # `documents-lost` lasts while documents are missing, so the damage itself is shown only for a day.
+            self._problems.add(problem, now + DAY if problem.code == "database-damaged" else inf)
+        self._configured_join.begin()
+        for ended in loaded.ended:
+            self._configured_join.ended(ended.mesh, ended.problem)
+            self._meshes.show_ended(ended, now)
+        if self._clean_up_only:
+            self._clean_up_host(loaded.meshes)
+            self._shut_down(None)
+        return []
+
+    def _clean_up_host(self, meshes: Iterable[StoredMesh]) -> None:
+        """The Host actor removes its tables and routes when it is released, after the interfaces."""
+        if ActorKind.HOST in self._factory.environment.optional:
+            names = (each.interface for mesh in meshes for each in (mesh, mesh.former) if each is not None)
+            address = self._supervisor.start(self._factory.make_daemon_actor(ActorKind.HOST))
+            address.tell(m.InterfacesLeft(frozenset(names)))
+
+    def _start_meshes(self) -> None:
+        """Start the meshes that were on disk, as soon as Gossip and Control have their sockets."""
+        if self._is_ready or self._factory.gossip is None or not self._has_control_socket:
+            return
+        self._is_ready = True
+        self._reloading.warn_of_unused()
+        for entry in self._meshes.values():
+            self._meshes.start(entry)
+        self._factory.environment.notify_ready([entry.stored.interface for entry in self._meshes.values()])
+
+    def _addresses_found(self, found: m.AddressesFound) -> list[Message]:
+        """The addresses of this host have changed."""
+        factory = self._factory
+        if factory.gossip is None:
+            return []
+        factory.gossip = replace(factory.gossip, addresses=found.local)
+        factory.seen = found.seen
+        self.runtime.log("info", "addresses", own=" ".join(found.local), seen=" ".join(found.seen))
+        return self._configure_records()
+
+    def _configure_records(self) -> list[Message]:
+        """Tell each mesh what to publish in this node's record."""
+        return [self._factory.self_configured(entry.stored) for entry in self._meshes.values()]
+
+    # Commands.
+
+    def _request(self, request: m.Request, now: float) -> list[Message]:
+        try:
+            if self._stop is not None:
+                raise LocalError("not-ready", "smeg-node is stopping", "start it again with `smeg-cli up`")
+            if self._factory.keys is None or not self._is_ready:
+                self._deferred.append(request)
+                return []
+            parts = self._factory, self._supervisor, self._meshes, self._reloading, self._configured_join
+            return carry_out(Task(request, now, *parts, self._devices, self._deferred.append))
+        except LocalError as error:
+            return [m.Reply(request.ticket, problem=error.problem)]
+
+    # Failure and end.
+
+    def _actor_failed(self, failure: m.ActorFailed, now: float) -> list[Message]:
+        slot = self._supervisor.slot_of(failure.actor_id)
+        if slot is None:
+            return []
+        replies = self._supervisor.failed(slot, failure.problem, now)
+        _, mesh = slot
+        if self._stop is not None:
+            return replies
+        if mesh:
+            return [*self._meshes.actor_failed(slot, failure.problem, now), *replies]
+        if self._factory.gossip is None or not self._has_control_socket:
+            # The daemon has never worked, so another attempt would only hide the problem from the user.
+            self._shut_down(failure.problem)
+        return replies
+
+    def _mesh_deleted(self, mesh: str, keys_folder: str) -> list[Message]:
+        entry = self._meshes.get(mesh)
+        if entry is None or entry.phase is not MeshPhase.DELETING:
+            return []
+        replies = self._meshes.deleted(mesh, keys_folder)
+        if entry.problem is not None and entry.problem.code == REPLACED.code and not self._meshes:
+            # Another machine has the keys of this one. `actors/program.py` starts the daemon again, with new keys.
+            self._shut_down(entry.problem)
+        return replies
+
+    def _shut_down(self, problem: Problem | None, stays: m.Leftovers = m.Leftovers.NOTHING) -> None:
+        if stays is m.Leftovers.TUNNELS and self._factory.config.hooks.any_at_end:
+            # These hooks have to run before the daemon ends, and they only run when the interfaces are removed.
+            stays = m.Leftovers.NOTHING
+        if self._stop is None:
+            self._stop = StagedStop(self._supervisor, self._meshes, stays, problem)
+
+    def end(self) -> None:
+        """All other actors have ended."""
+        assert self._stop is not None, "only `act` stops this actor"
+        if self._stop.stays is m.Leftovers.TUNNELS and self._meshes:
+            self._factory.environment.remove_later()
+        super().end()
+        self._finished(self._stop.problem)
+
+    def fail(self, failure: Exception) -> None:
+        """Nobody supervises the root actor. If it fails, the daemon ends with an error, so that the service manager
+        notices."""
+        super().fail(failure)
+        self._finished(Problem("node-failed", f"the daemon's root actor failed: {failure!r}", "see the log"))

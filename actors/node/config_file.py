@@ -1,0 +1,72 @@
+"""Reads the configuration of the daemon from its file and its environment, at the start and for every reload."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+
+from actors.node.overrides import with_switches
+from smeg.config.configuration import Config
+from smeg.config.variables import misspelt_variables
+from smeg.edges.as_root.obstacles import refuse_exposed_files
+from smeg.edges.disk.restored_name import read_name
+from smeg.edges.disk.volumes import state_folder
+from smeg.edges.system.config_source import ConfigSource, ConfigText, config_source
+from smeg.edges.system.daemon_user import belongs_to_daemon
+from smeg.errors import LocalError
+from smeg.replacing import replace
+
+
+def read_config(path: Path | None, state_dir: Path | None = None, environ: Mapping[str, str] = os.environ) -> Config:
+    """The configuration from the variables, a file and the defaults. `state_dir` overrides them all. Raises
+    `LocalError` with every mistake."""
+    source = config_source(path, state_dir, environ)
+    return _with_state_folder(source, source.read() if path is not None else ConfigText())
+
+
+def _with_state_folder(source: ConfigSource, found: ConfigText) -> Config:
+    config = source.parse(found)
+    folder = state_folder(config.state_dir)
+    if name := read_name(folder):
+        config = source.parse(found, name)
+    return replace(config, state_dir=folder)
+
+
+class ConfigFile:
+    """The file that the user named, or else the usual one as soon as it exists."""
+
+    def __init__(
+        self, named: Path | None, state_dir: Path | None = None, environ: Mapping[str, str] = os.environ
+    ) -> None:
+        """`state_dir` overrides the value in the file."""
+        self.environ = environ
+        self.source = config_source(named, state_dir, self.environ)
+        self._found = ConfigText()
+
+    def read(self) -> Config:
+        """The configuration from the file, or the defaults if there is none. Raises `LocalError`."""
+        self._found = self.source.read()
+        return with_switches(_with_state_folder(self.source, self._found))
+
+    def read_again(self) -> Config:
+        """The configuration from the file. Raises `LocalError`, also if there is still no file (`no-configuration`)."""
+        config = self.read()
+        if not self._found.path:
+            default = self.source.default_files[0]
+            hint = f"write one with `smeg-cli config init --output {default}`, then `smeg-cli reload`"
+            raise LocalError("no-configuration", f"there is no configuration file: {default} does not exist", hint)
+        return config
+
+    def check(self) -> list[str]:
+        """Raises `LocalError` for mistakes. Returns remarks on settings that are valid, but may be unintended."""
+        # A daemon that runs needs neither.
+        from smeg.config.remarks import remarks
+        from smeg.edges.serving.known_meshes import known_meshes
+
+        found = self.source.read()
+        config = self.source.parse(found)
+        if os.geteuid() == 0 and belongs_to_daemon(config.state_dir):
+            refuse_exposed_files(config, found.path)
+        notes = misspelt_variables(self.environ)
+        return notes + remarks(found.text, found.path, known_meshes(config.control_socket)) if found.path else notes

@@ -1,0 +1,169 @@
+"""Joins the mesh of the token in `tokenFile` or `SMEG_TOKEN`. This is a part of `Node`.
+
+Whenever this node is not in that mesh, it tries to join as `smeg-cli join-mesh` does, and `status` says why it is no
+member yet. It never gives up: the file, the network and the other members may all come later.
+
+After `leave-mesh` or an eviction it stays out, whatever token of that mesh it finds, until a command joins it again. A
+membership that ends in any other way is replaced by a new one.
+"""
+
+from __future__ import annotations
+
+from actors.node.factory import ActorFactory
+from actors.node.mesh_entry import MeshEntry, MeshProgress
+from actors.node.meshes import Meshes
+from actors.runtimes.runtime import Runtime
+from smeg.backoff import Backoff
+from smeg.config.configuration import Config
+from smeg.config.variables import TOKEN_VARIABLE
+from smeg.decoding import decode
+from smeg.documents.pasted_tokens import without_comments
+from smeg.documents.tokens import Token, read_token
+from smeg.edges.as_root.host_files import token_text
+from smeg.errors import LocalError, Problem
+from smeg.problems.members import NOT_JOINED, STAYS_OUT
+from smeg.schedule import Schedule
+
+READ_INTERVAL_SECONDS = 1.0
+MEMBER_READ_INTERVAL_SECONDS = 60.0
+"""A member reads the file, too: it may get the token of another mesh."""
+LONGEST_SILENT_WAIT_SECONDS = 10.0
+"""The longest wait after an attempt that nobody has answered."""
+LONGEST_WAIT_SECONDS = 120.0
+"""The longest wait after any other failure, such as a refusal. Another token is tried at once."""
+
+
+class ConfiguredJoin:
+    def __init__(self, runtime: Runtime, factory: ActorFactory, meshes: Meshes) -> None:
+        self._runtime = runtime
+        self._factory = factory
+        self._meshes = meshes
+        self._stays_out: set[str] = set()
+        self._read_at = 0.0
+        self._read_from: Config | None = None
+        """The setting at the last reading. After a reload with another one, the token is read at once."""
+        self._token: Token | None = None
+        self._failure: Problem | None = None
+        """Why there is no token, or why the last attempt with it has failed."""
+        self._attempt: MeshEntry | None = None
+        self._attempt_at = 0.0
+        self._backoff: Backoff | None = None
+        """None until an attempt with this token has failed."""
+
+    @property
+    def _source(self) -> str:
+        """The place of the token, for people. Empty if none is configured."""
+        config = self._factory.config
+        return TOKEN_VARIABLE if config.token is not None else config.token_file
+
+    def has_unexpired_token(self) -> bool:
+        """Whether a daemon with new keys would have a token to join with."""
+        token = self._token
+        return token is not None and token.mesh not in self._stays_out and self._runtime.wall() < token.invite.deadline
+
+    # The meshes to stay out of.
+
+    def begin(self) -> None:
+        """The state folder can be read now. Raises `LocalError`."""
+        if (marks := self._factory.environment.marks) is not None:
+            self._stays_out = marks.read()
+
+    def leaving(self, mesh: str) -> None:
+        """A user leaves this mesh. A token that is only configured afterwards shows a change of mind."""
+        if self._source:
+            self._mark(mesh, True)
+
+    def ended(self, mesh: str, problem: Problem | None) -> None:
+        if problem is not None and problem.code == "evicted":
+            self._mark(mesh, True)
+
+    def entered(self, mesh: str) -> None:
+        self._mark(mesh, False)
+
+    def _mark(self, mesh: str, stays_out: bool) -> None:
+        if stays_out == (mesh in self._stays_out):
+            return
+        self._stays_out ^= {mesh}
+        try:
+            if (marks := self._factory.environment.marks) is not None:
+                marks.save(mesh, stays_out)
+        except LocalError as error:
+            self._runtime.log("error", "not saved whether to join again", mesh=mesh, problem=str(error.problem))
+
+    # Joining.
+
+    def act(self, schedule: Schedule) -> None:
+        if not self._source:
+            self._token = self._failure = self._read_from = None
+            return
+        self._check_attempt(schedule.now)
+        self._read_if_due(schedule)
+        token = self._token
+        if token is None or token.mesh in self._meshes or token.mesh in self._stays_out:
+            return
+        if self._attempt is None and schedule.is_due(self._attempt_at):
+            try:
+                self._attempt = self._meshes.join(token)
+            except LocalError as error:
+                self._failed(error.problem, schedule.now)
+                schedule.wake_at(self._attempt_at)
+
+    def _check_attempt(self, now: float) -> None:
+        attempt = self._attempt
+        if attempt is None:
+            return
+        if attempt.progress is MeshProgress.HAS_WORKED:
+            self._runtime.log("info", "joined", mesh=attempt.stored.name, by=self._source)
+            self._attempt = self._failure = self._backoff = None
+        elif self._meshes.get(attempt.stored.id) is not attempt:
+            self._attempt = None
+            if attempt.token == self._token:
+                self._failed(attempt.problem or attempt.interrupted, now)
+
+    def _failed(self, problem: Problem, now: float) -> None:
+        if self._backoff is None:
+            # The machines of a fleet start at the same moment, and should not all try again at the same one.
+            random = self._runtime.random("configured-join")
+            self._backoff = Backoff(random, 1.0, LONGEST_WAIT_SECONDS, calm=10 * LONGEST_WAIT_SECONDS)
+        wait = self._backoff.failed(now)
+        if problem.code == "no-answer":
+            wait = min(wait, wait * LONGEST_SILENT_WAIT_SECONDS / LONGEST_WAIT_SECONDS + 1.0)
+        self._failure, self._attempt_at = problem, now + wait
+
+    def _read_if_due(self, schedule: Schedule) -> None:
+        config = self._factory.config
+        interval = READ_INTERVAL_SECONDS if self._is_wanted() else MEMBER_READ_INTERVAL_SECONDS
+        if self._read_from is config and (config.token is not None or not schedule.is_due(self._read_at + interval)):
+            return
+        self._read_from, self._read_at = config, schedule.now
+        try:
+            text = token_text(config.token_file) if config.token is None else decode(config.token.reveal())
+            if not text.strip():
+                raise LocalError("token-empty", "it is empty", "put a token from `smeg-cli invite` into it")
+            if not without_comments(text).strip():
+                raise LocalError("token-empty", "it has only comments", "put a token on a line without `#`")
+            token = read_token(without_comments(text))
+        except LocalError as error:
+            self._token, self._failure = None, error.problem
+        else:
+            if token != self._token:
+                self._token, self._failure, self._backoff, self._attempt_at = token, None, None, schedule.now
+        if config.token is None:
+            schedule.wake_at(self._read_at + interval)
+
+    def _is_wanted(self) -> bool:
+        """Whether this node is not in the mesh of the token. Without a token, whether it is in no mesh."""
+        memberships = [mesh for mesh, entry in self._meshes.items() if entry.is_member]
+        return bool(self._source) and (not memberships if self._token is None else self._token.mesh not in memberships)
+
+    def problems(self) -> list[Problem]:
+        if not self._is_wanted():
+            return []
+        token, source, failure = self._token, self._source, self._failure
+        if token is not None and token.mesh in self._stays_out:
+            message = f"this node has left {token.name} or was evicted, so it does not join again with {source}"
+            return [STAYS_OUT.problem(message)]
+        message = f"this node has not joined {'a mesh' if token is None else token.name} with {source} yet"
+        if failure is None:
+            return [NOT_JOINED.problem(message)]
+        return [NOT_JOINED.problem(f"{message}: {failure.message}", "failed", advice=failure.hint)]

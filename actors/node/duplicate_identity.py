@@ -1,0 +1,99 @@
+"""Acts on what `smeg/local/own/twins.py` finds. This is a part of `Node`.
+
+While an earlier daemon with the same keys answers, all meshes of this daemon are paused: they have no interface and
+publish nothing, and their state stays on disk. After a minute, a daemon with a configured token sets that state aside
+and ends. `actors/program.py` starts it again, and it joins with new keys.
+"""
+
+from __future__ import annotations
+
+from actors.node.configured_join import ConfiguredJoin
+from actors.node.mesh_entry import MeshPhase
+from actors.node.meshes import Meshes
+from actors.node.supervision import Supervisor
+from actors.runtimes.address import ActorKind
+from actors.runtimes.runtime import Runtime
+from smeg import messages as m
+from smeg.core import Message
+from smeg.errors import Problem, RemoteError
+from smeg.local.own.twins import Absence, Twins
+from smeg.local.settings import Keys
+from smeg.problems.members import SECOND_DAEMON
+from smeg.schedule import Schedule
+
+NEW_MEMBER_AFTER = 60.0
+"""Seconds for which the twin has to go on answering before this daemon becomes a new member."""
+SET_ASIDE_RETRY = 5.0
+"""Seconds until the Store is asked again."""
+
+
+class GivingWay:
+    def __init__(
+        self, runtime: Runtime, keys: Keys, supervisor: Supervisor, meshes: Meshes, configured_join: ConfiguredJoin
+    ) -> None:
+        self._runtime = runtime
+        self._supervisor = supervisor
+        self._meshes = meshes
+        self._configured_join = configured_join
+        self._twins = Twins(keys, runtime.random("twins"), runtime.now())
+        self._has_disconnected = False
+        self._set_aside_at = 0.0
+
+    def handle(self, message: Message, now: float) -> list[Message]:
+        match message:
+            case m.WitnessesChosen():
+                self._twins.set_witnesses(message)
+            case m.LinkRestored(mesh):
+                self._twins.link_restored(mesh)
+            case m.MeshStopped(mesh):
+                self._twins.mesh_stopped(mesh)
+            case m.Received():
+                try:
+                    return self._twins.receive(message, now)
+                except RemoteError as error:
+                    self._runtime.log("debug", "greeting dropped", problem=str(error.problem))
+        return []
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        out = self._twins.act(schedule)
+        absence, meshes = self._twins.absence, self._meshes
+        if absence is None:
+            if meshes.pause_reason is not None:
+                self._runtime.log("info", "the other daemon no longer answers, so this daemon resumes")
+                meshes.resume()
+            return out
+        if meshes.pause_reason is None:
+            self._runtime.log("warning", "an earlier daemon has the keys of this node, so this daemon pauses")
+            self._has_disconnected = False
+            return [*out, *meshes.pause(self._problem(absence), schedule.now)]
+        if any(entry.phase is not MeshPhase.PAUSED for entry in meshes.values()):
+            return out
+        if not self._has_disconnected:
+            # Members would go on using their connections with this daemon for what they send to the node.
+            self._has_disconnected = True
+            self._supervisor.replace((ActorKind.GOSSIP, ""), schedule.now)
+        has_lasted = absence.answered_at >= absence.since + NEW_MEMBER_AFTER
+        if has_lasted and self._may_become_new_member() and schedule.is_due(self._set_aside_at):
+            self._set_aside_at = schedule.now + SET_ASIDE_RETRY
+            out.append(m.SetStateAside())
+        return out
+
+    def _has_authority(self) -> bool:
+        stored = (entry.stored for entry in self._meshes.values())
+        return any(each.admin_seed is not None or each.root_seed is not None for each in stored)
+
+    def _may_become_new_member(self) -> bool:
+        return self._configured_join.has_unexpired_token() and not self._has_authority()
+
+    def problems(self) -> list[Problem]:
+        return [] if self._twins.absence is None else [self._problem(self._twins.absence)]
+
+    def _problem(self, absence: Absence) -> Problem:
+        mesh = self._meshes.names().get(absence.mesh, absence.mesh)
+        message = (
+            f"another daemon with the keys of this node answers in {mesh}, so this daemon has stopped its tunnels and "
+            "publishes nothing"
+        )
+        if self._may_become_new_member():
+            return SECOND_DAEMON.problem(message, "joins")
+        return SECOND_DAEMON.problem(message, "admin" if self._has_authority() else "waits")

@@ -1,0 +1,192 @@
+"""Makes the actors of a daemon and of its meshes from the configuration. `Node` starts and stops them.
+
+After a reload, the Mesh and WireGuard device actors get their new values by the messages that are made here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from actors.heartbeat import HeartbeatActor
+from actors.membership import MembershipActor
+from actors.mesh import MeshActor
+from actors.node.environment import ActorEnvironment
+from actors.paths import PathsActor
+from actors.routing_table import RoutingTableActor
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from actors.store import StoreActor
+from actors.wireguard_device import InterfaceSettings, WireGuardDeviceActor
+from smeg import messages as m
+from smeg.config.configuration import Config
+from smeg.config.values import PublicEndpoint
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey, node_key, x25519_public
+from smeg.documents.tokens import Token
+from smeg.liveness.core import Heartbeat
+from smeg.liveness.detection import Detection
+from smeg.local.core import Mesh
+from smeg.local.settings import Keys, Origin
+from smeg.membership.core import Membership
+from smeg.membership.recovery import Recovery
+from smeg.model.forwarding import Mode
+from smeg.model.host_plan import HostSettings
+from smeg.model.interface import InterfaceSpec
+from smeg.model.record_settings import MeshSettings, RoleSetting, lan_addresses
+from smeg.model.stored import StoredMesh
+from smeg.paths.agreements.core import Paths
+from smeg.routing.core import RoutingTable
+
+
+class ActorFactory:
+    """`Node` fills in the attributes as it learns them."""
+
+    def __init__(self, runtime: Runtime, environment: ActorEnvironment) -> None:
+        self._runtime = runtime
+        self.environment = environment
+        self.keys: Keys | None = None
+        """None until the store has read the keys."""
+        self.gossip: m.GossipReady | None = None
+        """The port and addresses of the Gossip actor. None until that actor has started."""
+        self.seen: tuple[str, ...] = ()
+        """The addresses at which other members see this host."""
+
+    @property
+    def config(self) -> Config:
+        return self.environment.config
+
+    @property
+    def _keys(self) -> Keys:
+        assert self.keys is not None, "all other actors start after the store"
+        return self.keys
+
+    @property
+    def _own(self) -> NodeKey:
+        return node_key(self._keys.identity)
+
+    @property
+    def _gossip(self) -> m.GossipReady:
+        # Before Gossip has started, no mesh is started, but interfaces of an earlier daemon are still removed.
+        return self.gossip or m.GossipReady(0, ())
+
+    def make_daemon_actor(self, kind: ActorKind) -> Actor:
+        runtime, environment = self._runtime, self.environment
+        match kind:
+            case ActorKind.STORE:
+                return StoreActor(runtime, environment.open_disk)
+            case ActorKind.ROUTING:
+                core = RoutingTable(self._own, self.config.routes, runtime.wall, environment.verifier())
+                return RoutingTableActor(runtime, "", core)
+            case ActorKind.GOSSIP:
+                return environment.gossip(self._keys)
+            case ActorKind.CONTROL:
+                return environment.control(self._keys)
+        return environment.optional[kind].make(self._keys)
+
+    def make_cores(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Iterator[Actor]:
+        """All actors of a mesh but its WireGuard device actor."""
+        runtime, mesh = self._runtime, stored.id
+        yield self._paths(mesh)
+        yield MembershipActor(runtime, mesh, self._membership(stored, origin))
+        yield HeartbeatActor(runtime, mesh, self._heartbeat(stored))
+        yield MeshActor(runtime, mesh, self._mesh(stored, origin, token))
+
+    def make_device(
+        self, stored: StoredMesh, ports: tuple[int, ...], origin: Origin = Origin.RESUMED
+    ) -> WireGuardDeviceActor:
+        """`ports`: the UDP ports to try in turn."""
+        environment = self.environment
+        configured = self.interface_configured(stored)
+        spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu)
+        # A new member needs its address when the command returns, and nobody knows its key before the join.
+        awaits_guard = origin is Origin.RESUMED and ActorKind.HOST in environment.optional
+        device = InterfaceSettings(
+            ports, configured, environment.handshake_interval, stored.former, stored.worked, awaits_guard
+        )
+        return environment.device(
+            self._runtime, stored.id, self._own, spec, device, environment.open_backend, environment.underlay()
+        )
+
+    def self_configured(self, stored: StoredMesh) -> m.SelfConfigured:
+        return m.SelfConfigured(stored.id, self._mesh_settings(stored))
+
+    def interface_configured(self, stored: StoredMesh) -> m.InterfaceConfigured:
+        config = self.config
+        return m.InterfaceConfigured(
+            stored.id,
+            config.mtu,
+            config.keep_alive_wg,
+            config.routes.of(stored.id, stored.name).bridge,
+            config.hooks.with_variables(stored.id, stored.name, config.name),
+        )
+
+    def _membership(self, stored: StoredMesh, origin: Origin) -> Membership:
+        runtime, keys = self._runtime, self._keys
+        ledger = self.environment.ledger(stored.id)
+        random = runtime.random(f"membership@{stored.id}")
+        interval = self.config.repair_interval
+        curve = x25519_public(keys.curve)
+        has_others = origin is Origin.JOINED or any(contact.curve != curve for contact in stored.contacts)
+        own = self._own, keys.identity, keys.curve
+        recovery = Recovery(ledger, stored.name, stored.manifest)
+        return Membership(
+            stored.id, *own, ledger, random, runtime.wall, interval, stored.documents, has_others, recovery
+        )
+
+    def _heartbeat(self, stored: StoredMesh) -> Heartbeat:
+        config = self.config
+        detection = Detection(
+            config.heart_beat_interval,
+            config.suspect_after,
+            config.restart_grace,
+            self.environment.fast_detection,
+            config.hide_after,
+        )
+        dead_for = {prefix: self._runtime.wall() - since for prefix, since in stored.dead_since}
+        return Heartbeat(stored.id, self._own, detection, self._runtime.random(f"heartbeat@{stored.id}"), dead_for)
+
+    def _paths(self, mesh: str) -> PathsActor:
+        runtime, identity, environment = self._runtime, self._keys.identity, self.environment
+        random = runtime.random(f"paths@{mesh}")
+        preshared = self.config.preshared_keys
+        core = Paths(mesh, self._own, identity, random, runtime.wall, runtime.entropy, preshared, environment.ml_kem)
+        return PathsActor(runtime, mesh, core)
+
+    def _mesh(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Mesh:
+        runtime = self._runtime
+        verifier = self.environment.verifier()
+        random = runtime.random(f"mesh@{stored.id}")
+        settings = self._mesh_settings(stored)
+        return Mesh(stored, origin, self._keys, settings, verifier, random, runtime.entropy, runtime.wall, token)
+
+    def _mesh_settings(self, stored: StoredMesh) -> MeshSettings:
+        config = self.config
+        here = config.for_mesh(stored.id, stored.name)
+        asks_peers = config.ip_discovery == "peers" and not config.public_endpoint
+        found = tuple(PublicEndpoint(each) for each in (*(self.seen if asks_peers else ()), *self._gossip.addresses))
+        public = config.public_endpoint or found
+        gossip = tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public)
+        configured = [each.host for each in config.public_endpoint]
+        lan = lan_addresses(configured, self._gossip.addresses, config.gossip_address)
+        # Either no other member has said where it sees this host, or the router may still open ports.
+        provisional = (asks_peers and not self.seen) or config.port_mapping
+        role = RoleSetting.METERED if config.metered else RoleSetting(config.role)
+        return MeshSettings(
+            config.name,
+            role,
+            gossip,
+            config.keep_alive_wg,
+            provisional,
+            here.alias,
+            here.services,
+            self.environment.protocol,
+            config.routes.forwards_for_others,
+            tuple(Endpoint(host, self._gossip.port) for host in lan),
+        )
+
+
+def host_settings(config: Config) -> HostSettings:
+    switch, shared = config.exit_in_force, config.shared_in_force
+    opens_firewalls = config.packet_filter == "manage"
+    return HostSettings(config.routes, switch, shared, Mode(config.forwarding), opens_firewalls, config.container_dns)

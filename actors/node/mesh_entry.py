@@ -1,0 +1,165 @@
+"""The entry of `Node` for one mesh, with the states of its life. `meshes.py` reports events and does the work.
+
+A mesh has two states. `MeshProgress` says how far it has ever come, and only goes forward. `MeshPhase` says what its
+actors do now, and changes only by a row of `_NEXT_PHASE`. An event for which a phase has no row is ignored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from enum import Enum, auto
+
+from msgspec import Struct, field
+
+from actors.node.supervision import MAX_TICKETS
+from actors.runtimes.wiring import MESH_ACTORS, Slot
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.tokens import Token
+from smeg.errors import Problem
+from smeg.local.settings import Origin
+from smeg.model.stored import Ended, StoredMesh
+
+
+class MeshProgress(Enum):
+    FOUNDING = auto()
+    JOINING = auto()
+    SAVED = auto()
+    """The mesh was read from disk, and has not worked in this daemon yet."""
+    HAS_WORKED = auto()
+
+
+class MeshPhase(Enum):
+    RUNNING = auto()
+    RESTARTING = auto()
+    """Its actors are stopping, or the wait after a failure is not over."""
+    LOADING = auto()
+    """The Store reads it from disk."""
+    PAUSING = auto()
+    """This daemon gives way to another with its keys (`duplicate_identity.py`). The interface and the actors are ending."""
+    PAUSED_LOADING = auto()
+    PAUSED_UNREADABLE = auto()
+    PAUSED = auto()
+    STOPPING = auto()
+    """It has ended. Its interface is being removed, and its actors are stopping."""
+    DELETING = auto()
+    """The Store deletes it from disk."""
+
+
+class MeshEvent(Enum):
+    RESTART = auto()
+    ACTORS_ENDED = auto()
+    """This comes only when the wait before a restart is over, too."""
+    LOADED = auto()
+    LOAD_FAILED = auto()
+    PAUSE = auto()
+    RESUME = auto()
+    END = auto()
+
+
+_ENDING = (MeshPhase.STOPPING, MeshPhase.DELETING)
+_NEXT_PHASE = {
+    (MeshPhase.RUNNING, MeshEvent.RESTART): MeshPhase.RESTARTING,
+    (MeshPhase.RESTARTING, MeshEvent.ACTORS_ENDED): MeshPhase.LOADING,
+    (MeshPhase.LOADING, MeshEvent.LOAD_FAILED): MeshPhase.RESTARTING,
+    (MeshPhase.LOADING, MeshEvent.LOADED): MeshPhase.RUNNING,
+    **{(phase, MeshEvent.PAUSE): MeshPhase.PAUSING for phase in MeshPhase if phase not in _ENDING},
+    (MeshPhase.PAUSING, MeshEvent.ACTORS_ENDED): MeshPhase.PAUSED_LOADING,
+    (MeshPhase.PAUSED_LOADING, MeshEvent.LOAD_FAILED): MeshPhase.PAUSED_UNREADABLE,
+    (MeshPhase.PAUSED_UNREADABLE, MeshEvent.ACTORS_ENDED): MeshPhase.PAUSED_LOADING,
+    (MeshPhase.PAUSED_LOADING, MeshEvent.LOADED): MeshPhase.PAUSED,
+    (MeshPhase.PAUSED, MeshEvent.RESUME): MeshPhase.RUNNING,
+    # A failed write looks like a failed read, so the mesh may arrive after all.
+    (MeshPhase.RESTARTING, MeshEvent.LOADED): MeshPhase.RUNNING,
+    (MeshPhase.PAUSED_UNREADABLE, MeshEvent.LOADED): MeshPhase.PAUSED,
+    **{(phase, MeshEvent.END): MeshPhase.STOPPING for phase in MeshPhase if phase not in _ENDING},
+    (MeshPhase.STOPPING, MeshEvent.ACTORS_ENDED): MeshPhase.DELETING,
+}
+_WAITING = (MeshPhase.RESTARTING, MeshPhase.PAUSED_UNREADABLE)
+_LOADING = (MeshPhase.LOADING, MeshPhase.PAUSED_LOADING)
+_PAUSED = (MeshPhase.PAUSING, MeshPhase.PAUSED_LOADING, MeshPhase.PAUSED_UNREADABLE, MeshPhase.PAUSED)
+_ORIGINS = {MeshProgress.FOUNDING: Origin.FOUNDED, MeshProgress.JOINING: Origin.JOINED}
+
+
+class MeshEntry(Struct):
+    stored: StoredMesh
+    progress: MeshProgress
+    token: Token | None = None
+    tickets: list[int] = field(default_factory=list)
+    """The requests to create, join or leave the mesh. They are answered when it works, or when it is gone."""
+    phase: MeshPhase = MeshPhase.RUNNING
+    deadline: float = 0.0
+    """While `is_waiting`, the earliest time to read the mesh again. Otherwise, when to give up on stopping actors."""
+    is_ephemeral: bool = False
+    had_extra_device: bool = False
+    """Whether a WireGuard device actor was started only to remove the interface."""
+    port: int = 0
+    """The UDP port of its interface, or the one that the interface will try first. 0 if there is none yet."""
+    problem: Problem | None = None
+    """Why the mesh has ended. None if this node has left it."""
+    ended: Ended | None = None
+    """The same reason, if the Store has to save it for `status`."""
+
+    def advance(self, event: MeshEvent) -> bool:
+        """Returns whether the event has an effect in the present phase."""
+        next_phase = _NEXT_PHASE.get((self.phase, event))
+        self.phase = next_phase or self.phase
+        return next_phase is not None
+
+    @property
+    def origin(self) -> Origin:
+        return _ORIGINS.get(self.progress, Origin.RESUMED)
+
+    @property
+    def is_ending(self) -> bool:
+        return self.phase in _ENDING
+
+    @property
+    def is_paused(self) -> bool:
+        return self.phase in _PAUSED
+
+    @property
+    def is_waiting(self) -> bool:
+        return self.phase in _WAITING
+
+    @property
+    def is_restarting(self) -> bool:
+        return self.phase in _WAITING + _LOADING
+
+    @property
+    def is_member(self) -> bool:
+        return self.origin is Origin.RESUMED and not self.is_ending
+
+    @property
+    def is_joining_unasked(self) -> bool:
+        """Whether this is an attempt of `configured_join.py`."""
+        return self.progress is MeshProgress.JOINING and not self.tickets
+
+    @property
+    def slots(self) -> list[Slot]:
+        return [(kind, self.stored.id) for kind in MESH_ACTORS]
+
+    @property
+    def interrupted(self) -> Problem:
+        name = self.stored.name
+        return Problem("interrupted", f"{name} stopped or restarted before it answered", "see `smeg-cli status`")
+
+    def announcement(self) -> m.MeshAnnounced:
+        """The state of the mesh, for `status`."""
+        state = "joining" if self.progress is MeshProgress.JOINING else "starting"
+        state = "restarting" if self.is_restarting else state
+        return m.MeshAnnounced(self.stored.id, self.stored.name, "paused" if self.is_paused else state)
+
+    def store_requests(self) -> list[Message]:
+        """The request to the Store whose answer ends this phase, if there is one."""
+        if self.phase in _LOADING:
+            return [m.LoadMesh(self.stored.id)]
+        return [m.ForgetMesh(self.stored.id, self.ended)] if self.phase is MeshPhase.DELETING else []
+
+    def add_ticket(self, ticket: int) -> None:
+        self.tickets = [*self.tickets[-MAX_TICKETS:], ticket]
+
+    def answer_tickets(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:
+        replies: list[Message] = [m.Reply(ticket, result, problem) for ticket in self.tickets]
+        self.tickets = []
+        return replies

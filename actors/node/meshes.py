@@ -1,0 +1,308 @@
+"""The life of each mesh on this node. This is a part of `Node`.
+
+A mesh is created, joined or read from disk, and its five actors are started together. If one of them fails, all five
+are stopped and started again from what is on disk. The interface stays meanwhile, and no other mesh notices. When a
+mesh ends, its interface is removed and its actors stop, and then the Store deletes it. A paused mesh has
+neither actors nor an interface, but stays on disk. `mesh_entry.py` has these states as a table.
+"""
+
+from __future__ import annotations
+
+from math import inf
+
+from actors.node.factory import ActorFactory
+from actors.node.mesh_entry import MeshEntry, MeshEvent, MeshPhase, MeshProgress
+from actors.node.supervision import DAY, STOP_TIMEOUT, NodeProblems, Supervisor
+from actors.runtimes.address import ActorKind
+from actors.runtimes.runtime import Runtime
+from actors.runtimes.wiring import Directory, Slot
+from smeg import messages as m
+from smeg.answers.mesh_view import find_mesh
+from smeg.commands.meshes import LeftMesh, MadeMesh
+from smeg.commands.values import MeshName
+from smeg.core import Message
+from smeg.dns_labels import label_or_text
+from smeg.documents.keys import new_secret
+from smeg.documents.tokens import Token
+from smeg.errors import LocalError, Problem
+from smeg.interface.interface_names import interface_name
+from smeg.local import authority
+from smeg.local.settings import Keys, Origin
+from smeg.model.ipv4 import derived_network
+from smeg.model.stored import Ended, StoredMesh
+from smeg.problems.members import AUTHORITY_KEPT
+from smeg.replacing import replace
+from smeg.schedule import Schedule
+
+MAX_MESHES = 64
+PORTS_TRIED = 16
+LOAD_RETRY = 5.0
+"""Seconds until a mesh that could not be read is read again."""
+END_SHOWN_FOR = 7 * DAY
+"""Seconds for which `status` shows that a mesh has ended, if the node is in other meshes. If it is in none, this is
+shown until it enters one."""
+
+
+class Meshes(dict[str, MeshEntry]):
+    """All meshes by id."""
+
+    def __init__(self, runtime: Runtime, factory: ActorFactory, supervisor: Supervisor, problems: NodeProblems) -> None:
+        super().__init__()
+        self._runtime = runtime
+        self._factory = factory
+        self._supervisor = supervisor
+        self._problems = problems
+        self.pause_reason: Problem | None = None
+        """Set while all meshes are paused."""
+
+    def names(self) -> dict[str, str]:
+        return {mesh: entry.stored.name for mesh, entry in self.items()}
+
+    def find_running(self, text: str) -> MeshEntry:
+        """The mesh with this name or id. Raises `LocalError`, also while the mesh starts, restarts or stops."""
+        entry = find_mesh(self.names(), text, self)
+        self._check_not_paused()
+        if entry.progress is not MeshProgress.HAS_WORKED or entry.is_ending:
+            raise LocalError("mesh-not-ready", f"{entry.stored.name} is starting or stopping", "try again soon")
+        if entry.is_restarting:
+            raise LocalError("mesh-not-ready", f"{entry.stored.name} is being restarted", "try again soon")
+        return entry
+
+    # Starting.
+
+    def create(self, name: str, keys: Keys, ticket: int) -> None:
+        """Start a new mesh. Raises `LocalError`."""
+        self._check_may_add()
+        name = label_or_text(name)
+        if name in self.names().values():
+            raise LocalError("name-taken", f"this node is already in a mesh called {name}", "choose another name")
+        entropy = self._runtime.entropy
+        wireguard, wall = new_secret(entropy), self._runtime.wall()
+        taken = [*self._factory.environment.routed(), *(derived_network(mesh) for mesh in self)]
+        stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
+        self._add(MeshEntry(stored, MeshProgress.FOUNDING, None, [ticket]))
+
+    def join(self, token: Token, *tickets: int) -> MeshEntry:
+        """Start the mesh of a token. Raises `LocalError`."""
+        self._check_may_add()
+        if token.mesh in self:
+            message = f"this node is already starting or joining {token.name}"
+            raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli list-meshes`")
+        wireguard = new_secret(self._runtime.entropy)
+        stored = StoredMesh(token.mesh, token.name, token.admin.root, "", 0, wireguard, ())
+        self._add(entry := MeshEntry(stored, MeshProgress.JOINING, token, [*tickets]))
+        return entry
+
+    def _check_not_paused(self) -> None:
+        if (reason := self.pause_reason) is not None:
+            raise LocalError(reason.code, reason.message, reason.hint)
+
+    def _check_may_add(self) -> None:
+        self._check_not_paused()
+        if len(self) >= MAX_MESHES:
+            message = f"a node can be in at most {MAX_MESHES} meshes"
+            raise LocalError("too-many-meshes", message, "leave another mesh first")
+
+    def _add(self, entry: MeshEntry) -> None:
+        taken = {other.stored.interface for other in self.values()}
+        entry.stored = replace(entry.stored, interface=interface_name(entry.stored.name, entry.stored.id, taken))
+        self[entry.stored.id] = entry
+        self.start(entry)
+
+    def start(self, entry: MeshEntry) -> None:
+        entry.had_extra_device = False
+        self._start_device(entry)
+        for actor in self._factory.make_cores(entry.stored, entry.origin, entry.token):
+            self._supervisor.start(actor)
+        # The actors have the documents now, and a large mesh has many. They are read again for the next start.
+        entry.stored = replace(entry.stored, documents=())
+        # Control ignores messages about an unknown mesh, so this has to arrive before the new actors begin.
+        self._supervisor.tell((ActorKind.CONTROL, ""), entry.announcement())
+
+    def _start_device(self, entry: MeshEntry) -> None:
+        ports = self._ports_to_try(entry.stored)
+        # Another mesh may start before this interface has its port. That mesh must try a different one.
+        entry.port = ports[0]
+        self._supervisor.start(self._factory.make_device(entry.stored, ports, entry.origin))
+
+    def _ports_to_try(self, stored: StoredMesh) -> tuple[int, ...]:
+        """A mesh keeps the UDP port that it had first. It takes another only while that one is in use."""
+        former = _former_port(stored)
+        own = (stored.listen_port,) if stored.listen_port not in (0, former) else ()
+        taken = {former, *own}
+        for other in self.values():
+            if other.stored.id != stored.id:
+                taken |= {other.port, other.stored.listen_port, _former_port(other.stored)}
+        first = self._factory.config.wireguard_port
+        free = [port for port in range(first, min(first + MAX_MESHES + PORTS_TRIED, 65536)) if port not in taken]
+        # If no port is left, 0 lets the kernel choose one.
+        return (*own, *free[:PORTS_TRIED]) or (0,)
+
+    def started(self, started: m.MeshStarted) -> list[Message]:
+        """The mesh works. Answer the request that has created or joined it."""
+        entry = self.get(started.mesh)
+        if entry is None or entry.is_ending or entry.progress is MeshProgress.HAS_WORKED:
+            return []
+        if entry.origin is not Origin.RESUMED:
+            self._problems.clear_ended_meshes()
+        entry.progress, entry.token, entry.is_ephemeral = MeshProgress.HAS_WORKED, None, started.ephemeral
+        mesh = MeshName(name=started.name, id=started.mesh)
+        return entry.answer_tickets(
+            MadeMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
+        )
+
+    # Restarting.
+
+    def actor_failed(self, slot: Slot, problem: Problem, now: float) -> list[Message]:
+        """Restart the mesh of this actor. A mesh that was being created or joined ends instead."""
+        _, mesh = slot
+        entry = self[mesh]
+        if entry.phase is not MeshPhase.RUNNING:
+            return []
+        if entry.origin is not Origin.RESUMED:
+            self.stop(mesh, problem, now)
+            return []
+        return self._restart(entry, self._supervisor.restart_time(slot) or now, now)
+
+    def rekeyed(self, mesh: str, now: float) -> list[Message]:
+        """Restart the mesh with the new WireGuard key that is on disk."""
+        entry = self.get(mesh)
+        if entry is None or entry.phase is not MeshPhase.RUNNING:
+            return []
+        self._supervisor.tell((ActorKind.HEARTBEAT, mesh), m.Restarting())
+        return self._restart(entry, now, now)
+
+    def _restart(self, entry: MeshEntry, not_before: float, now: float) -> list[Message]:
+        entry.advance(MeshEvent.RESTART)
+        entry.deadline = not_before
+        self._supervisor.stop(entry.slots, now + STOP_TIMEOUT)
+        return [entry.announcement(), *entry.answer_tickets(None, entry.interrupted)]
+
+    def load_failed(self, mesh: str, now: float) -> None:
+        entry = self.get(mesh)
+        if entry is not None and entry.advance(MeshEvent.LOAD_FAILED):
+            entry.deadline = now + LOAD_RETRY
+
+    def loaded(self, stored: StoredMesh) -> None:
+        entry = self.get(stored.id)
+        if entry is None or not self._supervisor.have_ended(entry.slots) or not entry.advance(MeshEvent.LOADED):
+            return
+        entry.stored = stored
+        if entry.progress is not MeshProgress.HAS_WORKED:
+            entry.progress = MeshProgress.SAVED
+        if self.pause_reason is None:
+            entry.advance(MeshEvent.RESUME)
+            self.start(entry)
+
+    # Pausing.
+
+    def pause(self, reason: Problem, now: float) -> list[Message]:
+        """Stop all meshes until `resume`. A mesh that was being created or joined ends instead."""
+        self.pause_reason = reason
+        out: list[Message] = []
+        for mesh, entry in self.items():
+            if entry.is_member and entry.advance(MeshEvent.PAUSE):
+                entry.deadline = now + STOP_TIMEOUT
+                self._remove_interface(entry, entry.deadline)
+                self._supervisor.stop(entry.slots, entry.deadline)
+                out += [entry.announcement(), *entry.answer_tickets(None, reason)]
+            else:
+                self.stop(mesh, reason, now)
+        return out
+
+    def resume(self) -> None:
+        self.pause_reason = None
+        for entry in self.values():
+            if entry.advance(MeshEvent.RESUME):
+                self.start(entry)
+
+    # Ending.
+
+    def stop(self, mesh: str, problem: Problem | None, now: float) -> None:
+        """End the mesh on this node. `problem` is None if the node has left it."""
+        entry = self.get(mesh)
+        # The `MeshStopped` that a pause causes comes back to Node, too.
+        if entry is None or (problem is None and entry.is_paused) or not entry.advance(MeshEvent.END):
+            return
+        entry.deadline = now + STOP_TIMEOUT
+        entry.problem = problem
+        if problem is not None and entry.origin is Origin.RESUMED:
+            entry.ended = Ended(mesh, problem, self._runtime.wall())
+            self.show_ended(entry.ended, now)
+        elif problem is not None and (earlier := self._problems.why_ended(mesh)) is not None:
+            # This node tried to return to the mesh. The refusal of its old token does not explain what happened before.
+            entry.problem = replace(problem, message=f"{earlier.message}; {problem.message}")
+        self._remove_interface(entry, entry.deadline)
+        self._supervisor.stop(entry.slots, entry.deadline)
+
+    def leave_ephemeral(self) -> None:
+        """Leave the meshes in which this node is ephemeral."""
+        for entry in self.ephemeral():
+            self._supervisor.tell((ActorKind.MESH, entry.stored.id), m.StoppedForGood())
+
+    def ephemeral(self) -> list[MeshEntry]:
+        """The meshes in which this node is ephemeral, and that still run."""
+        return [entry for entry in self.values() if entry.is_ephemeral and entry.phase is MeshPhase.RUNNING]
+
+    def show_ended(self, ended: Ended, now: float) -> None:
+        """Let `status` show why a mesh has ended on this node."""
+        remaining = ended.at + END_SHOWN_FOR - self._runtime.wall()
+        if all(entry.is_ending for entry in self.values()):
+            self._problems.add(ended.problem, inf, ended.mesh)
+        elif remaining > 0:
+            self._problems.add(ended.problem, now + remaining, ended.mesh)
+
+    def remove_interfaces(self, deadline: float) -> None:
+        """For the end of the daemon. The meshes stay on disk."""
+        for entry in self.values():
+            if entry.phase not in (MeshPhase.DELETING, MeshPhase.PAUSED):
+                self._remove_interface(entry, deadline)
+
+    def _remove_interface(self, entry: MeshEntry, deadline: float) -> None:
+        """Let the WireGuard device actor remove the interface and run the hooks. If it has ended without doing so, one
+        more is started for this. Call this repeatedly until the slot is empty, because the actor may still fail."""
+        supervisor, slot = self._supervisor, (ActorKind.WIREGUARD_DEVICE, entry.stored.id)
+        if supervisor.have_ended([slot]) and not supervisor.was_released(slot) and not entry.had_extra_device:
+            entry.had_extra_device = True
+            self._start_device(entry)
+            # With an empty directory, its messages reach nobody.
+            supervisor.tell(slot, Directory(0, {}))
+        supervisor.release([slot])
+        supervisor.stop([slot], deadline)
+
+    def deleted(self, mesh: str, keys_folder: str) -> list[Message]:
+        """The Store has deleted the mesh. If this node had the keys of an admin, they are still in `keys_folder`."""
+        entry = self.pop(mesh)
+        name = entry.stored.name
+        if keys_folder and (entry.problem is not None or not entry.tickets):
+            # No reply will mention the folder.
+            message = f"this node has left {name}, but its root and admin keys are still in {keys_folder}"
+            self._problems.add(AUTHORITY_KEPT.problem(message))
+        if entry.problem is not None:
+            return entry.answer_tickets(None, entry.problem)
+        result: LeftMesh = {"mesh": {"name": name, "id": mesh}, "changed": True}
+        return entry.answer_tickets(result | {"keys": keys_folder} if keys_folder else result)
+
+    # The steps that wait until the actors of a mesh have ended.
+
+    def act(self, schedule: Schedule) -> list[Message]:
+        out: list[Message] = []
+        for mesh, entry in self.items():
+            if entry.phase in (MeshPhase.STOPPING, MeshPhase.PAUSING):
+                self._remove_interface(entry, entry.deadline)
+            if not self._supervisor.have_ended(entry.slots):
+                continue
+            before = entry.phase
+            if (entry.is_waiting and not schedule.is_due(entry.deadline)) or not entry.advance(MeshEvent.ACTORS_ENDED):
+                continue
+            if before in (MeshPhase.STOPPING, MeshPhase.PAUSING):
+                self._supervisor.forget(entry.slots)
+                # The actors may have sent other messages after their own `MeshStopped`, or failed before they sent it.
+                out += [m.MeshStopped(mesh, entry.problem), *([entry.announcement()] if entry.is_paused else [])]
+            out += entry.store_requests()
+        return out
+
+
+def _former_port(stored: StoredMesh) -> int:
+    """The UDP port on which the interface with the mesh's previous key still listens; 0 for none."""
+    return stored.former.port if stored.former is not None else 0

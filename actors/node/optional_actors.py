@@ -1,0 +1,131 @@
+"""Chooses the actors of a daemon that its configuration asks for, at the start and for every reload.
+
+Those that few hosts use are imported only here. With dnspython and the clients for routers, they would make every
+daemon a tenth larger and slower to start.
+"""
+
+from __future__ import annotations
+
+from hashlib import blake2b
+from importlib import import_module
+from ipaddress import ip_address
+
+from actors.host import HostActor
+from actors.node.environment import ActorForDevices, ActorInsteadOfResolved, OptionalActor
+from actors.node.factory import host_settings
+from actors.prober import ProberActor
+from actors.rules import RulesActor
+from actors.runtimes.address import ActorKind
+from actors.runtimes.base import Actor
+from actors.runtimes.runtime import Runtime
+from smeg.config.configuration import Config
+from smeg.documents.keys import node_key
+from smeg.edges.disk import short_names_file
+from smeg.edges.system.late_imports import late_imports
+from smeg.host.dry_run import DryRunRulesTable
+from smeg.local.settings import Keys
+from smeg.model.ipv4 import mapped
+
+
+def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
+    """Raises `LocalError` if their code cannot be loaded."""
+    with late_imports():
+        if config.routes.uses_exit or config.exit.paused_until:
+            # These are needed when the exit fails, and by then an upgrade may have replaced their files.
+            import_module("smeg.edges.dns.direct_lookups")
+            import_module("smeg.edges.underlay.exit_probe")
+        return _configured(config, runtime)
+
+
+def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
+    actors = {}
+    networks = config.routes.behind | {mapped(share.network) for share in config.shared_in_force.ipv4}
+    if config.exit_probe or networks:
+        # Without an interface, no packets come for these networks.
+        probed = (config.exit_probe, networks if config.has_interfaces else frozenset())
+        actors[ActorKind.PROBER] = OptionalActor(lambda _: ProberActor(runtime, *probed), probed)
+    if config.port_mapping:
+        from actors.port_mapping import PortMappingActor
+
+        actors[ActorKind.PORT_MAPPING] = OptionalActor(lambda keys: PortMappingActor(runtime, _mapping_nonce(keys)))
+    upstream = tuple((each.host, each.port) for each in config.dns_upstream if each.port)
+    if config.dns_address:
+        from actors.dns.actor import DnsActor
+
+        # Without an interface, there is nothing to register with systemd-resolved, and names lead nowhere.
+        registers = config.dns_resolved and config.has_interfaces
+        checks = config.has_interfaces
+        dns = (config.dns_address, config.dns_port, registers, config.dns_zone, config.metered, upstream, checks)
+        meanings = config.state_dir / (short_names_file.SECOND_FILE if config.hosts_file else short_names_file.FILE)
+        actors[ActorKind.DNS] = OptionalActor(lambda _: DnsActor(runtime, meanings, *dns), (*dns, meanings))
+    if config.metrics_listen:
+        from actors.metrics import MetricsActor
+
+        (endpoint,) = config.metrics_listen
+        metrics = (ip_address(endpoint.host), endpoint.port or 0)
+        actors[ActorKind.METRICS] = OptionalActor(lambda _: MetricsActor(runtime, *metrics), metrics)
+    if config.hosts_file or (config.dns_address and config.dns_resolved and config.has_interfaces):
+        actors[ActorKind.HOSTS] = _hosts(runtime, config)
+    if config.has_interfaces:
+        actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
+        actors[ActorKind.EXIT_DNS] = _exit_dns(runtime, config)
+    if config.has_interfaces and config.container_dns:
+        from actors.dns.container_actor import ContainerDnsActor
+
+        names = (config.dns_zone, upstream)
+        has_short_names = (bool(config.dns_address), bool(config.hosts_file))
+        actors[ActorKind.CONTAINER_DNS] = OptionalActor(
+            lambda _: ContainerDnsActor(runtime, *names), (*names, *has_short_names)
+        )
+    table = None if config.has_interfaces else DryRunRulesTable
+    actors[ActorKind.RULES] = OptionalActor(lambda keys: RulesActor(runtime, node_key(keys.identity), table))
+    return actors
+
+
+def _hosts(runtime: Runtime, config: Config) -> OptionalActor:
+    """In place of systemd-resolved, this actor continues with the short names that the DNS actor has saved."""
+    from actors.dns.hosts_actor import HostsActor
+    from smeg.edges.dns import resolved
+    from smeg.edges.dns.host_resolver import HOSTS_FILE
+    from smeg.edges.dns.hosts_file import has_own_lines
+
+    hosts = (config.state_dir / short_names_file.FILE, config.hosts_file or HOSTS_FILE, config.dns_zone, config.metered)
+
+    def make(keys: Keys) -> Actor:
+        return HostsActor(runtime, *hosts)
+
+    if config.hosts_file:
+        return OptionalActor(make, hosts)
+    return ActorInsteadOfResolved(make, hosts, has_leftovers=resolved.is_running() and has_own_lines(HOSTS_FILE))
+
+
+def _exit_dns(runtime: Runtime, config: Config) -> OptionalActor:
+    """An exit always has this actor. Any other node has it only for devices."""
+    is_exit = bool(config.exit_in_force.offer)
+    device_server = next(((each.host, each.port) for each in config.device_dns if each.port), None)
+    settings = (config.dns_zone, is_exit, device_server)
+
+    def make(keys: Keys) -> Actor:
+        from actors.dns.exit_actor import make_exit_dns
+
+        return make_exit_dns(runtime, keys, *settings)
+
+    if not is_exit:
+        return ActorForDevices(make, settings, load_code=_load_exit_dns, check_interface=_check_dns_port)
+    _load_exit_dns()
+    return OptionalActor(make, settings)
+
+
+def _load_exit_dns() -> None:
+    with late_imports():
+        import_module("actors.dns.exit_actor")
+
+
+def _check_dns_port(interface: str) -> None:
+    with late_imports():
+        from actors.dns.exit_actor import check_port
+    check_port(interface)
+
+
+def _mapping_nonce(keys: Keys) -> bytes:
+    return blake2b(b"port-mapping", key=keys.identity.reveal(), digest_size=12).digest()

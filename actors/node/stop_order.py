@@ -1,0 +1,89 @@
+"""Stops the actors of a daemon in stages.
+
+Each stage begins when all actors of the one before have ended, or when that one has timed out. Before an actor is
+stopped, it gets a `Release`, unless what it holds stays for the next daemon. No actor that fails is started again.
+"""
+
+from __future__ import annotations
+
+from actors.node.meshes import Meshes
+from actors.node.supervision import Supervisor
+from actors.runtimes.address import ActorKind
+from actors.runtimes.wiring import Slot
+from smeg import messages as m
+from smeg.errors import Problem
+
+STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
+    ((ActorKind.CONTROL,), 2.0),
+    ((ActorKind.MESH, ActorKind.HEARTBEAT, ActorKind.PATHS), 2.0),
+    ((ActorKind.MEMBERSHIP,), 2.0),
+    ((ActorKind.WIREGUARD_DEVICE,), 8.0),
+    (
+        (
+            ActorKind.ROUTING,
+            ActorKind.HOST,
+            ActorKind.EXIT_DNS,
+            ActorKind.CONTAINER_DNS,
+            ActorKind.RULES,
+            ActorKind.PROBER,
+            ActorKind.PORT_MAPPING,
+            ActorKind.DNS,
+            ActorKind.METRICS,
+            ActorKind.HOSTS,
+        ),
+        # Closing firewalld again takes several commands, and each takes seconds on a slow machine.
+        20.0,
+    ),
+    ((ActorKind.GOSSIP,), 3.0),
+    ((ActorKind.STORE,), 5.0),
+)
+"""The order in which actors are stopped, and the seconds that each stage may take. Gossip and the Store come last, so
+that the last messages of the others are still sent and saved."""
+LEAVE_TIMEOUT_SECONDS = 3.0
+"""How long an ephemeral member may take to leave its meshes, before the first stage."""
+HOLD_TUNNELS = frozenset({ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS})
+"""A stage with one of these actors gets no `Release` if the tunnels stay for the next daemon."""
+
+
+class StagedStop:
+    def __init__(self, supervisor: Supervisor, meshes: Meshes, stays: m.Leftovers, problem: Problem | None) -> None:
+        """`problem`: why the daemon ends, unless the user has asked for it."""
+        self.stays = stays
+        self.problem = problem
+        self._supervisor = supervisor
+        self._meshes = meshes
+        self._stages_left = list(STAGES)
+        self._stage_deadline: float | None = None
+
+    def advance(self, now: float) -> bool:
+        """Go through as many stages as is possible now. Returns whether the last one is over."""
+        while self._stages_left:
+            kinds, timeout = self._stages_left[0]
+            if self._stage_deadline is None:
+                self._stage_deadline = now + timeout
+            self._stop(kinds, self._stage_deadline)
+            if not self._supervisor.have_ended(self._slots(kinds)):
+                return False
+            del self._stages_left[0]
+            self._stage_deadline = None
+        return True
+
+    def _stop(self, kinds: tuple[ActorKind, ...], deadline: float) -> None:
+        """A second call does no harm: an actor that is stopping gets no more messages."""
+        for kind, mesh in self._slots(kinds):
+            if kind is ActorKind.HEARTBEAT and self.stays is not m.Leftovers.NOTHING:
+                self._supervisor.tell((kind, mesh), m.Restarting())
+        if self._releases(kinds):
+            self._supervisor.release(self._slots(kinds))
+            if ActorKind.WIREGUARD_DEVICE in kinds:
+                self._meshes.remove_interfaces(deadline)
+        self._supervisor.stop(self._slots(kinds), deadline)
+
+    def _releases(self, kinds: tuple[ActorKind, ...]) -> bool:
+        """Whether the actors of this stage remove what they hold outside the process."""
+        if self.stays is m.Leftovers.TUNNELS:
+            return HOLD_TUNNELS.isdisjoint(kinds)
+        return self.stays is m.Leftovers.NOTHING
+
+    def _slots(self, kinds: tuple[ActorKind, ...]) -> list[Slot]:
+        return [(kind, mesh) for kind, mesh in self._supervisor.slots if kind in kinds]

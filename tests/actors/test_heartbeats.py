@@ -1,0 +1,62 @@
+"""Datagrams that come often wake the Gossip actor less often than they come."""
+
+from __future__ import annotations
+
+import socket
+import time
+from contextlib import closing
+from select import select
+from types import SimpleNamespace
+
+from actors.gossip.heartbeats import HEARTBEAT, PAUSE_SECONDS, READS_A_SECOND, Beats
+from smeg import messages as m
+from smeg.edges.gossip.sealed_beats import name_of, seal
+from smeg.liveness.beat import Beat
+from smeg.membership.switchboard import Switchboard
+from smeg.wire import PayloadKind, unpack
+from tests.edges.transports import HOST, free_port
+from tests.helpers.nodes import GENEROUS
+from tests.liveness.liveness_bench import CLIENT, EVERYBODY, MESH, changed
+
+BEAT = Beat(1, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
+
+
+def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
+    switchboard, sent, curve = Switchboard(), [], EVERYBODY[CLIENT].certified.curve
+    switchboard.members_changed(changed(EVERYBODY))
+    transport = SimpleNamespace(port=free_port(), send=lambda *parts: sent.append(parts[-1]), mark_used=lambda *_: None)
+    with closing(Beats(switchboard)) as beats, socket.socket(type=socket.SOCK_DGRAM) as client:
+        beats.intercept(m.Received(MESH.id, HEARTBEAT, CLIENT, curve, BEAT), transport, HOST, 0.0)
+        number, key = unpack(sent[0])[1]
+
+        def send(counter: int) -> None:
+            client.sendto(seal(number, key, counter, [(name_of(MESH.id), BEAT)]), (HOST, transport.port))
+
+        def read(now: float) -> int:
+            assert select([beats.descriptor], [], [], GENEROUS)[0]
+            return len(beats.read(transport, now))
+
+        for counter in range(1, READS_A_SECOND + 2):
+            send(counter)
+            assert read(0.0) == 1
+        send(100)
+        assert not select([beats.descriptor], [], [], 0)[0]
+        assert beats.read(transport, 0.0) == []
+        assert beats.paused_until == PAUSE_SECONDS
+        assert beats.read(transport, beats.paused_until) == [m.BeatsReceived(MESH.id, BEAT, (CLIENT,))]
+        send(101)
+        assert len(beats.read_now(transport, 1.5 * PAUSE_SECONDS)) == 1
+        assert beats.read(transport, 1.0) == []
+        send(102)
+        assert read(1.0) == 1
+
+        # A client reads later, and takes the time of arrival from the kernel.
+        beats.is_polled = True
+        before = time.time()
+        send(103)
+        assert select([beats.descriptor], [], [], GENEROUS)[0]
+        arrived_by = time.time()
+        assert not select([], [], [], 0.05)[0]
+        least_age = time.time() - arrived_by
+        (received,) = beats.read(transport, 1000.0)
+        assert least_age <= 1000.0 - received.arrived_at <= time.time() - before + 1e-3
