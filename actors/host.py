@@ -41,8 +41,8 @@ from smeg.host.misrouting import TunnelPackets
 from smeg.host.outcome import Outcome
 from smeg.host.plan import plan_host
 from smeg.host.replies import ROUTE_TIMEOUT, Replies
-from smeg.model.enforced_rules import Instead
-from smeg.model.host_plan import HostFacts, HostSettings
+from smeg.model.host_setup.host_plan import HostFacts, HostSettings
+from smeg.model.settings.enforced_rules import Instead
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

@@ -29,8 +29,8 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
-from smeg.model.manifest import Manifest
-from smeg.model.stored import Ended, StoredMesh
+from smeg.model.storage.manifest import Manifest
+from smeg.model.storage.stored_mesh import Ended, StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

@@ -28,10 +28,10 @@ from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.link_watch import LinkWatch
 from smeg.interface.monitor import TunnelMonitor
 from smeg.interface.underlay import Underlay
-from smeg.model.hooks import Hook, Hooks
-from smeg.model.interface import InterfaceSpec
-from smeg.model.members import Members
-from smeg.model.new_keys import KeptKey
+from smeg.model.host_setup.hooks import Hook, Hooks
+from smeg.model.membership.key_rotation import KeptKey
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import InterfaceSpec
 from smeg.paths.view import View
 from smeg.schedule import Schedule
 

@@ -47,7 +47,7 @@ class Since:
     DIAL_BACKS: Final = 2
     """Older members are not asked to dial this node: `smeg/local/own/reachability.py`."""
     ROLES_AND_OBSERVERS: Final = 2
-    """While a member is older, the roles in the certificates count for everybody (`smeg/model/members.py`), and all
+    """While a member is older, the roles in the certificates count for everybody (`smeg/model/membership/members.py`), and all
     observers of a member get and judge its heartbeats (`with_release_1` in `smeg/liveness/`)."""
     TCP: Final = 3
     """Older members are sent no packets of WireGuard over TCP: `smeg/paths/agreements/tcp_fallback.py`."""
@@ -58,7 +58,7 @@ class Since:
 
     CALM: Final = 5
     """While a member is older, there is an epoch in every interval (`smeg/liveness/leader.py`), and no link counts as
-    metered (`smeg/model/members.py`)."""
+    metered (`smeg/model/membership/members.py`)."""
     PRESHARED_KEYS: Final = 5
     """Tunnels with older members have no preshared key: `smeg/paths/agreements/preshared_keys.py`."""
     NEW_KEYS: Final = 5
@@ -74,7 +74,7 @@ class Since:
     RULES: Final = 6
     """Older members are listed as not enforcing the rules: `smeg/answers/rules.py`."""
     IPV4: Final = 6
-    """Older members have no IPv4 address, so they have no say in who keeps one: `smeg/model/seniority.py`."""
+    """Older members have no IPv4 address, so they have no say in who keeps one: `smeg/model/addressing/seniority.py`."""
     PINGS: Final = 6
     """A dial-back to an older member includes no ping through the mesh: `smeg/local/own/dial_backs.py`."""
 
@@ -85,7 +85,7 @@ class Since:
     `smeg/membership/first_state.py`."""
     SENIORITY: Final = 7
     """While a member with IPv4 is older, the lower key keeps an address that two members have published:
-    `smeg/model/seniority.py`, `smeg/routing/claims.py`."""
+    `smeg/model/addressing/seniority.py`, `smeg/routing/claims.py`."""
     FORGETTING: Final = 7
     """Older members keep the members that an admin has forgotten. `smeg/local/admin/forgetting.py` says so, and the
     forgotten stay in the lists on which liveness agrees: `smeg/liveness/core.py`, `smeg/liveness/member_states.py`."""

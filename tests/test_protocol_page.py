@@ -7,7 +7,7 @@ from pathlib import Path
 
 from smeg.documents.keys import NodeKey
 from smeg.membership.roster import Verdict
-from smeg.model.load_sharing import DEFAULT, rendezvous
+from smeg.model.routes.load_balancing import DEFAULT, rendezvous
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger
 from tests.membership.replicas import ledger_with
 

@@ -10,9 +10,9 @@ from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret
 from smeg.local.codes.short_codes import ActiveCode, Code
 from smeg.local.settings import Keys, Origin
-from smeg.model.interface import InterfaceSpec
-from smeg.model.new_keys import KeptKey, PlannedKey
-from smeg.model.stored import StoredMesh
+from smeg.model.membership.key_rotation import KeptKey, PlannedKey
+from smeg.model.storage.stored_mesh import StoredMesh
+from smeg.model.tunnels.interface import InterfaceSpec
 from smeg.paths.agreements.preshared_pairs import KeyRequest, Pair
 from smeg.requests import Command
 

@@ -14,8 +14,8 @@ from smeg.documents.verifier import Verifier
 from smeg.edges.gossip import dial_back
 from smeg.edges.gossip.proven_endpoints import ProvenEndpoints
 from smeg.local.joining import JOIN_GIVE_UP_AFTER, Joining
-from smeg.model.interface import PeerStats
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.view import View
 from smeg.replacing import replace
 from smeg.schedule import Schedule

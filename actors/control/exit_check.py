@@ -17,9 +17,9 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.edges.system.late_imports import late_imports
 from smeg.errors import LocalError, Problem
-from smeg.model import ipv4
-from smeg.model.exits import NO_ANSWER
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.addressing import ipv4
+from smeg.model.routes.exit_choice import NO_ANSWER
+from smeg.model.routes.load_balancing import DEFAULT
 from smeg.rules.reading import INTERNET
 
 MAX_PROBES = 8

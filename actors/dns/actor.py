@@ -27,7 +27,7 @@ from smeg.edges.dns.resolved import ResolvedLinks
 from smeg.edges.dns.resolved_fallback import FIXED_IN, FallbackWatch
 from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
-from smeg.model.settings.given_names import GivenName
+from smeg.model.settings.dns_records import GivenName
 from smeg.names.choice import FromZone, OtherMember, Reply, ThisHost, choose_answerer
 from smeg.names.dns_messages import Responder
 from smeg.names.forwarding import ToOffice, ToUpstream

@@ -25,7 +25,7 @@ from smeg.edges.dns.nameservers import Server, program_resolvers
 from smeg.edges.serving.dns_server import ReceivedQuery
 from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries
 from smeg.errors import Problem
-from smeg.model.exits import CONTAINER_DNS, DNS_PORT
+from smeg.model.routes.exit_choice import CONTAINER_DNS, DNS_PORT
 from smeg.names.choice import Container, FromZone, Reply, choose_answerer
 from smeg.names.container_names import ContainerZone
 from smeg.names.dns_messages import Responder, repeated, with_recursion_available

@@ -37,10 +37,10 @@ from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries, Redirec
 from smeg.edges.serving.tcp_server import Address
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
-from smeg.model.exits import DNS_PORT
-from smeg.model.kernel_routing import Network, Packet
-from smeg.model.members import Members
+from smeg.model.host_setup.kernel_routing import Network, Packet
+from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
+from smeg.model.routes.exit_choice import DNS_PORT
 from smeg.names.choice import Device, ExitUser, FromZone, Reply, choose_answerer
 from smeg.names.device_names import NamesForDevices
 from smeg.names.dns_messages import repeated

@@ -19,7 +19,7 @@ from smeg.edges.dns.local_servers import serves_dns_to_network
 from smeg.edges.dns.short_names import Network
 from smeg.edges.netlink.host_routes import RoutedIpv4
 from smeg.errors import LocalError, Problem
-from smeg.model.settings.given_names import GivenName
+from smeg.model.settings.dns_records import GivenName
 from smeg.names.hosts_file import usable, without_addresses_in
 from smeg.names.short_names import Decision
 from smeg.names.zone import Zone

@@ -43,7 +43,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
-from smeg.model.stored import StoredMesh
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.problems.members import REPLACED, SECOND_DAEMON
 from smeg.replacing import replace
 from smeg.schedule import Schedule

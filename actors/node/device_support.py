@@ -12,7 +12,7 @@ from actors.runtimes.address import ActorKind
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.model.stored import StoredMesh
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.problems.names import DEVICE_DNS_UNUSABLE
 
 

@@ -30,11 +30,11 @@ from smeg.local.core import Mesh
 from smeg.local.settings import Keys, Origin
 from smeg.membership.core import Membership
 from smeg.membership.recovery import Recovery
-from smeg.model.forwarding import Mode
-from smeg.model.host_plan import HostSettings
-from smeg.model.interface import InterfaceSpec
-from smeg.model.record_settings import MeshSettings, RoleSetting, lan_addresses
-from smeg.model.stored import StoredMesh
+from smeg.model.host_setup.forwarding import Mode
+from smeg.model.host_setup.host_plan import HostSettings
+from smeg.model.membership.record_settings import MeshSettings, RoleSetting, lan_addresses
+from smeg.model.storage.stored_mesh import StoredMesh
+from smeg.model.tunnels.interface import InterfaceSpec
 from smeg.paths.agreements.core import Paths
 from smeg.routing.core import RoutingTable
 

@@ -18,7 +18,7 @@ from smeg.core import Message
 from smeg.documents.tokens import Token
 from smeg.errors import Problem
 from smeg.local.settings import Origin
-from smeg.model.stored import Ended, StoredMesh
+from smeg.model.storage.stored_mesh import Ended, StoredMesh
 
 
 class MeshProgress(Enum):

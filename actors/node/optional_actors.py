@@ -24,7 +24,7 @@ from smeg.edges.disk import short_names_file
 from smeg.edges.system.late_imports import late_imports
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.local.settings import Keys
-from smeg.model.ipv4 import mapped
+from smeg.model.addressing.ipv4 import mapped
 
 
 def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:

@@ -27,9 +27,9 @@ from smeg.edges.disk.exit_switch import read_switch, write_switch
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.disk.shares_file import read_shared, write_shared
 from smeg.errors import LocalError, Problem, set_by_key
-from smeg.model.exits import ExitSwitch
-from smeg.model.route_policy import names_exit
-from smeg.model.shared_here import read_network
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.local_shares import read_network
+from smeg.model.routes.route_policy import names_exit
 from smeg.problems.exits import EXIT_TURNED_OFF
 from smeg.replacing import replace
 

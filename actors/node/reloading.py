@@ -29,8 +29,8 @@ from smeg.edges.as_root.host_files import save_domains, saved_domains
 from smeg.edges.disk.exit_switch import write_switch
 from smeg.errors import LocalError, Problem
 from smeg.limits import LONGEST_PAUSE
-from smeg.model.exits import ExitSwitch
-from smeg.model.mesh_settings import without_mesh
+from smeg.model.per_mesh_config import without_mesh
+from smeg.model.routes.exit_choice import ExitSwitch
 from smeg.problems.daemon import RELOAD_FAILED
 from smeg.replacing import replace
 from smeg.schedule import Schedule

@@ -18,7 +18,7 @@ from scenarios.real.reactor import Reactor
 from scenarios.real.wrong_clocks import SITECUSTOMIZE
 from scenarios.script.model import Group
 from smeg.errors import LocalError
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT
 
 RESTART_POLL = 0.1
 """Seconds between two checks whether a daemon that is to be restarted has ended."""

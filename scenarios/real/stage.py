@@ -32,7 +32,7 @@ from scenarios.script import expectations as e
 from scenarios.script.model import Begins, Group, Script
 from scenarios.script.verb import Command
 from smeg.errors import LocalError, Problem
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT
 from smeg.replacing import replace
 
 MOST_HOSTS = 64

@@ -19,7 +19,7 @@ from smeg.errors import RemoteError
 from smeg.liveness.line_times import LineTimes
 from smeg.local.own.interruptions import Interruptions
 from smeg.membership.switchboard import Switchboard
-from smeg.model.round_trip import RoundTrip
+from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.wire import PayloadKind, pack
 
 SILENT_AFTER = 2.0

@@ -13,7 +13,7 @@ from ipaddress import IPv4Address, IPv6Address
 from scenarios.script.model import Group
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.documents.endpoints import Endpoint
-from smeg.model.path_state import LOCALHOST
+from smeg.model.tunnels.path_state import LOCALHOST
 
 MAPPING_TIMEOUT = 120.0
 """Seconds without a packet after which a mapping is forgotten (nf_conntrack_udp_timeout_stream)."""

@@ -17,7 +17,7 @@ from smeg.documents.presence_reports import DAY, PresenceReport
 from smeg.documents.records import seal_record
 from smeg.documents.signing import Document, parse
 from smeg.local.authority import create_mesh
-from smeg.model.record_settings import MeshSettings, RoleSetting
+from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.replacing import replace
 
 GOSSIP_PORT = 51800

@@ -28,7 +28,7 @@ from smeg.edges.gossip.sealed_beats import KEY, NUMBER, name_of, seal
 from smeg.liveness.beat import BEAT_BYTES
 from smeg.liveness.line_times import SLOW
 from smeg.messages import Channel
-from smeg.model.round_trip import RoundTrip
+from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.replacing import replace
 from smeg.wire import PayloadKind
 

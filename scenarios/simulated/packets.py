@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from ipaddress import IPv6Address, IPv6Network
 
-from smeg.model.interface import InterfaceState, WgPeer
+from smeg.model.tunnels.interface import InterfaceState, WgPeer
 
 MOST_HOPS = 64
 """The hop limit of Linux."""

@@ -12,8 +12,8 @@ from smeg.documents.certificates import Role as NodeRole
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import new_secret, x25519_public
 from smeg.documents.tokens import Contact
-from smeg.model.rings import Rings
-from smeg.model.stored import StoredMesh
+from smeg.model.membership.rings import Rings
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 
 CONTACTS = 8

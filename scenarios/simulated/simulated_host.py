@@ -29,8 +29,8 @@ from smeg.errors import LocalError
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
-from smeg.model.interface import Backend, InterfaceSpec
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import Backend, InterfaceSpec
 from smeg.replacing import replace
 from smeg.rules.services import ICMP
 

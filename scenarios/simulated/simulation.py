@@ -31,8 +31,8 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from smeg.membership.ledger import Ledger
-from smeg.model.interface import Backend, InterfaceSpec
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.tunnels.interface import Backend, InterfaceSpec
 
 _OF_ENVIRONMENT = ("handshake_interval", "fast_detection", "protocol")
 

@@ -34,9 +34,9 @@ from smeg.errors import LocalError, Problem
 from smeg.gossip_versions import Since
 from smeg.membership.core import Membership
 from smeg.membership.ledger import Ledger
-from smeg.model.interface import InterfaceState
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.tunnels.interface import InterfaceState
 from smeg.problems.members import SECOND_DAEMON
 
 WARM_UP = 12.0

@@ -19,8 +19,8 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, Secret
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
-from smeg.model.manifest import Manifest
-from smeg.model.stored import Ended, StoredMesh
+from smeg.model.storage.manifest import Manifest
+from smeg.model.storage.stored_mesh import Ended, StoredMesh
 from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
 from smeg.relaying.local_addresses import ROUTED, LocalAddresses
 from smeg.relaying.port import OffloadResult, WireGuardPort

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import count
 
 from smeg.documents.endpoints import Endpoint
-from smeg.model.path_state import LOCALHOST
+from smeg.model.tunnels.path_state import LOCALHOST
 
 FIRST_PORT = 40000
 

@@ -12,7 +12,7 @@ from scenarios.simulated.packets import End, Packets
 from scenarios.simulated.simulated_host import SimulatedHost
 from scenarios.simulated.tunnels import Tunnels
 from scenarios.simulated.wireguard import WireGuard
-from smeg.model.interface import WgPeer
+from smeg.model.tunnels.interface import WgPeer
 from smeg.replacing import replace
 
 NO_ADDRESS = "has no address"

@@ -15,7 +15,7 @@ from itertools import count
 from scenarios.simulated.network import Network
 from scenarios.simulated.packets import Packets
 from smeg.edges.wireguard.dry_run import DryRunBackend
-from smeg.model.interface import Operation, RemovePeer, SetPeer, WgPeer
+from smeg.model.tunnels.interface import Operation, RemovePeer, SetPeer, WgPeer
 
 REKEY_TIMEOUT = 5.0
 """In seconds, with WireGuard's name."""

@@ -19,7 +19,15 @@ from scenarios.simulated.packets import Packets
 from scenarios.simulated.tunnels import REKEY_TIMEOUT, SimulatedInterface
 from smeg.documents.addresses import host_prefix
 from smeg.documents.endpoints import Endpoint
-from smeg.model.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, RemovePeer, SetPeer, WgPeer
+from smeg.model.tunnels.interface import (
+    InterfaceSpec,
+    InterfaceState,
+    Operation,
+    PeerStats,
+    RemovePeer,
+    SetPeer,
+    WgPeer,
+)
 from smeg.relaying import table
 from smeg.replacing import replace
 

@@ -19,7 +19,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import Problem
 from smeg.model.devices.static_clients import published
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.kind import USUAL
 from smeg.problems.tunnels import NOT_ALIVE
 from smeg.routing.advertisement_labels import advertised

@@ -10,7 +10,7 @@ from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
-from smeg.model.naming import ambiguous, suggestion
+from smeg.model.membership.name_resolution import ambiguous, suggestion
 from smeg.rules.entities import Entity, Kind, as_network, naming_of_hosts
 from smeg.rules.reading import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.rebinding import command_to_rebind

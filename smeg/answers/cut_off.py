@@ -17,8 +17,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Record
 from smeg.errors import Problem
 from smeg.messages import DialledEndpoint, DialResult
-from smeg.model.members import Members
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.membership.members import Members
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.ports import in_words, inviter_ports
 from smeg.problems.host import NO_DEFAULT_ROUTE
 from smeg.problems.tunnels import ALONE, NO_PEER, ONLY_CLIENTS

@@ -41,8 +41,8 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
-from smeg.model.route_policy import RoutePolicy
-from smeg.model.shares import reached as reachable_shares
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.shares import reached as reachable_shares
 from smeg.names.outside import OutsideNames
 from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.catalogue import is_explained, problems_and_notes

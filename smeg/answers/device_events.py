@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from smeg.answers.mesh_view import MeshView
 from smeg.documents.keys import NodeKey
-from smeg.model.annex_table import Annexes, labelled
 from smeg.model.devices import sightings
 from smeg.model.devices.static_clients import LABEL, StaticClient, published
+from smeg.model.membership.annex_table import Annexes, labelled
 
 
 def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str]]:

@@ -10,11 +10,11 @@ from smeg.commands.exits import ExitList, ExitRow, WithheldExit
 from smeg.commands.node import ExitStatus
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
-from smeg.model import ipv4
-from smeg.model.advertised_routes import may_advertise
-from smeg.model.exit_chains import ExitChain, chain_of
-from smeg.model.load_sharing import DEFAULT, is_part_of_default
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.addressing import ipv4
+from smeg.model.routes.advertised_routes import may_advertise
+from smeg.model.routes.exit_chains import ExitChain, chain_of
+from smeg.model.routes.load_balancing import DEFAULT, is_part_of_default
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.routing.advertisement_labels import advertised
 
 Chains = Mapping[NodeKey, ExitChain]

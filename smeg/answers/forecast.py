@@ -14,7 +14,7 @@ from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
 

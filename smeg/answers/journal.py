@@ -25,7 +25,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.errors import Problem
-from smeg.model.annex_table import Annexes
+from smeg.model.membership.annex_table import Annexes
 
 MAX_EVENTS = 4096
 MAX_PER_CHANGE = 32

@@ -25,12 +25,12 @@ from smeg.local.admin.granting import grant_as_json
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.devices.sightings import sighting
 from smeg.model.devices.static_clients import StaticClient, spare_of
-from smeg.model.interface import PeerStats
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.role_reasons import role_reason
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.membership.role_reasons import role_reason
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.shares import Share
 from smeg.model.settings.tags import tags_of_device
-from smeg.model.shares import Share
+from smeg.model.tunnels.interface import PeerStats
 from smeg.model.versions import version_of
 
 _PRESENCE: Mapping[MemberState, Presence] = {"alive": "online", "daemon-down": "online", "pruned": "offline"}

@@ -27,12 +27,20 @@ from smeg.errors import LocalError, Problem
 from smeg.membership.admins import is_founder
 from smeg.membership.name_conflicts import name_keepers
 from smeg.model.former_members import FormerMembers
-from smeg.model.interface import InterfaceState, PeerStats, Quality
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
+from smeg.model.membership.name_resolution import (
+    Named,
+    Naming,
+    ambiguous,
+    describe_member,
+    named_members,
+    names_of,
+    unknown_node,
+)
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.naming import Named, Naming, ambiguous, describe_member, named_members, names_of, unknown_node
-from smeg.model.path_state import PathState
 from smeg.model.settings.rules_value import summary
+from smeg.model.tunnels.interface import InterfaceState, PeerStats, Quality
+from smeg.model.tunnels.path_state import PathState
 from smeg.names.index import MeshNames
 from smeg.paths.relays import Relays
 from smeg.replacing import replace

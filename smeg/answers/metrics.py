@@ -27,7 +27,7 @@ from smeg.answers.path_reports import PathReport
 from smeg.commands.node import Status
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.model.interface import KINDS, PeerStats
+from smeg.model.tunnels.interface import KINDS, PeerStats
 
 LATENCY_BOUNDS = (0.5, 1, 2, 3, 4, 5, 6, 8, 10, 15, 30, 60)
 """The upper bounds of the histogram's buckets, in seconds."""

@@ -15,9 +15,9 @@ from smeg.errors import Problem
 from smeg.membership.name_conflicts import name_keepers
 from smeg.messages import KeysOnlyHere
 from smeg.messages.paths import NoKeyReason
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.members import keeps_the_past
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.membership.members import keeps_the_past
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.versions import is_older
 from smeg.paths.choice import Reason
 from smeg.problems.daemon import OVERLOADED

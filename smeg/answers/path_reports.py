@@ -19,8 +19,8 @@ from smeg.commands.routes import AttemptRow
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.interface import PeerStats
 from smeg.model.tracked_map import changed_keys
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.choice import ChosenPath, Reason, Way, choose_path
 from smeg.paths.view import View
 

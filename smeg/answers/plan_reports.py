@@ -14,7 +14,8 @@ from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.interface.desired_state import desired_state
 from smeg.interface.plan import difference
-from smeg.model.interface import (
+from smeg.model.addressing.ipv4 import plain
+from smeg.model.tunnels.interface import (
     AddAddress,
     AddRoute,
     InterfaceState,
@@ -25,7 +26,6 @@ from smeg.model.interface import (
     SetInterface,
     SetPeer,
 )
-from smeg.model.ipv4 import plain
 from smeg.paths.view import View
 from smeg.replacing import replace
 

@@ -17,7 +17,7 @@ from smeg.answers.wording import first_few
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.model.aliases import alias_holder, may_share_alias
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.problems.names import ALIAS_SHARED, ALIAS_TAKEN, NAME_TAKEN
 from smeg.problems.tunnels import UNREACHABLE
 

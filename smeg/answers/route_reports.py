@@ -17,7 +17,7 @@ from smeg.commands.routes import OfferRow, RouteList, RouteRow
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.model.advertised_routes import Hop
+from smeg.model.routes.advertised_routes import Hop
 from smeg.routing.path_vector import CandidateRoute
 
 Views = Mapping[str, MeshView]

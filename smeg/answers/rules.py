@@ -15,8 +15,8 @@ from smeg.documents.certificates import AdminCertificate
 from smeg.documents.keys import NodeKey
 from smeg.gossip_versions import Since
 from smeg.membership.admins import is_founder
-from smeg.model.enforced_rules import read_body
-from smeg.model.settings.standing import Rival
+from smeg.model.settings.enforced_rules import read_body
+from smeg.model.settings.merged_state import Rival
 from smeg.model.versions import is_before
 from smeg.rules.access import Access, indexes
 from smeg.rules.based_on import objection_to_base

@@ -9,7 +9,7 @@ from msgspec import Struct
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.shares import ipv6_shares
 from smeg.documents.keys import NodeKey
-from smeg.model.kernel_routing import Address, Network
+from smeg.model.host_setup.kernel_routing import Address, Network
 
 
 class Sharer(Struct, frozen=True):

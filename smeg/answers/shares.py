@@ -10,12 +10,12 @@ from smeg.answers.withheld import withheld_in
 from smeg.commands.shares import MeshOfShare, ShareList, ShareRow, WithheldShare
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.model import ipv4
-from smeg.model.advertised_routes import may_advertise
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import RoutePolicy
-from smeg.model.shared_here import read_network
-from smeg.model.shares import may_ask_for_ipv4
+from smeg.model.addressing import ipv4
+from smeg.model.routes.advertised_routes import may_advertise
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.local_shares import read_network
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.shares import may_ask_for_ipv4
 from smeg.routing.advertisement_labels import networks_behind
 
 

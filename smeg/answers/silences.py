@@ -13,7 +13,7 @@ from smeg.config.keys import DEFAULT_WIREGUARD_PORT
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
-from smeg.model.path_state import AT_REST, Cause, Diagnosis
+from smeg.model.tunnels.path_state import AT_REST, Cause, Diagnosis
 from smeg.problems.kind import USUAL, ProblemKind
 
 DIAGNOSED_SECONDS = 3.0

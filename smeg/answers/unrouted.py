@@ -10,9 +10,9 @@ from smeg.answers.sharers import Sharer, sharers_of
 from smeg.answers.withheld import why_withheld
 from smeg.answers.wording import MAX_NAMED
 from smeg.host.layout import NOT_INTERNET
-from smeg.model.ipv4 import mapped
-from smeg.model.kernel_routing import Address
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.addressing.ipv4 import mapped
+from smeg.model.host_setup.kernel_routing import Address
+from smeg.model.routes.load_balancing import DEFAULT
 from smeg.routing.advertisement_labels import advertised
 
 

@@ -22,9 +22,9 @@ from smeg.documents.addresses import host_prefix, overlay_prefix
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.model.ipv4 import EVERYTHING, plain
-from smeg.model.kernel_routing import Address, Network
-from smeg.model.load_sharing import DEFAULT, part_of
+from smeg.model.addressing.ipv4 import EVERYTHING, plain
+from smeg.model.host_setup.kernel_routing import Address, Network
+from smeg.model.routes.load_balancing import DEFAULT, part_of
 from smeg.routing.path_vector import CandidateRoute
 
 

@@ -12,10 +12,10 @@ from smeg.answers.wording import MAX_NAMED, first_few
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.model.ipv4 import plain
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import RoutePolicy
-from smeg.model.withheld_offers import withheld_offers
+from smeg.model.addressing.ipv4 import plain
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.problems.exits import EXIT_AVOIDED, EXIT_GONE
 from smeg.problems.kind import USUAL
 from smeg.problems.routes import OFFER_WITHHELD

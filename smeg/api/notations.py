@@ -26,9 +26,9 @@ from smeg.documents.pasted_tokens import bare_token
 from smeg.documents.profile import MAX_DESCRIPTION_BYTES, MAX_TEXT, MAX_TEXTS
 from smeg.errors import LocalError
 from smeg.local.codes.short_codes import is_code
-from smeg.model.ipv4 import read_range
+from smeg.model.addressing.ipv4 import read_range
+from smeg.model.routes.local_shares import read_network
 from smeg.model.settings.tags import MAX_TAGS
-from smeg.model.shared_here import read_network
 from smeg.replacing import replace
 from smeg.rules.reading import MAX_TEXT as MAX_TEXT_OF_RULES
 from smeg.steps.ipv4 import NO_IPV4

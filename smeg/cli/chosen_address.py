@@ -9,7 +9,7 @@ from typing import Any
 from smeg.cli.settings import CliSettings
 from smeg.commands.members import MEMBERS
 from smeg.commands.node import STATUS
-from smeg.model.ipv4 import number_of
+from smeg.model.addressing.ipv4 import number_of
 from smeg.problems.routes import IPV4_TAKEN, IPV4_UNFIT, IPV4_UNUSED
 from smeg.steps.polling import poll_for
 

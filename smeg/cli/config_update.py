@@ -19,7 +19,7 @@ from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.system.user_files import read_text
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
-from smeg.model.mesh_settings import of_mesh
+from smeg.model.per_mesh_config import of_mesh
 from smeg.steps.configuring import default_config
 from smeg.steps.polling import poll_for
 

@@ -18,7 +18,7 @@ from smeg.edges.host_setup.settings import remove_file
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import is_down
 from smeg.errors import LocalError
-from smeg.model.exits import WHICHEVER, ExitSwitch
+from smeg.model.routes.exit_choice import WHICHEVER, ExitSwitch
 from smeg.replacing import replace
 from smeg.steps.configuring import configured
 

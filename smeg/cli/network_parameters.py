@@ -12,8 +12,8 @@ from smeg.config import values
 from smeg.dns_labels import LABEL_RULE
 from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError
-from smeg.model.ipv4 import read_range
-from smeg.model.shared_here import read_network
+from smeg.model.addressing.ipv4 import read_range
+from smeg.model.routes.local_shares import read_network
 
 
 def prefix(text: str) -> str:

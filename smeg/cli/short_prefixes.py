@@ -9,7 +9,7 @@ from smeg.cli.settings import AsksDaemon, CliSettings
 from smeg.cli.tables import confirm, name_and_id
 from smeg.commands.members import IDENTIFY
 from smeg.errors import LocalError
-from smeg.model.naming import MIN_BEGINNING
+from smeg.model.membership.name_resolution import MIN_BEGINNING
 
 
 def confirmed_node(

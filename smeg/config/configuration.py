@@ -22,12 +22,12 @@ from smeg.config.values import PublicEndpoint
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError
 from smeg.folders import control_socket, default_folders
-from smeg.model.exits import WHICHEVER, ExitSwitch
-from smeg.model.hooks import Hook, HookPolicy, Hooks
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.mesh_settings import of_mesh
-from smeg.model.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
-from smeg.model.shared_here import SharedHere
+from smeg.model.host_setup.hooks import Hook, HookPolicy, Hooks
+from smeg.model.per_mesh_config import of_mesh
+from smeg.model.routes.exit_choice import WHICHEVER, ExitSwitch
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
 from smeg.replacing import replace
 
 __all__ = ["KEYS", "Config", "PublicEndpoint", "control_socket", "default_text", "defaults", "parse", "table"]

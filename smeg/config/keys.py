@@ -46,11 +46,11 @@ from smeg.config.values import (
 from smeg.dns_labels import LABEL_RULE as NAME_WORDS
 from smeg.documents.profile import MAX_SERVICES, Service
 from smeg.domains import MAX_DOMAINS
-from smeg.model.exits import CONTAINER_DNS
-from smeg.model.hooks import MAX_COMMANDS, Command
-from smeg.model.load_sharing import MAX_WEIGHT
-from smeg.model.route_policy import PrefixRule
-from smeg.model.shares import MAX_SHARES
+from smeg.model.host_setup.hooks import MAX_COMMANDS, Command
+from smeg.model.routes.exit_choice import CONTAINER_DNS
+from smeg.model.routes.load_balancing import MAX_WEIGHT
+from smeg.model.routes.route_policy import PrefixRule
+from smeg.model.routes.shares import MAX_SHARES
 from smeg.notation import size
 from smeg.ports import DEFAULT_GOSSIP_PORT as DEFAULT_GOSSIP_PORT
 from smeg.ports import DEFAULT_WIREGUARD_PORT as DEFAULT_WIREGUARD_PORT

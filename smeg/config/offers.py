@@ -16,7 +16,7 @@ from smeg.commands.shares import NewShare
 from smeg.config.values import label, normalised_text, truth, whole
 from smeg.documents.profile import NodeProfile, Service
 from smeg.errors import LocalError
-from smeg.model.shared_here import SharedHere, read_network
+from smeg.model.routes.local_shares import SharedHere, read_network
 from smeg.notation import short_repr
 
 Options = Mapping[str, str | list[str] | None]

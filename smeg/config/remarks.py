@@ -9,7 +9,7 @@ from ipaddress import ip_address
 from smeg.config.keys import MESHES
 from smeg.config.predecessor import EXIT_WARNING
 from smeg.config.reading import read
-from smeg.model.mesh_settings import without_mesh
+from smeg.model.per_mesh_config import without_mesh
 
 
 def remarks(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:

@@ -19,8 +19,8 @@ from smeg import dns_labels, notation
 from smeg.decoding import one_line_problem
 from smeg.domains import outside_domain
 from smeg.folders import control_socket
-from smeg.model.hooks import Command, command
-from smeg.model.route_policy import PrefixRule
+from smeg.model.host_setup.hooks import Command, command
+from smeg.model.routes.route_policy import PrefixRule
 from smeg.notation import short_repr
 
 _Number = TypeVar("_Number", int, float)

@@ -1,6 +1,6 @@
 """The field `lineage` of a setting's documents: the changes that the signer knew, and the change that a copy repeats.
 
-Release 3 neither writes nor reads this field. `smeg.model.settings.standing` decides by it which version counts.
+Release 3 neither writes nor reads this field. `smeg.model.settings.merged_state` decides by it which version counts.
 """
 
 from __future__ import annotations

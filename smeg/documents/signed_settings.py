@@ -1,4 +1,4 @@
-"""Settings that admins sign for the whole mesh, such as its rules. `smeg.model.settings.standing` says which version
+"""Settings that admins sign for the whole mesh, such as its rules. `smeg.model.settings.merged_state` says which version
 counts.
 
 A long setting has several parts, which count only together. While the parts of a new version arrive, the version before

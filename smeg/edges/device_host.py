@@ -13,7 +13,7 @@ from smeg.edges.dns.nameservers import PORT, asked_nameservers
 from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.errors import LocalError
-from smeg.model.stored import StoredMesh
+from smeg.model.storage.stored_mesh import StoredMesh
 
 _DOMAIN = re.compile(r"(?=.{1,253}\Z)([a-z0-9][a-z0-9-]*\.)*[a-z][a-z0-9-]*")
 _STUBS_OF_RESOLVED = (IPv4Address("127.0.0.53"), IPv4Address("127.0.0.54"))

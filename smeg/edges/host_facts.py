@@ -23,7 +23,7 @@ from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
 from smeg.edges.system.sysctls import CONF, ipv6_state, read_kernel_file
 from smeg.edges.underlay.addresses import local_addresses, resolve
 from smeg.errors import LocalError, Problem
-from smeg.model.kernel_routing import PROTOCOL
+from smeg.model.host_setup.kernel_routing import PROTOCOL
 from smeg.problems.kind import encodable
 
 MAX_NAMES = 16

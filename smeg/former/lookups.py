@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.model.naming import Naming, ambiguous, describe_member, named_members, unknown_node
+from smeg.model.membership.name_resolution import Naming, ambiguous, describe_member, named_members, unknown_node
 
 
 def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]:

@@ -15,8 +15,8 @@ from smeg.replacing import replace
 
 if TYPE_CHECKING:
     from smeg.answers.dashboard import Dashboard
-    from smeg.model.exits import ExitSwitch
-    from smeg.model.forwarding import Setting
+    from smeg.model.host_setup.forwarding import Setting
+    from smeg.model.routes.exit_choice import ExitSwitch
 
 
 def after_request(self: ExitSwitch, asked: Mapping[str, object]) -> ExitSwitch:

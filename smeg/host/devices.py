@@ -19,10 +19,10 @@ from smeg.host.forwarding import forwards
 from smeg.host.layout import Layout
 from smeg.model.devices.numbers import address_in_file
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.forwarding import Mode
-from smeg.model.host_plan import MeshOnHost
-from smeg.model.kernel_routing import Network
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.host_setup.forwarding import Mode
+from smeg.model.host_setup.host_plan import MeshOnHost
+from smeg.model.host_setup.kernel_routing import Network
+from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.exits import DEVICE_EXIT_BLOCKED
 from smeg.problems.kind import USUAL
 from smeg.problems.names import DEVICE_DNS_UNUSABLE

@@ -13,8 +13,8 @@ from collections.abc import Collection, Iterator
 from smeg.errors import Problem
 from smeg.host.layout import Layout
 from smeg.host.routing_rules import EXIT_RULES, OVERTAKING_PRIORITIES
-from smeg.model.host_plan import HostFacts
-from smeg.model.kernel_routing import Diversion
+from smeg.model.host_setup.host_plan import HostFacts
+from smeg.model.host_setup.kernel_routing import Diversion
 from smeg.problems.host import EXIT_DIVERTED, MAIN_RULE_MISSING, SHARES_DIVERTED
 
 LOWEST_PRIORITY = 3

@@ -16,9 +16,9 @@ from msgspec import Struct
 from smeg.host.expected_routes import USUAL_PORT, Expected, Goal, sample_of
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import NOT_INTERNET, Layout
-from smeg.model.host_plan import HostFacts
-from smeg.model.interface import DIRECT_MARK, SHARED_MARK
-from smeg.model.kernel_routing import MAIN_TABLE, OVERLAY_TABLE, Address, Network, Packet
+from smeg.model.host_setup.host_plan import HostFacts
+from smeg.model.host_setup.kernel_routing import MAIN_TABLE, OVERLAY_TABLE, Address, Network, Packet
+from smeg.model.tunnels.interface import DIRECT_MARK, SHARED_MARK
 from smeg.replacing import replace
 
 MAX_SENDERS = 32

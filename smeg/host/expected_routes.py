@@ -14,9 +14,9 @@ from itertools import islice
 from msgspec import Struct
 
 from smeg.host.layout import Layout
-from smeg.model.host_plan import HostFacts, MeshOnHost
-from smeg.model.interface import EXIT_MARK
-from smeg.model.kernel_routing import Address, Network, Packet
+from smeg.model.host_setup.host_plan import HostFacts, MeshOnHost
+from smeg.model.host_setup.kernel_routing import Address, Network, Packet
+from smeg.model.tunnels.interface import EXIT_MARK
 
 MAX_NETWORKS = 32
 """The most shared networks and bridged meshes that are checked in each mesh."""

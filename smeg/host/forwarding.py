@@ -16,10 +16,10 @@ from collections.abc import Iterator
 from msgspec import Struct
 
 from smeg.host.layout import WHOLE_HOST, Layout
-from smeg.model.exits import DNS_PORT
-from smeg.model.forwarding import Mode, Setting
-from smeg.model.host_plan import HostLink, MeshOnHost, Sysctls
-from smeg.model.openings import Opening
+from smeg.model.host_setup.firewall_openings import Opening
+from smeg.model.host_setup.forwarding import Mode, Setting
+from smeg.model.host_setup.host_plan import HostLink, MeshOnHost, Sysctls
+from smeg.model.routes.exit_choice import DNS_PORT
 
 _ON = "1"
 _STRICT = 1

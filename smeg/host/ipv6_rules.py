@@ -28,8 +28,7 @@ from ipaddress import IPv6Interface, IPv6Network
 
 from smeg.config.keys import WEB_PORTS
 from smeg.host.layout import Layout
-from smeg.model.exits import GOSSIP_DSCP
-from smeg.model.kernel_routing import (
+from smeg.model.host_setup.kernel_routing import (
     MAIN_TABLE,
     OVERLAY_TABLE,
     TCP,
@@ -38,6 +37,7 @@ from smeg.model.kernel_routing import (
     RoutingRule,
     own_table,
 )
+from smeg.model.routes.exit_choice import GOSSIP_DSCP
 
 # The priorities of the rules, in the order in which the kernel applies them. The host's own rules follow.
 OUTSIDE_RULE = 21245

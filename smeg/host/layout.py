@@ -9,11 +9,11 @@ from ipaddress import IPv4Address, IPv4Network, ip_network
 from msgspec import Struct
 
 from smeg.errors import Problem
-from smeg.model.host_plan import Address, HostFacts, HostLink, HostSettings, MeshOnHost
-from smeg.model.ipv4 import is_private, last_quarter
-from smeg.model.kernel_routing import Network
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.shares import Share, range_of
+from smeg.model.addressing.ipv4 import is_private, last_quarter
+from smeg.model.host_setup.host_plan import Address, HostFacts, HostLink, HostSettings, MeshOnHost
+from smeg.model.host_setup.kernel_routing import Network
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.shares import Share, range_of
 from smeg.replacing import replace
 from smeg.routing.problems import ipv4_clash
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from smeg.host.layout import Layout
 from smeg.host.nft_text import MESHES, Chains
-from smeg.model.interface import DIRECT_MARK
+from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.paths.evidence.path_probes import MAGIC
 from smeg.relaying.table import COOKIE, DATA, INITIATION, RESPONSE
 

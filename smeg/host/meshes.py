@@ -19,16 +19,16 @@ from smeg.gossip_versions import Since
 from smeg.host.devices import with_devices
 from smeg.host.misrouting import TunnelPackets
 from smeg.host.nft_text import collapsed
-from smeg.model import ipv4
-from smeg.model.annex_table import Annexes
+from smeg.model.addressing import ipv4
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.exits import ANY_DNS_SERVER
-from smeg.model.host_plan import HostSettings, MeshOnHost
-from smeg.model.interface import DIRECT_MARK
-from smeg.model.kernel_routing import Packet
-from smeg.model.load_sharing import DEFAULT, OVERLAY_BITS, is_part_of_default
-from smeg.model.members import Members
-from smeg.model.withheld_offers import withheld_offers
+from smeg.model.host_setup.host_plan import HostSettings, MeshOnHost
+from smeg.model.host_setup.kernel_routing import Packet
+from smeg.model.membership.annex_table import Annexes
+from smeg.model.membership.members import Members
+from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.routes.load_balancing import DEFAULT, OVERLAY_BITS, is_part_of_default
+from smeg.model.routes.withheld_offers import withheld_offers
+from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.replacing import replace
 from smeg.routing.problems import exit_gone
 

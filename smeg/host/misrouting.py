@@ -14,8 +14,8 @@ from smeg.errors import Problem
 from smeg.host.expected_by_source import expected_by_source, link_at
 from smeg.host.expected_routes import USUAL_PORT, Expected, Goal, expected_routes
 from smeg.host.layout import Layout
-from smeg.model.host_plan import HostFacts
-from smeg.model.kernel_routing import (
+from smeg.model.host_setup.host_plan import HostFacts
+from smeg.model.host_setup.kernel_routing import (
     DEAD_END,
     LOCAL_TABLE,
     MAIN_TABLE,

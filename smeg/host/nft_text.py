@@ -11,8 +11,8 @@ import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from ipaddress import IPv4Network, IPv6Network, collapse_addresses
 
-from smeg.model.host_plan import Filter
-from smeg.model.kernel_routing import Network
+from smeg.model.host_setup.host_plan import Filter
+from smeg.model.host_setup.kernel_routing import Network
 
 MESHES = '"smeg-*"'
 """The interfaces of all meshes, as a pattern in a rule."""

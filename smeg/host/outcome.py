@@ -14,11 +14,11 @@ from smeg.host.devices import blocked_problem, for_devices, no_names
 from smeg.host.diversions import rule_problems
 from smeg.host.forwarding import ForwardingPlan, forwards
 from smeg.host.layout import Layout
-from smeg.model.exits import ANY_DNS_SERVER
-from smeg.model.host_plan import HostPlan, MeshOnHost, Sysctls
-from smeg.model.ipv4 import mapped
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.openings import Opening
+from smeg.model.addressing.ipv4 import mapped
+from smeg.model.host_setup.firewall_openings import Opening
+from smeg.model.host_setup.host_plan import HostPlan, MeshOnHost, Sysctls
+from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.exits import RESOLVER_ON_LINK
 from smeg.problems.host import (
     EXIT_OPEN,

@@ -39,11 +39,11 @@ from smeg.host.layout import Layout
 from smeg.host.loops import loop_chains
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, Chains, TableForBothFamilies, collapsed, only
 from smeg.host.ranges import translate_ranges
-from smeg.model.exits import ANY_DNS_SERVER, CONTAINER_DNS, DNS_PORT, GOSSIP_DSCP
-from smeg.model.host_plan import MeshOnHost
-from smeg.model.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
-from smeg.model.kernel_routing import DEAD_END
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.host_setup.host_plan import MeshOnHost
+from smeg.model.host_setup.kernel_routing import DEAD_END
+from smeg.model.routes.exit_choice import ANY_DNS_SERVER, CONTAINER_DNS, DNS_PORT, GOSSIP_DSCP
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 
 TABLE = "smeg-packet-path"
 """The name is longer than that of any interface, so it differs from the names of the tables with the rules."""

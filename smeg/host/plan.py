@@ -12,8 +12,9 @@ from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout, without_clashes
 from smeg.host.packet_path import packet_path
 from smeg.host.routing_rules import routing_rules
-from smeg.model.host_plan import Filter, HostFacts, HostPlan, HostRoute, HostSettings, MeshOnHost
-from smeg.model.kernel_routing import (
+from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS
+from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan, HostRoute, HostSettings, MeshOnHost
+from smeg.model.host_setup.kernel_routing import (
     DEAD_END,
     DEAD_END_METRIC,
     LOCAL_TABLE,
@@ -23,7 +24,6 @@ from smeg.model.kernel_routing import (
     UNMARKED_TABLE,
     Network,
 )
-from smeg.model.openings import FOR_CONTAINERS
 from smeg.replacing import replace
 
 _EVERYTHING: dict[int, Network] = {4: IPv4Network("0.0.0.0/0"), 6: IPv6Network("::/0")}

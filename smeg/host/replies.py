@@ -16,9 +16,9 @@ from smeg.commands.shares import SHARE
 from smeg.errors import Problem
 from smeg.host.meshes import HostMeshes
 from smeg.host.outcome import Outcome
-from smeg.model.ipv4 import mapped
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.shared_here import read_network
+from smeg.model.addressing.ipv4 import mapped
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.local_shares import read_network
 from smeg.problems.host import HOST_NOT_SET_UP
 from smeg.schedule import Schedule
 

@@ -20,9 +20,7 @@ from itertools import product
 from smeg.host.ipv6_rules import GOSSIP_RULE, ipv6_rules, own_address_rules
 from smeg.host.layout import Layout
 from smeg.host.nft_text import collapsed
-from smeg.model.exits import GOSSIP_DSCP
-from smeg.model.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
-from smeg.model.kernel_routing import (
+from smeg.model.host_setup.kernel_routing import (
     INTERFACE_RULES,
     LOCAL_TABLE,
     MAIN_TABLE,
@@ -34,7 +32,9 @@ from smeg.model.kernel_routing import (
     RoutingRule,
     own_table,
 )
-from smeg.model.shares import WIDEST
+from smeg.model.routes.exit_choice import GOSSIP_DSCP
+from smeg.model.routes.shares import WIDEST
+from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.replacing import replace
 
 EXIT_RULES = range(79, 90)

@@ -29,9 +29,9 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.host.rules_filter import open_filter, rules_filter
-from smeg.model.enforced_rules import Instead, equal_but_for_reports, not_enforced
-from smeg.model.ipv4 import static_client_network
+from smeg.model.addressing.ipv4 import static_client_network
 from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings.enforced_rules import Instead, equal_but_for_reports, not_enforced
 from smeg.rules.access import Targets, targets
 from smeg.rules.entities import Entity, KnownEntities, Network
 from smeg.rules.named_members import NamedMembers

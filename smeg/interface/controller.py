@@ -25,7 +25,7 @@ from smeg.interface.interface import RETRY_AFTER, Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.link_watch import LinkWatch
 from smeg.interface.monitor import TunnelMonitor
-from smeg.model.interface import has_session
+from smeg.model.tunnels.interface import has_session
 from smeg.schedule import Schedule
 
 CHECK_INTERVAL = 30.0

@@ -21,10 +21,10 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.interface.former_keys import former_peers
-from smeg.model import ipv4
-from smeg.model.interface import InterfaceState, Table, WgPeer
-from smeg.model.load_sharing import OVERLAY_BITS
+from smeg.model.addressing import ipv4
+from smeg.model.routes.load_balancing import OVERLAY_BITS
 from smeg.model.tracked_map import TrackedMap
+from smeg.model.tunnels.interface import InterfaceState, Table, WgPeer
 from smeg.paths.choice import choose_path
 from smeg.paths.hops import Hops
 from smeg.paths.recursive_routes import ipv6_numbers, table_for

@@ -16,7 +16,7 @@ from math import inf
 from smeg import messages as m
 from smeg.allowance import TokenBuckets
 from smeg.interface.interface import Interface
-from smeg.model.interface import PeerStats, has_session
+from smeg.model.tunnels.interface import PeerStats, has_session
 
 HANDSHAKE_SECONDS = 3.0
 """For so long after the first packet of a handshake, WireGuard is polled often to see its end."""

@@ -15,8 +15,8 @@ from smeg.gossip_versions import Since
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.udp_tester import UdpTester
-from smeg.model.interface import PeerStats
 from smeg.model.timeouts import Slack
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.diagnosis import steps
 from smeg.paths.diagnosis.answering import Answering
 from smeg.paths.diagnosis.asking import Asking, HandshakeTest

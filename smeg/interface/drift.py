@@ -10,8 +10,8 @@ from collections.abc import Iterable, Mapping
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.interface import PeerStats, WgPeer
-from smeg.model.path_state import LOCALHOST
+from smeg.model.tunnels.interface import PeerStats, WgPeer
+from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.paths.view import View
 from smeg.relaying.table import MOVE_GRACE
 

@@ -15,9 +15,9 @@ from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.errors import LocalError
 from smeg.interface.interface import RETRY_AFTER, Interface, OpenBackend
 from smeg.interface.underlay import Underlay
-from smeg.model.interface import InterfaceSpec, InterfaceState, WgPeer
-from smeg.model.members import Members
-from smeg.model.new_keys import KeptKey
+from smeg.model.membership.key_rotation import KeptKey
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, WgPeer
 from smeg.paths.view import View
 from smeg.replacing import replace
 from smeg.schedule import Schedule

@@ -11,8 +11,8 @@ from collections.abc import Container, Iterable, Mapping
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.interface import WgPeer
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import WgPeer
 from smeg.paths.hops import Hops
 from smeg.replacing import replace
 

@@ -17,10 +17,10 @@ from smeg.documents.keys import NodeKey
 from smeg.interface.drift import LeftRelays
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.model.interface import PeerStats, has_session
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.model.timeouts import Slack
 from smeg.model.tracked_map import changed_keys
+from smeg.model.tunnels.interface import PeerStats, has_session
 from smeg.paths.evidence.endpoint_search import EndpointSearches
 from smeg.schedule import Schedule
 

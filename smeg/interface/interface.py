@@ -16,7 +16,8 @@ from smeg.documents.keys import x25519_public
 from smeg.errors import LocalError, Problem
 from smeg.interface.interface_model import InterfaceModel
 from smeg.interface.plan import plan
-from smeg.model.interface import (
+from smeg.model.tracked_map import changed_keys
+from smeg.model.tunnels.interface import (
     KINDS,
     Backend,
     InterfaceSpec,
@@ -29,7 +30,6 @@ from smeg.model.interface import (
     Table,
     WgPeer,
 )
-from smeg.model.tracked_map import changed_keys
 from smeg.replacing import replace
 
 OpenBackend = Callable[[InterfaceSpec], Backend]

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 
-from smeg.model.interface import (
+from smeg.model.tunnels.interface import (
     DIRECT_MARK,
     AddAddress,
     AddRoute,

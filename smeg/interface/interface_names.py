@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from smeg.model.interface import MAX_INTERFACE_NAME
+from smeg.model.tunnels.interface import MAX_INTERFACE_NAME
 
 PREFIX = "smeg-"
 

@@ -16,9 +16,9 @@ from smeg.documents.keys import NodeKey, Secret
 from smeg.interface.former_keys import still_used
 from smeg.interface.planned_peers import PlannedPeers
 from smeg.model.devices.static_clients import StaticClient, still_valid
-from smeg.model.interface import InterfaceState, PeerStats, WgPeer, has_session
-from smeg.model.path_state import AgreedPath, Agreement
 from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.model.tunnels.interface import InterfaceState, PeerStats, WgPeer, has_session
+from smeg.model.tunnels.path_state import AgreedPath, Agreement
 from smeg.paths.hops import Hops
 from smeg.paths.inherited_paths import inherited_paths
 from smeg.paths.member_endpoints import MemberEndpoints, Resolver

@@ -32,9 +32,9 @@ from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.route_sizes import device_routes, ipv4_sizes, route_sizes
 from smeg.interface.underlay import Underlay
-from smeg.model.interface import Quality, Table
 from smeg.model.timeouts import Slack
 from smeg.model.tracked_map import changed_keys
+from smeg.model.tunnels.interface import Quality, Table
 from smeg.paths.evidence.path_size import MIN_MTU, SMALL, PathSize
 from smeg.paths.evidence.traffic import longest_matches
 from smeg.schedule import Schedule

@@ -42,9 +42,9 @@ from smeg.interface.meter import PathMeter
 from smeg.interface.reports import TunnelReports
 from smeg.interface.udp_tester import UdpTester
 from smeg.interface.underlay import Underlay
-from smeg.model.interface import PeerStats, has_session
-from smeg.model.path_state import Cause, Diagnosis
 from smeg.model.timeouts import Slack
+from smeg.model.tunnels.interface import PeerStats, has_session
+from smeg.model.tunnels.path_state import Cause, Diagnosis
 from smeg.paths.evidence.endpoint_search import AFTER_RETURN, WAKE_DELAY, EndpointSearches, Search
 from smeg.paths.evidence.outdated import OutdatedEvidence
 from smeg.paths.evidence.path_probes import PathProbes

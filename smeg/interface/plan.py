@@ -17,7 +17,7 @@ from itertools import groupby
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import LocalError
 from smeg.interface.interface_model import InterfaceModel, with_sorted_prefixes
-from smeg.model.interface import (
+from smeg.model.tunnels.interface import (
     AddAddress,
     AddRoute,
     InterfaceState,

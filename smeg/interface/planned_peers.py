@@ -24,8 +24,8 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.interface.desired_state import ChooseEndpoints, desired_state, member_peers, routes_of, with_other_peers
-from smeg.model.interface import InterfaceState, WgPeer
 from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.model.tunnels.interface import InterfaceState, WgPeer
 from smeg.paths.hops import Hops
 from smeg.paths.recursive_routes import ipv6_numbers
 from smeg.paths.view import View

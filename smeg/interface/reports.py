@@ -12,8 +12,8 @@ from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
 from smeg.interface.drift import roamed_relays
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.model.interface import PeerStats, WgPeer
-from smeg.model.path_state import LOCALHOST, is_by_tcp
+from smeg.model.tunnels.interface import PeerStats, WgPeer
+from smeg.model.tunnels.path_state import LOCALHOST, is_by_tcp
 from smeg.paths.evidence.endpoint_search import EndpointSearches
 from smeg.replacing import replace
 

@@ -11,9 +11,9 @@ from ipaddress import IPv4Network, IPv6Network
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.model import ipv4
-from smeg.model.interface import InterfaceState, Table, WgPeer
-from smeg.model.load_sharing import OVERLAY_BITS
+from smeg.model.addressing import ipv4
+from smeg.model.routes.load_balancing import OVERLAY_BITS
+from smeg.model.tunnels.interface import InterfaceState, Table, WgPeer
 from smeg.paths.evidence.traffic import ipv4_routes, member_routes
 from smeg.paths.view import View
 

@@ -9,8 +9,8 @@ from smeg.documents.keys import NodeKey
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.underlay import Underlay
-from smeg.model.interface import PeerStats
-from smeg.model.path_state import is_by_tcp
+from smeg.model.tunnels.interface import PeerStats
+from smeg.model.tunnels.path_state import is_by_tcp
 from smeg.paths.evidence.endpoint_search import EndpointSearches
 from smeg.paths.evidence.udp_tests import UdpTests
 from smeg.relaying.shared_port import SharedPort

@@ -41,7 +41,7 @@ from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
 from smeg.liveness.reports import SILENCE_SECONDS, LivenessReports, Others
 from smeg.liveness.work_budget import Cost, WorkBudget
-from smeg.model.rings import NOBODY
+from smeg.model.membership.rings import NOBODY
 from smeg.model.timeouts import GracePeriods
 from smeg.schedule import Schedule, Scheduled
 from smeg.wire import PayloadKind, pack, unpack

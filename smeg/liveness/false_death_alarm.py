@@ -12,7 +12,7 @@ from math import inf
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.problems.members import FALSELY_ACCUSED
 
 FALSE_REPORTS = 20

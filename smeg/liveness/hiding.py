@@ -24,7 +24,7 @@ from smeg.gossip_versions import Since
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import Refresh
-from smeg.model.rings import NOBODY
+from smeg.model.membership.rings import NOBODY
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks, pack
 

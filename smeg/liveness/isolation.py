@@ -15,7 +15,7 @@ from collections.abc import Set
 from random import Random
 
 from smeg.documents.keys import NodeKey
-from smeg.model.rings import NOBODY
+from smeg.model.membership.rings import NOBODY
 from smeg.model.timeouts import client_ping_pause
 from smeg.schedule import Schedule
 

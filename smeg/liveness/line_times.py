@@ -11,7 +11,7 @@ from math import ceil, log2
 
 from smeg import messages as m
 from smeg.membership.switchboard import Switchboard
-from smeg.model.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
 
 SLOW = 0.25
 """In seconds. Only round-trip times of at least this length are reported."""

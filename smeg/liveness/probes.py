@@ -21,8 +21,8 @@ from smeg.liveness.watched_member import (
     WatchedMember,
 )
 from smeg.liveness.work_budget import Cost, WorkBudget
-from smeg.model.members import Members
-from smeg.model.rings import NOBODY
+from smeg.model.membership.members import Members
+from smeg.model.membership.rings import NOBODY
 from smeg.model.timeouts import MAX_STALL, NEWCOMER_GRACE, GracePeriods, Slack, client_ping_pause, member_timeout
 
 METERED_TIMEOUT = 4 * METERED_EVERY

@@ -16,8 +16,8 @@ from smeg.liveness.member_states import MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.watched_member import PRIMARY_OBSERVERS
 from smeg.liveness.work_budget import Cost, WorkBudget
-from smeg.model.members import Members
-from smeg.model.rings import NOBODY
+from smeg.model.membership.members import Members
+from smeg.model.membership.rings import NOBODY
 
 CORRECT_EVERY = 1.0
 """Seconds between two replies to a member whose messages show that it is out of date."""

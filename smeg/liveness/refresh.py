@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator
 from smeg.allowance import TokenBucket
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.model.members import Ranks
+from smeg.model.membership.members import Ranks
 from smeg.wire import PayloadKind, expect, pack
 
 SILENT_EPOCHS = 3

@@ -18,8 +18,9 @@ from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import MAX_COUNTER
 from smeg.errors import LocalError, Problem
 from smeg.local.record import OwnRecordWriter
-from smeg.model import exit_chains, ipv4, seniority, shares, withheld_offers
+from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices.evictions import LABEL as EVICTED
+from smeg.model.routes import exit_chains, shares, withheld_offers
 from smeg.problems.routes import TOO_MANY_OFFERS
 from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies as bodies_of_advertisements

@@ -38,8 +38,8 @@ from smeg.documents.tokens import MAX_PLACES, MESH_NAME, Contact, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.limits import LIFETIME
-from smeg.model import ipv4
-from smeg.model.stored import StoredMesh
+from smeg.model.addressing import ipv4
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 
 _SEE_HELP = "see `smeg-cli invite --help`"

@@ -28,7 +28,7 @@ from smeg.local.own.presence_reports import PresenceReporter
 from smeg.local.own.profile_commands import OwnProfile
 from smeg.local.own.rekeying import Rekeying
 from smeg.local.own.witnesses import WitnessChoice
-from smeg.model.record_settings import MeshSettings
+from smeg.model.membership.record_settings import MeshSettings
 
 
 class Behaviours:

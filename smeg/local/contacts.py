@@ -19,8 +19,8 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.membership.introductions import introduction_payload
 from smeg.membership.range_digest import EMPTY
-from smeg.model.members import Members
-from smeg.model.stored import StoredMesh
+from smeg.model.membership.members import Members
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

@@ -19,9 +19,9 @@ from smeg.local.saving import Saving
 from smeg.local.setting_signer import SettingSigner
 from smeg.local.settings import Keys
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.enforced_rules import SETTING as RULES
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.stored import StoredMesh
+from smeg.model.settings.enforced_rules import SETTING as RULES
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.schedule import Schedule
 
 

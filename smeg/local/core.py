@@ -31,9 +31,9 @@ from smeg.local.requests import Requests
 from smeg.local.saving import Change
 from smeg.local.settings import Keys, Origin
 from smeg.local.unasked_work import UnaskedWork
-from smeg.model.arrival import Arrival
-from smeg.model.record_settings import MeshSettings
-from smeg.model.stored import StoredMesh
+from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.record_settings import MeshSettings
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule, Scheduled
 

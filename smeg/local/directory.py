@@ -27,9 +27,9 @@ from smeg.membership.admins import is_founder
 from smeg.membership.presence import is_time_limited
 from smeg.membership.retired_tokens import RetiredTokens
 from smeg.model.former_members import FormerMembers
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.standing import Standing
+from smeg.model.settings.merged_state import Standing
 
 D = TypeVar("D", bound=AdminDocument)
 

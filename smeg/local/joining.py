@@ -44,7 +44,7 @@ from smeg.local.own.membership_alarms import MembershipAlarms
 from smeg.local.own.own_role import OwnRole
 from smeg.local.via import ViaSearch, readable
 from smeg.membership.chain import Chain, MissingDocuments
-from smeg.model.ipv4 import plain
+from smeg.model.addressing.ipv4 import plain
 from smeg.model.settings.tags import merged_tags, tags_of_invitation
 from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.replacing import replace

@@ -1,4 +1,4 @@
-"""Finds the node or the device that a command names. `smeg/model/naming.py` has the rules."""
+"""Finds the node or the device that a command names. `smeg/model/membership/name_resolution.py` has the rules."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from smeg.local.directory import MemberDirectory
 from smeg.local.saving import Change
 from smeg.membership.device_names import Devices, describe_device, named_devices
 from smeg.model.devices.static_clients import Listing
-from smeg.model.naming import (
+from smeg.model.membership.name_resolution import (
     Named,
     Naming,
     ambiguous,

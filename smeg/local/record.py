@@ -24,7 +24,7 @@ from smeg.documents.records import (
 from smeg.documents.removes import seal_leave
 from smeg.documents.signing import Document
 from smeg.errors import LocalError
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 LOST_STEP = 2**20

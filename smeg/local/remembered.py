@@ -15,7 +15,7 @@ from smeg.documents.removes import Leave, Remove
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain
-from smeg.model.stored import StoredMesh
+from smeg.model.storage.stored_mesh import StoredMesh
 
 
 class Remembered(Struct, frozen=True):

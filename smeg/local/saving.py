@@ -28,7 +28,7 @@ from smeg import messages as m
 from smeg.commands.declaration import R
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.model.stored import StoredMesh
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

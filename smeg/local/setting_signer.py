@@ -17,9 +17,9 @@ from smeg.documents.signed_settings import PART, seal_setting
 from smeg.documents.token_facts import TokenFacts
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
+from smeg.model.settings.merged_state import Standing
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_versions import Version, highest, seen_in
-from smeg.model.settings.standing import Standing
 from smeg.replacing import replace
 
 

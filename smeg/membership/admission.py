@@ -30,7 +30,7 @@ from smeg.documents.tokens import token_proof_message
 from smeg.documents.verifier import check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.ledger import Ledger
-from smeg.model.enforced_rules import SETTING
+from smeg.model.settings.enforced_rules import SETTING
 from smeg.wire import PayloadKind, chunks, expect, pack
 
 MAX_CLOCK_LAG = 600

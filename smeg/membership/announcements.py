@@ -16,7 +16,7 @@ from smeg.membership.recovery import Recovery
 from smeg.membership.roster import Verdict
 from smeg.membership.settings_watch import SettingsWatch
 from smeg.membership.shown_members import ShownMembers
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.replacing import replace

@@ -14,8 +14,8 @@ from smeg.commands.values import ID_SHOWN
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.members import Members
-from smeg.model.naming import Named, Naming, ambiguous, named_members, names_of
+from smeg.model.membership.members import Members
+from smeg.model.membership.name_resolution import Named, Naming, ambiguous, named_members, names_of
 
 Devices = Mapping[IPv6Address, tuple[NodeKey, StaticClient]]
 """Devices by address, each with the key of its peer."""

@@ -21,8 +21,8 @@ from smeg.errors import RemoteError
 from smeg.gossip_versions import Since
 from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import DIGEST_BYTES
-from smeg.model import ipv4
-from smeg.model.arrival import Arrival
+from smeg.model.addressing import ipv4
+from smeg.model.membership.initial_sync import Arrival
 from smeg.schedule import Schedule
 from smeg.wire import MAX_PAYLOAD, PayloadKind, expect, pack
 

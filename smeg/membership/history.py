@@ -34,7 +34,7 @@ from smeg.documents.signed_settings import versions
 from smeg.documents.signing import document_hash
 from smeg.membership.admins import is_founder
 from smeg.membership.ledger import Ledger
-from smeg.model.ipv4 import plain
+from smeg.model.addressing.ipv4 import plain
 from smeg.model.settings.setting_kinds import kind_of_setting
 
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Mapping
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_NAMESAKES, Member
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.schedule import Schedule
 
 CHECK_DELAYS = (1.0, 5.0)

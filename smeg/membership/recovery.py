@@ -1,6 +1,6 @@
 """Notices that the database has lost documents, and decides when they are back.
 
-The manifest (`smeg/model/manifest.py`) lists the documents of admins that restrict something. A loss is over when both
+The manifest (`smeg/model/storage/manifest.py`) lists the documents of admins that restrict something. A loss is over when both
 of these hold, or when the user accepts it:
 
 1. Every document of the manifest is present, or a later one under its key. This needs nobody's word, so it also holds
@@ -24,12 +24,12 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminChange, AdminDocument, InviteEnd, NodeEviction, SettingPart
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.membership.ledger import Ledger
-from smeg.model import enforced_rules, ipv4
+from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
-from smeg.model.manifest import Loss, Manifest, ManifestEntry, Topic
-from smeg.model.members import Members
-from smeg.model.settings import forwardings, name_merging, tags
-from smeg.model.settings.standing import standing_of
+from smeg.model.membership.members import Members
+from smeg.model.settings import enforced_rules, forwardings, name_merging, tags
+from smeg.model.settings.merged_state import standing_of
+from smeg.model.storage.manifest import Loss, Manifest, ManifestEntry, Topic
 from smeg.replacing import replace
 from smeg.wire import PayloadKind
 

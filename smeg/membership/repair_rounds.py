@@ -16,8 +16,8 @@ from smeg.gossip_versions import Since
 from smeg.membership.clocks import time_payload
 from smeg.membership.introductions import introduction_payload
 from smeg.membership.ledger import Ledger
-from smeg.model.members import Members
-from smeg.model.rings import NOBODY
+from smeg.model.membership.members import Members
+from smeg.model.membership.rings import NOBODY
 
 OFFLINE_SHARE = 0.25
 """The largest share of rounds with an offline peer. These rounds join the parts of a partitioned mesh, and help members

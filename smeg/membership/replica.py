@@ -36,7 +36,7 @@ from smeg.documents.records import MAX_STEP, Record
 from smeg.documents.removes import AdminChange, AdminDocument, Leave, NodeEviction, Remove, read_as_eviction
 from smeg.errors import RemoteError
 from smeg.membership.range_digest import DIGEST_BYTES, RangeDigest
-from smeg.model.annex_table import AnnexTable
+from smeg.model.membership.annex_table import AnnexTable
 
 V = TypeVar("V")
 

@@ -30,7 +30,7 @@ from smeg.membership.chain import Chain
 from smeg.membership.presence import Presence
 from smeg.membership.removals import Removals
 from smeg.membership.replica import Replica
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 
 
 class Verdict(Enum):

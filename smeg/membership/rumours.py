@@ -18,7 +18,7 @@ from smeg.documents.records import Record
 from smeg.documents.removes import Remove
 from smeg.membership.ledger import Ledger
 from smeg.membership.ledger_changes import LedgerChanges
-from smeg.model.rings import Rings
+from smeg.model.membership.rings import Rings
 from smeg.wire import PayloadKind, chunks
 
 RUMOUR_WINDOW = 0.05

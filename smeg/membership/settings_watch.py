@@ -14,9 +14,9 @@ from smeg.clock import TOLERATED_SKEW
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminDocument
 from smeg.membership.clocks import Clocks
+from smeg.model.settings.merged_state import NamedChange, SettingsClock, standing_of
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_kinds import TIMED
-from smeg.model.settings.standing import NamedChange, SettingsClock, standing_of
 from smeg.schedule import Schedule
 
 

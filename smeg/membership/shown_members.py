@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from smeg.documents.keys import NodeKey
-from smeg.model.members import Members
-from smeg.model.rings import NOBODY
+from smeg.model.membership.members import Members
+from smeg.model.membership.rings import NOBODY
 
 HIDDEN = "hidden"
 """The reason in `MembersChanged.gone`."""

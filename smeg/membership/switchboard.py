@@ -20,7 +20,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import RemoteError
 from smeg.messages import Channel
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 
 FROM_THE_DIALLED = frozenset({Channel.WELCOME, Channel.MEMBERSHIP})
 """The channels on which a stranger may answer if this node has dialled it. To a joining node, all members are

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from smeg.model.hooks import Hooks
-from smeg.model.record_settings import MeshSettings
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.host_setup.hooks import Hooks
+from smeg.model.membership.record_settings import MeshSettings
+from smeg.model.routes.route_policy import RoutePolicy
 
 
 class Reconfigured(Struct, frozen=True):

@@ -11,7 +11,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import Member
 from smeg.documents.tokens import Contact
-from smeg.model.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
 
 
 class Channel(bytes, Enum):

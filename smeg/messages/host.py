@@ -8,9 +8,9 @@ from ipaddress import IPv4Network, IPv6Network
 from msgspec import Struct
 
 from smeg.errors import Problem
-from smeg.model.enforced_rules import Instead
-from smeg.model.host_plan import Filter, HostSettings
-from smeg.model.kernel_routing import Network
+from smeg.model.host_setup.host_plan import Filter, HostSettings
+from smeg.model.host_setup.kernel_routing import Network
+from smeg.model.settings.enforced_rules import Instead
 
 
 class HostConfigured(Struct, frozen=True):

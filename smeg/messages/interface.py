@@ -9,7 +9,7 @@ from msgspec import Struct, field
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.interface import InterfaceState, PeerStats
+from smeg.model.tunnels.interface import InterfaceState, PeerStats
 
 
 class StaticClientsServed(Struct, frozen=True):

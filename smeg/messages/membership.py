@@ -11,8 +11,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member, Record
 from smeg.documents.tallies import Tally
 from smeg.messages.people import Reply
-from smeg.model.arrival import Arrival
-from smeg.model.members import Members
+from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.replacing import replace
 

@@ -11,9 +11,9 @@ from msgspec import Struct, field
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.messages.gossip import UdpReach
-from smeg.model.interface import Quality
-from smeg.model.path_state import Agreement, Diagnosis, PathState
-from smeg.model.path_state import Silence as Silence
+from smeg.model.tunnels.interface import Quality
+from smeg.model.tunnels.path_state import Agreement, Diagnosis, PathState
+from smeg.model.tunnels.path_state import Silence as Silence
 
 
 class TunnelsSeen(Struct, frozen=True):

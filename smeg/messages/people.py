@@ -10,7 +10,7 @@ from typing import Any
 from msgspec import Struct
 
 from smeg.errors import Problem
-from smeg.model.settings.given_names import GivenName
+from smeg.model.settings.dns_records import GivenName
 
 
 @dataclass(frozen=True, slots=True)

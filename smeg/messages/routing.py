@@ -9,10 +9,10 @@ from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.model.advertised_routes import Advertisement
-from smeg.model.exit_chains import ExitChain
-from smeg.model.shares import Share
-from smeg.model.withheld_offers import Withheld
+from smeg.model.routes.advertised_routes import Advertisement
+from smeg.model.routes.exit_chains import ExitChain
+from smeg.model.routes.shares import Share
+from smeg.model.routes.withheld_offers import Withheld
 
 
 class RoutesChanged(Struct, frozen=True):

@@ -7,8 +7,8 @@ from msgspec import Struct
 from smeg.documents.keys import Secret
 from smeg.errors import Problem
 from smeg.messages.people import Reply
-from smeg.model.manifest import Manifest
-from smeg.model.stored import Ended, StoredMesh
+from smeg.model.storage.manifest import Manifest
+from smeg.model.storage.stored_mesh import Ended, StoredMesh
 
 
 class Loaded(Struct, frozen=True):

@@ -7,8 +7,8 @@ from collections.abc import Iterable, KeysView, Mapping
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
-from smeg.model.members import Members
-from smeg.model.naming import MIN_BEGINNING, Named, Naming
+from smeg.model.membership.members import Members
+from smeg.model.membership.name_resolution import MIN_BEGINNING, Named, Naming
 
 MAX_REMEMBERED = 256
 """Former members that are remembered."""

@@ -15,17 +15,17 @@ from math import inf
 from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
-from smeg.model.annex_table import Annexes, AnnexTable, labelled
+from smeg.model.addressing.ipv4_numbers import Ipv4Numbers
 from smeg.model.devices import evictions, static_clients
 from smeg.model.devices.numbers import device_addresses
 from smeg.model.devices.static_clients import Listing
-from smeg.model.ipv4_numbers import Ipv4Numbers
-from smeg.model.members import Members
-from smeg.model.settings.given_names import Machine
+from smeg.model.membership.annex_table import Annexes, AnnexTable, labelled
+from smeg.model.membership.members import Members
+from smeg.model.routes.shares import Share, first_sites, held_range, holders, is_ipv4_wanted, shares
+from smeg.model.routes.sites import Sites
+from smeg.model.settings.dns_records import Machine
+from smeg.model.settings.merged_state import NO_CLOCK
 from smeg.model.settings.settings_in_force import SettingsInForce
-from smeg.model.settings.standing import NO_CLOCK
-from smeg.model.shares import Share, first_sites, held_range, holders, is_ipv4_wanted, shares
-from smeg.model.sites import Sites
 from smeg.replacing import replace
 
 

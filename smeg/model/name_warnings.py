@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from smeg.gossip_versions import Since
+from smeg.model.membership.name_resolution import names_of
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.naming import names_of
-from smeg.model.settings.given_names import DNS_PORT, Forwarding, GivenName
+from smeg.model.settings.dns_records import DNS_PORT, Forwarding, GivenName
 from smeg.model.settings.setting_kinds import listed
 
 

@@ -32,7 +32,7 @@ from typing import Generic, TypeVar
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES
-from smeg.model.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
 
 Key = TypeVar("Key", bound=bytes)
 

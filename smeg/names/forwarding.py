@@ -27,7 +27,7 @@ from dns.rdtypes.IN.AAAA import AAAA
 from dns.rdtypes.svcbbase import MandatoryParam, ParamKey, SVCBBase
 from msgspec import Struct
 
-from smeg.model.settings.given_names import GivenName
+from smeg.model.settings.dns_records import GivenName
 from smeg.names.dns_messages import empty_response, max_answer_size, rcode_of
 from smeg.names.exit_queries import OtherMeshes, final_answer
 from smeg.names.named_mesh import NamedMesh

@@ -18,7 +18,7 @@ from contextlib import suppress
 from io import BytesIO
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 
-from smeg.model.ipv4 import PRIVATE, is_private
+from smeg.model.addressing.ipv4 import PRIVATE, is_private
 
 OWN_COMMENT = b"smeg-node"
 """The comment at the end of each line."""

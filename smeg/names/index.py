@@ -25,8 +25,8 @@ from smeg.documents.records import Member
 from smeg.membership.device_names import DeviceIndex
 from smeg.membership.name_conflicts import name_keepers
 from smeg.model.aliases import alias_holder
-from smeg.model.members import Members
-from smeg.model.settings.given_names import GivenName, Machine
+from smeg.model.membership.members import Members
+from smeg.model.settings.dns_records import GivenName, Machine
 
 MAX_MEMBERS = 16
 """Members in an answer, if several share a name. The members with the lowest keys are taken."""

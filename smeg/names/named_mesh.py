@@ -8,9 +8,9 @@ from smeg import messages as m
 from smeg.config.keys import MAX_SHARDS
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.model.ipv4 import EVERYTHING, mapped
+from smeg.model.addressing.ipv4 import EVERYTHING, mapped
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.given_names import GivenName, GivenNames, Machine
+from smeg.model.settings.dns_records import GivenName, GivenNames, Machine
 from smeg.names.index import MeshNames
 
 _SHARD_BITS = MAX_SHARDS.bit_length() - 1

@@ -13,7 +13,7 @@ from dns.rdatatype import RdataType
 from msgspec import Struct
 
 from smeg.errors import Problem
-from smeg.model.settings.given_names import DnsServer, GivenName
+from smeg.model.settings.dns_records import DnsServer, GivenName
 from smeg.names.forwarding import ToOffice
 from smeg.names.named_mesh import NamedMesh
 from smeg.problems.names import OFFICE_DNS_SILENT

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from smeg import messages as m
 from smeg.core import Message
 from smeg.domains import MAX_DOMAINS, closest, is_within, outermost
-from smeg.model.members import Members
-from smeg.model.settings.given_names import GivenName, GivenNames
+from smeg.model.membership.members import Members
+from smeg.model.settings.dns_records import GivenName, GivenNames
 
 
 class OutsideNames:

@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.model.settings.given_names import GivenName, full_name
+from smeg.model.settings.dns_records import GivenName, full_name
 from smeg.names.named_mesh import NamedMesh
 from smeg.names.outside import OutsideNames
 

@@ -11,7 +11,7 @@
 | both ends have agreed on a direct path | `THROUGH_NAT` | an endpoint from the agreement |
 | otherwise | `PUBLISHED` | an endpoint from the member's record |
 
-`member_endpoints.py` says whose turn it is among several endpoints. `smeg/model/path_state.py` has the state from which
+`member_endpoints.py` says whose turn it is among several endpoints. `smeg/model/tunnels/path_state.py` has the state from which
 the rest follows: handshakes, probes and agreements change only that state.
 
 WireGuard answers to where the last packet came from. So if it was observed at another endpoint than it was given, the
@@ -27,7 +27,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.path_state import AgreedPath, Cause, Diagnosis
+from smeg.model.tunnels.path_state import AgreedPath, Cause, Diagnosis
 from smeg.paths.hops import Hops
 from smeg.paths.view import View
 

@@ -13,7 +13,7 @@ from collections.abc import Set as AbstractSet
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.paths.hops import Hops
 from smeg.paths.older.hops import with_older_members
 from smeg.paths.relays import Relays

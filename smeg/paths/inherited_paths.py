@@ -10,7 +10,7 @@ from collections.abc import Collection
 
 from smeg.documents.addresses import host_prefix
 from smeg.documents.keys import NodeKey
-from smeg.model.interface import WgPeer
+from smeg.model.tunnels.interface import WgPeer
 from smeg.paths.derived_paths import DerivedPaths
 from smeg.paths.view import View
 from smeg.replacing import replace

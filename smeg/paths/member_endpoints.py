@@ -24,10 +24,10 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import Problem
-from smeg.model.interface import InterfaceState, PeerStats
-from smeg.model.members import Members
-from smeg.model.path_state import LOCALHOST
+from smeg.model.membership.members import Members
 from smeg.model.tracked_map import TrackedMap, changed_keys
+from smeg.model.tunnels.interface import InterfaceState, PeerStats
+from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.paths.evidence.endpoint_search import Search
 from smeg.paths.recursive_routes import outside
 from smeg.paths.view import View

@@ -18,7 +18,7 @@ from ipaddress import IPv6Address, IPv6Network
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import Route
-from smeg.model.interface import Table
+from smeg.model.tunnels.interface import Table
 
 CACHED = 1 << 14
 """The most addresses whose number is cached, because each plan needs those of all members."""

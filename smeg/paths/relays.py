@@ -29,7 +29,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_VIA, Member
 from smeg.gossip_versions import Since
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.model.timeouts import relay_move_delay
 from smeg.replacing import replace
 from smeg.schedule import Schedule

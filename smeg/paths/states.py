@@ -5,7 +5,7 @@ from __future__ import annotations
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.path_state import LOCALHOST, NO_AGREEMENT, PathState
+from smeg.model.tunnels.path_state import LOCALHOST, NO_AGREEMENT, PathState
 
 
 def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, seen: m.TunnelsSeen) -> dict[NodeKey, PathState]:

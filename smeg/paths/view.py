@@ -13,8 +13,8 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, Route
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.members import Members
-from smeg.model.path_state import AT_REST, PathState
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.path_state import AT_REST, PathState
 from smeg.paths.derived_paths import DerivedPaths
 from smeg.paths.hops import Hops
 

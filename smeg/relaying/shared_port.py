@@ -14,7 +14,7 @@ from typing import Protocol
 
 from smeg.documents.endpoints import Endpoint
 from smeg.errors import Problem
-from smeg.model.interface import PeerStats
+from smeg.model.tunnels.interface import PeerStats
 from smeg.relaying.port import WireGuardPort
 from smeg.relaying.table import COOKIE, DATA, INITIATION, MOVE_GRACE, RESPONSE, Flow, RelayTable
 from smeg.replacing import replace

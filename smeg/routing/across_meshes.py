@@ -7,9 +7,9 @@ from collections.abc import Collection, Container, Iterable, Mapping
 
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
-from smeg.model.advertised_routes import MAX_NAME, AdvertisedRoute, Advertisement, memberships
-from smeg.model.exit_chains import ExitChain, chain_through
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.routes.advertised_routes import MAX_NAME, AdvertisedRoute, Advertisement, memberships
+from smeg.model.routes.exit_chains import ExitChain, chain_through
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.replacing import replace
 from smeg.routing.routed_mesh import RoutedMesh
 

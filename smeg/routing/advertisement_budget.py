@@ -14,7 +14,7 @@ from itertools import chain, zip_longest
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
-from smeg.model.advertised_routes import Advertisement, memberships
+from smeg.model.routes.advertised_routes import Advertisement, memberships
 
 Certificates = Mapping[tuple[str, NodeKey], tuple[bytes, ...]]
 """Certificates by mesh and node. They prove that the node is a member of the mesh."""

@@ -15,7 +15,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey, Secret, base32
 from smeg.documents.signing import document_hash
 from smeg.errors import RemoteError
-from smeg.model.advertised_routes import (
+from smeg.model.routes.advertised_routes import (
     MAX_ROUTE_BYTES,
     AdvertisedRoute,
     Advertisement,

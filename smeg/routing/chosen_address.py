@@ -12,10 +12,10 @@ from ipaddress import IPv4Address
 from smeg import messages as m
 from smeg.documents.keys import NodeKey, base32
 from smeg.errors import Problem
-from smeg.model import ipv4
-from smeg.model.members import Members
+from smeg.model.addressing import ipv4
+from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.mesh_settings import SHORT_ID
+from smeg.model.per_mesh_config import SHORT_ID
 from smeg.routing import problems
 from smeg.routing.claims import FRESH
 

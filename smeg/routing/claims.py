@@ -1,6 +1,6 @@
 """Decides whether this node keeps its IPv4 number, or the range of a share, if another member has published the same.
 
-The later one gives way (`smeg/model/seniority.py`). The first row that applies decides:
+The later one gives way (`smeg/model/addressing/seniority.py`). The first row that applies decides:
 
 | If | This node |
 |---|---|
@@ -19,8 +19,8 @@ from msgspec import Struct
 
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
-from smeg.model import seniority
-from smeg.model.members import Members
+from smeg.model.addressing import seniority
+from smeg.model.membership.members import Members
 
 FRESH = 3.0
 """Seconds for which a claim is new. An earlier claim that was on its way has arrived by then."""

@@ -29,10 +29,10 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
-from smeg.model.ipv4 import mapped, plain
-from smeg.model.load_sharing import DEFAULT, part_of
-from smeg.model.route_policy import RoutePolicy
-from smeg.model.shares import reached
+from smeg.model.addressing.ipv4 import mapped, plain
+from smeg.model.routes.load_balancing import DEFAULT, part_of
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.shares import reached
 from smeg.routing.across_meshes import ambiguous_names, bridged_by_others, hop_proofs, own_chain, with_names
 from smeg.routing.advertisement_labels import advertised, read_advertisement
 from smeg.routing.own_offers import LOOP, NO_EXIT, Reached

@@ -15,8 +15,8 @@ from collections.abc import Collection, Iterator
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.withheld_offers import withheld_offers
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.withheld_offers import withheld_offers
 from smeg.problems.exits import EXIT_DAEMON_DOWN, EXIT_IMPAIRED
 from smeg.routing.received_advertisements import ReceivedAdvertisements
 

@@ -20,8 +20,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
-from smeg.model.advertised_routes import Advertisement, check_allowed, check_signed
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.routes.advertised_routes import Advertisement, check_allowed, check_signed
+from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.routes import ROUTE_REFUSED
 from smeg.routing.advertisement_labels import advertised_prefix, certificates, is_certificate, read_advertisement
 from smeg.routing.foreign_members import ForeignMembers

@@ -16,13 +16,14 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.errors import Problem
-from smeg.model import ipv4, shares
-from smeg.model.arrival import Arrival
-from smeg.model.members import Members
+from smeg.model.addressing import ipv4
+from smeg.model.addressing.seniority import number_claim, range_claim
+from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.route_policy import PrefixFilter
-from smeg.model.seniority import number_claim, range_claim
-from smeg.model.shares import Location, Range, Share
+from smeg.model.routes import shares
+from smeg.model.routes.route_policy import PrefixFilter
+from smeg.model.routes.shares import Location, Range, Share
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
 from smeg.routing import problems

@@ -8,8 +8,8 @@ from ipaddress import IPv4Network, IPv6Network
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.gossip_versions import Since
-from smeg.model.ipv4 import plain
-from smeg.model.members import Members
+from smeg.model.addressing.ipv4 import plain
+from smeg.model.membership.members import Members
 from smeg.model.tracked_map import changed_keys
 
 

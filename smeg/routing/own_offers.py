@@ -16,10 +16,11 @@ from ipaddress import IPv6Network
 
 from smeg import messages as m
 from smeg.documents.annexes import Annex
-from smeg.model import ipv4, shares
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import RoutePolicy
-from smeg.model.withheld_offers import Withheld
+from smeg.model.addressing import ipv4
+from smeg.model.routes import shares
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.withheld_offers import Withheld
 from smeg.routing.advertisement_labels import advertised
 
 NO_ROUTE = "it has no route there"

@@ -2,7 +2,7 @@
 
 A bridge advertises into each mesh the prefixes of its other meshes, each with the meshes that the route crosses. A
 route that crosses one of this node's own meshes is a loop, and is ignored. The shortest route is used. Between equally
-short ones, `_split_load` chooses for each part of the prefix, by the costs of `smeg.model.load_sharing`. But if several
+short ones, `_split_load` chooses for each part of the prefix, by the costs of `smeg.model.routes.load_balancing`. But if several
 members have the prefix behind them, and no other node depends on the choice, all of these routes are returned.
 
 Packets never loop, not even while a change spreads, as long as that takes less than `HOLD`. Each node
@@ -29,8 +29,8 @@ from msgspec import Struct, field
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.model.advertised_routes import MAX_HOPS, AdvertisedRoute, Advertisement, Advertisements, Hop
-from smeg.model.load_sharing import (
+from smeg.model.routes.advertised_routes import MAX_HOPS, AdvertisedRoute, Advertisement, Advertisements, Hop
+from smeg.model.routes.load_balancing import (
     DEFAULT,
     OVERLAY_BITS,
     PARTS,
@@ -143,7 +143,7 @@ class PathVector:
 
     def set_chained_exit(self, is_chained: bool) -> None:
         """Set whether this node chooses a default route although it has that prefix behind itself. The advertisements
-        that would make a loop of it must not be received (`smeg.model.exit_chains`)."""
+        that would make a loop of it must not be received (`smeg.model.routes.exit_chains`)."""
         self._is_chained_exit = is_chained
         self.recompute_all()
 

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 from smeg.errors import Problem
-from smeg.model.ipv4 import free_range, plain
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.addressing.ipv4 import free_range, plain
+from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.exits import EXIT_GONE, EXIT_LOOP
 from smeg.problems.routes import (
     ADVERTISE_REFUSED,

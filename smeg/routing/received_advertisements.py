@@ -19,14 +19,14 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
-from smeg.model import exit_chains
-from smeg.model.advertised_routes import Advertisements
-from smeg.model.annex_table import authors, labelled
-from smeg.model.exit_chains import ExitChain
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.members import Members
-from smeg.model.naming import owner_of_id
-from smeg.model.route_policy import MeshPolicy, names_exit
+from smeg.model.membership.annex_table import authors, labelled
+from smeg.model.membership.members import Members
+from smeg.model.membership.name_resolution import owner_of_id
+from smeg.model.routes import exit_chains
+from smeg.model.routes.advertised_routes import Advertisements
+from smeg.model.routes.exit_chains import ExitChain
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, names_exit
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes
 from smeg.routing.member_advertisements import MemberAdvertisements, OwnGrant

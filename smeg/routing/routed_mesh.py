@@ -12,15 +12,15 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.documents.verifier import Verifier
-from smeg.model.advertised_routes import Advertisement, may_advertise
-from smeg.model.exit_chains import ExitChain
-from smeg.model.exits import ANY_DNS_SERVER
-from smeg.model.ipv4 import mapped_host, plain
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.addressing.ipv4 import mapped_host, plain
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
-from smeg.model.shares import Share
-from smeg.model.withheld_offers import Withheld
+from smeg.model.routes.advertised_routes import Advertisement, may_advertise
+from smeg.model.routes.exit_chains import ExitChain
+from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.routes.shares import Share
+from smeg.model.routes.withheld_offers import Withheld
 from smeg.routing.faulty_exits import FaultyExits
 from smeg.routing.lost_members import LostMembers
 from smeg.routing.mesh_ipv4 import MeshIpv4

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from smeg.errors import LocalError
+from smeg.model.settings.merged_state import Rival, Standing
 from smeg.model.settings.rules_value import summary
-from smeg.model.settings.standing import Rival, Standing
 
 HINT = "see the current rules with `smeg-cli rules show`, or replace them with `smeg-cli rules apply --replace`"
 

@@ -11,14 +11,14 @@ from msgspec import Struct
 from smeg.documents.addresses import node_id, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.records import Member
-from smeg.model import ipv4
-from smeg.model.annex_table import Annexes, authors
+from smeg.model.addressing import ipv4
 from smeg.model.devices.static_clients import spare_of
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.membership.annex_table import Annexes, authors
+from smeg.model.membership.name_resolution import MIN_BEGINNING, Named, Naming
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.naming import MIN_BEGINNING, Named, Naming
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.shares import without_ranges
 from smeg.model.settings.tags import tags_of_device
-from smeg.model.shares import without_ranges
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import advertised, is_for_routes, networks_behind

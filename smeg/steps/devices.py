@@ -40,7 +40,7 @@ from smeg.interface.wg_quick import DeviceFile, static_client
 from smeg.model.devices.file_names import SPARE_SUFFIX, file_name
 from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import device_key, proof
-from smeg.model.load_sharing import part_of
+from smeg.model.routes.load_balancing import part_of
 from smeg.steps.configuring import configured
 from smeg.steps.device_plan import FilePlan, plan_files
 from smeg.steps.device_remarks import endpoint_warnings, notes, other_warnings

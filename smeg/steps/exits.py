@@ -18,7 +18,7 @@ from smeg.commands.exits import (
 from smeg.commands.node import STATUS
 from smeg.commands.values import ID_SHOWN, Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem
-from smeg.model.naming import Named, Naming
+from smeg.model.membership.name_resolution import Named, Naming
 from smeg.steps.exit_loops import refuse_loop
 from smeg.steps.granting import grant_hint, try_grant
 from smeg.steps.polling import poll_for

@@ -6,7 +6,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.meshes import NEW_MESH, MadeMesh
 from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.errors import LocalError
-from smeg.model.ipv4 import derived_network, free_range
+from smeg.model.addressing.ipv4 import derived_network, free_range
 from smeg.steps.ipv4 import NO_IPV4, sign_ipv4_range
 
 

@@ -8,7 +8,7 @@ from ipaddress import ip_network
 from smeg.commands.shares import ShareRow
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.errors import Problem
-from smeg.model.kernel_routing import DEAD_END, ListedRoute, Network
+from smeg.model.host_setup.kernel_routing import DEAD_END, ListedRoute, Network
 
 SITE_COMES_LATER = "site-comes-later"
 """The code of the only warning after which the other members lose nothing."""
@@ -42,7 +42,7 @@ def _by_default_route(network: Network, routes: Collection[ListedRoute]) -> Iter
 
 
 def _same_network(network: Network, site: str, rows: Collection[ShareRow], is_elsewhere: bool) -> Iterator[Problem]:
-    """The plain addresses of an IPv4 network lead to the site whose name comes first (`smeg/model/shares.py`). Members
+    """The plain addresses of an IPv4 network lead to the site whose name comes first (`smeg/model/routes/shares.py`). Members
     at one site replace each other, and so do all that share an IPv6 network."""
     same = [row for row in rows if ip_network(row["network"]) == network]
     if not same:

@@ -21,8 +21,9 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError
-from smeg.model.hooks import Hooks
-from smeg.model.interface import (
+from smeg.model.host_setup.hooks import Hooks
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import (
     Backend,
     InterfaceSpec,
     InterfaceState,
@@ -30,7 +31,6 @@ from smeg.model.interface import (
     SetPeer,
     WgPeer,
 )
-from smeg.model.members import Members
 from smeg.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeLedger
 

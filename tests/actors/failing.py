@@ -13,7 +13,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError
-from smeg.model.interface import Backend, InterfaceSpec
+from smeg.model.tunnels.interface import Backend, InterfaceSpec
 
 HB = 1.0
 

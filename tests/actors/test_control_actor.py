@@ -24,7 +24,7 @@ from smeg.edges.system.sockets import discard_waiting
 from smeg.errors import Problem
 from smeg.interface.desired_state import desired_state
 from smeg.local.settings import Keys
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.paths.view import View
 from smeg.replacing import replace
 from smeg.requests import Command, decode_reply, encode_request

@@ -20,7 +20,8 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.interface.controller import CHECK_INTERVAL, KEEP_ADOPTED, LONGEST_PAUSE, PAUSE_PER_MEMBER
 from smeg.interface.interface import BRIEF_KEEPALIVE, RETRY_AFTER
 from smeg.interface.plan import difference
-from smeg.model.interface import (
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import (
     AddRoute,
     Backend,
     InterfaceSpec,
@@ -30,7 +31,6 @@ from smeg.model.interface import (
     Table,
     WgPeer,
 )
-from smeg.model.members import Members
 from smeg.replacing import replace
 from tests.actors.device_bench import (
     FEW,

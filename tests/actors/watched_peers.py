@@ -22,7 +22,7 @@ from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
 from smeg.edges.gossip.routers import Limits
 from smeg.local.settings import Keys
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from tests.edges.transports import HOST, fill
 from tests.helpers.builders import MadeMesh, Node, NodeLedger
 from tests.helpers.nodes import GENEROUS

@@ -11,8 +11,8 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.interface.desired_state import desired_state
-from smeg.model.interface import PeerStats
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.states import path_states
 from smeg.paths.view import View
 from tests.helpers.builders import MadeMesh, Node, NodeLedger

@@ -9,7 +9,7 @@ from smeg.answers.forecast import forecast
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.route_reports import RouteReports
 from smeg.answers.why import Tracer
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.routes.route_policy import RoutePolicy
 from tests.helpers.builders import WALL
 from tests.helpers.mesh_facts import facts_changed
 from tests.routing.routed_meshes import PLAIN, Daemon, Meshes

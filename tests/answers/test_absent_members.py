@@ -13,9 +13,9 @@ from smeg.answers.path_history import ABSENT_SECONDS
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.profile import NodeProfile, Service
 from smeg.documents.records import OwnRecord
-from smeg.model import shares
 from smeg.model.devices import static_clients
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.routes import shares
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.problems.host import NO_DEFAULT_ROUTE
 from tests.helpers.builders import MadeMesh, NodeLedger, annex_of, grant
 from tests.helpers.mesh_facts import facts_changed

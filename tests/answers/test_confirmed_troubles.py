@@ -7,8 +7,8 @@ import pytest
 from smeg import messages as m
 from smeg.answers.silences import DIAGNOSED_SECONDS, UNDIAGNOSED_SECONDS
 from smeg.documents.endpoints import Endpoint
-from smeg.model.interface import PeerStats
-from smeg.model.path_state import Cause, Diagnosis, PathState
+from smeg.model.tunnels.interface import PeerStats
+from smeg.model.tunnels.path_state import Cause, Diagnosis, PathState
 from smeg.replacing import replace
 from tests.answers.fed_dashboard import ENDPOINT, GOSSIP, HOME, LOCAL, NOW, OTHERS, OWN, FedDashboard
 

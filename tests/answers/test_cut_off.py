@@ -7,7 +7,7 @@ from smeg.answers.dashboard import Dashboard
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.messages import DialResult
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.problems.host import NO_DEFAULT_ROUTE
 from tests.helpers.builders import MadeMesh, NodeLedger
 

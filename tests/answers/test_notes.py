@@ -9,9 +9,9 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import node_key
 from smeg.documents.records import OwnRecord, Route
 from smeg.errors import Problem
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.members import Members
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.membership.members import Members
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeLedger, grant, older, secret
 

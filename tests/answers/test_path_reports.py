@@ -13,8 +13,8 @@ from smeg import messages as m
 from smeg.answers.metrics import Process
 from smeg.answers.problems import UNREACHABLE_AFTER
 from smeg.documents.endpoints import Endpoint
-from smeg.model.interface import Quality
-from smeg.model.path_state import Cause, Diagnosis, PathState
+from smeg.model.tunnels.interface import Quality
+from smeg.model.tunnels.path_state import Cause, Diagnosis, PathState
 from tests.answers.fed_dashboard import ENDPOINT, GOSSIP, HOME, LOCAL, NOW, OTHERS, OWN, WALL, FedDashboard
 from tests.helpers.builders import QUICK
 

@@ -10,7 +10,7 @@ import pytest
 from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.errors import Problem
-from smeg.model.enforced_rules import Instead, not_enforced
+from smeg.model.settings.enforced_rules import Instead, not_enforced
 from smeg.relaying.port import OffloadResult
 from smeg.relaying.table import MOVE_GRACE, OFFLOAD_PACKETS, Flow
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, B, data

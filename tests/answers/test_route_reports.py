@@ -14,9 +14,9 @@ from smeg.answers.members import own_offers
 from smeg.answers.why import Tracer
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.errors import LocalError
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
-from smeg.model.shares import Share
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.routes.shares import Share
 from tests.answers.route_views import reports, views, why
 from tests.helpers.builders import WALL, grant
 from tests.routing.routed_meshes import BRIDGE, Meshes, chain

@@ -10,7 +10,7 @@ from smeg.answers.members import member_rows
 from smeg.answers.mesh_view import MeshView
 from smeg.answers.notes import all_notes
 from smeg.documents.records import MAX_RECORD_BYTES, OwnRecord
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.routes.route_policy import RoutePolicy
 from tests.helpers.builders import WALL, MadeMesh, NodeLedger
 
 MESH = MadeMesh("versions")

@@ -14,9 +14,9 @@ from smeg.config.configuration import KEYS, Config, PublicEndpoint, defaults, pa
 from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.values import public_endpoint, zone
 from smeg.errors import LocalError
-from smeg.model.hooks import Command
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule
+from smeg.model.host_setup.hooks import Command
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule
 from tests.config.samples import ALL, WRONG
 
 

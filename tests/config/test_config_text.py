@@ -23,7 +23,7 @@ from smeg.config.predecessor import RENAMED, is_predecessor_file, translate
 from smeg.config.values import endpoint, listening_endpoint, prefix_to_advertise, read_prefix_rule
 from smeg.config.writing import commented, value_text
 from smeg.errors import LocalError
-from smeg.model.hooks import command
+from smeg.model.host_setup.hooks import command
 from smeg.replacing import replace
 
 BASE = defaults("host", True, {})

@@ -27,9 +27,9 @@ from smeg.cli.main import main
 from smeg.config.configuration import KEYS, Config, defaults, parse
 from smeg.config.reloading import compare
 from smeg.documents.keys import Secret, node_key
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
-from smeg.model.stored import StoredMesh
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from tests.config.samples import ALL
 from tests.helpers.builders import QUICK

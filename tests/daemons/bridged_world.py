@@ -20,8 +20,8 @@ from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.answers.mesh_view import MeshView
 from smeg.core import Message
-from smeg.model.advertised_routes import MAX_HOPS
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.routes.advertised_routes import MAX_HOPS
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 
 ALL_PAIRS = 150
 """Addresses up to which every pair is checked."""

@@ -19,7 +19,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 from smeg.edges.wireguard.backends import open_backend
 from smeg.interface.plan import difference
-from smeg.model.interface import InterfaceSpec, InterfaceState, WgPeer
+from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, WgPeer
 from smeg.replacing import replace
 from tests.edges.interfaces import set_rules
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from scenarios.real.hosts import Host, World
-from smeg.model.kernel_routing import PROTOCOL
+from smeg.model.host_setup.kernel_routing import PROTOCOL
 
 NARROW, WIDE = 1440, 1500
 """MTUs of a link. With the default MTU of the meshes, a tunnel's packets have up to 1,480 bytes over IPv4."""

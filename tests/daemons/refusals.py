@@ -10,7 +10,7 @@ from msgspec.structs import force_setattr
 from scenarios.simulated.simulation import Host
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError
-from smeg.model.interface import Backend, InterfaceSpec
+from smeg.model.tunnels.interface import Backend, InterfaceSpec
 
 
 def meshes(host: Host) -> tuple[list[str], list[str]]:

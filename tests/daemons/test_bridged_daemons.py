@@ -13,7 +13,7 @@ from scenarios.simulated.simulation import Host, World
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
+from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from tests.actors.failing import actor_of, fail
 from tests.daemons.saved_annexes import annexes
 from tests.daemons.simulated import HB

@@ -12,7 +12,7 @@ from types import SimpleNamespace
 import pytest
 
 from scenarios.real.hosts import Host
-from smeg.model.exits import CONTAINER_DNS, DNS_PORT
+from smeg.model.routes.exit_choice import CONTAINER_DNS, DNS_PORT
 from tests.daemons.fresh import fresh
 from tests.daemons.host_resolvers import DNSMASQ, sh
 from tests.helpers.left_out import need

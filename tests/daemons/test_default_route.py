@@ -19,7 +19,7 @@ import pytest
 
 from scenarios.real.hosts import Host, World
 from smeg.documents.keys import Secret, x25519_public
-from smeg.model.interface import DIRECT_MARK
+from smeg.model.tunnels.interface import DIRECT_MARK
 from tests.daemons.interface_on_host import GOSSIP_PORT
 from tests.daemons.internet_routes import FAR, SITE, WEB, interface_to, ip, pings
 from tests.helpers.nodes import make_world, wait_for

@@ -14,7 +14,7 @@ from typing import Any
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.model.exits import DNS_PORT
+from smeg.model.routes.exit_choice import DNS_PORT
 from tests.daemons.host_resolvers import DNSMASQ, sh
 from tests.daemons.lans import plug
 from tests.daemons.natted import Nat

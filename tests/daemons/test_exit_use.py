@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.model.exits import ANY_DNS_SERVER, DNS_PORT
+from smeg.model.routes.exit_choice import ANY_DNS_SERVER, DNS_PORT
 from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, set_resolvers, sh
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, start_mesh, wait_for

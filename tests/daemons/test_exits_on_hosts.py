@@ -11,8 +11,8 @@ from ipaddress import IPv6Address, IPv6Network
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.model.interface import DIRECT_MARK
-from smeg.model.load_sharing import rendezvous, shards
+from smeg.model.routes.load_balancing import rendezvous, shards
+from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT
 from tests.daemons.real_meshes import SETTLES, SOON
 from tests.daemons.two_uplinks import EXITS, MESH, NEAR, SHARD_BITS, SITES, TwoUplinks

@@ -5,10 +5,10 @@ from __future__ import annotations
 from ipaddress import IPv4Network
 
 from smeg.documents.addresses import node_id
-from smeg.model.ipv4 import mapped
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
-from smeg.model.shares import Share
+from smeg.model.addressing.ipv4 import mapped
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from tests.daemons.saved_annexes import annexes
 from tests.local.worlds import UntracedWorld

@@ -15,7 +15,7 @@ from ipaddress import IPv6Network
 
 from scenarios.real.hosts import Host, World
 from smeg.documents.addresses import overlay_prefix
-from smeg.model.load_sharing import shards
+from smeg.model.routes.load_balancing import shards
 from tests.daemons import ping_responder
 from tests.daemons.real_meshes import Meshes
 from tests.helpers.nodes import all_at_once

@@ -17,7 +17,7 @@ from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Kind, encode, seal
 from smeg.errors import LocalError, RemoteError
 from smeg.messages import Request
-from smeg.model.stored import StoredMesh
+from smeg.model.storage.stored_mesh import StoredMesh
 from tests.helpers.builders import QUICK, MadeMesh, record_of
 from tests.local.worlds import UntracedWorld
 

@@ -17,7 +17,7 @@ from ipaddress import IPv6Network
 
 from smeg.documents.keys import x25519_public
 from smeg.interface.plan import difference
-from smeg.model.interface import (
+from smeg.model.tunnels.interface import (
     InterfaceState,
     RemovePeer,
     SetInterface,

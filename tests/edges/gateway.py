@@ -12,7 +12,7 @@ from typing import Any
 
 from scenarios.real.hosts import Host, World
 from smeg.errors import Problem
-from smeg.model.openings import FOR_CONTAINERS, Opening
+from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS, Opening
 
 HOME, WORK, OFFICE = "smeg-home", "smeg-work", "office"
 NUMBERS = {HOME: 1, WORK: 2, OFFICE: 3}

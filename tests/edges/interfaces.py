@@ -21,9 +21,9 @@ from smeg.edges.wireguard.routes import PROTOCOL
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
 from smeg.host.plan import plan_host
-from smeg.model.host_plan import HostSettings
-from smeg.model.interface import Backend, InterfaceSpec, InterfaceState, WgPeer
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.host_setup.host_plan import HostSettings
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.tunnels.interface import Backend, InterfaceSpec, InterfaceState, WgPeer
 from smeg.replacing import replace
 
 NAME = "smeg-test"

@@ -21,11 +21,11 @@ from smeg.edges.system.other_process import OtherProcess
 from smeg.host.layout import WHOLE_HOST
 from smeg.host.outcome import Applied
 from smeg.host.packet_path import KEEPING_IN, TABLE
-from smeg.model.exits import ExitSwitch
-from smeg.model.forwarding import Mode
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.shared_here import SharedHere
-from smeg.model.shares import Share
+from smeg.model.host_setup.forwarding import Mode
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from tests.edges.crowded import crowded
 from tests.host.hosts import DEVICE, FAR_LAN, FAR_LAN_6, HOME, LAN, LAN_6, WORK, Case, random_case

@@ -7,7 +7,8 @@ from ipaddress import IPv6Interface, IPv6Network
 
 from smeg.edges.wireguard.routes import PROTOCOL
 from smeg.interface.plan import difference
-from smeg.model.interface import (
+from smeg.model.host_setup.kernel_routing import OVERLAY_TABLE
+from smeg.model.tunnels.interface import (
     DIRECT_MARK,
     AddAddress,
     AddRoute,
@@ -15,7 +16,6 @@ from smeg.model.interface import (
     RemoveRoute,
     Table,
 )
-from smeg.model.kernel_routing import OVERLAY_TABLE
 from smeg.replacing import replace
 from tests.edges.interfaces import (
     GOSSIP_PORT,

@@ -18,11 +18,11 @@ from smeg.errors import Problem
 from smeg.host.expected_routes import networks_that_matter
 from smeg.host.layout import Layout
 from smeg.host.misrouting import routing_problems
-from smeg.model.exits import ExitSwitch
-from smeg.model.ipv4 import mapped
-from smeg.model.kernel_routing import UNMARKED_TABLE
-from smeg.model.shared_here import SharedHere
-from smeg.model.shares import Share
+from smeg.model.addressing.ipv4 import mapped
+from smeg.model.host_setup.kernel_routing import UNMARKED_TABLE
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.edges.keeper_checks import NETWORKS, Keeper, sh

@@ -16,7 +16,7 @@ from smeg.documents.tokens import Contact
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError
 from smeg.messages import Loaded
-from smeg.model.stored import StoredMesh
+from smeg.model.storage.stored_mesh import StoredMesh
 
 ID, OTHER = "a2" * 16, "b3" * 16
 

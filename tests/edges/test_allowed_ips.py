@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from smeg.edges.wireguard.allowed_ips import AllowedIps
 from smeg.interface.interface_model import InterfaceModel
-from smeg.model.interface import InterfaceState, RemovePeer, SetPeer, WgPeer
+from smeg.model.tunnels.interface import InterfaceState, RemovePeer, SetPeer, WgPeer
 
 KEYS = [bytes([number]) * 32 for number in range(1, 4)]
 PREFIXES = [IPv6Network(f"fd00:{number}::/64") for number in range(1, 7)]

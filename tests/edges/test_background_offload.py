@@ -29,7 +29,7 @@ import os, select, socket
 from types import SimpleNamespace
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.port import WireGuardPort
-from smeg.model.interface import PeerStats
+from smeg.model.tunnels.interface import PeerStats
 from smeg.relaying.shared_port import SharedPort
 from smeg.relaying.table import OFFLOAD_PACKETS
 from smeg.schedule import Schedule

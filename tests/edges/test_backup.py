@@ -21,10 +21,10 @@ from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
 from smeg.local.authority import create_mesh
 from smeg.messages import Loaded
-from smeg.model.manifest import Manifest
-from smeg.model.shared_here import SharedHere
-from smeg.model.shares import Share
-from smeg.model.stored import Ended
+from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.shares import Share
+from smeg.model.storage.manifest import Manifest
+from smeg.model.storage.stored_mesh import Ended
 from smeg.replacing import replace
 from tests.helpers.builders import WALL, secret
 

@@ -28,7 +28,7 @@ from smeg.edges.gossip.lost_beats import PINGS_UNTIL_FALLBACK
 from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, NUMBER, name_of, seal, unseal
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
-from smeg.model.interface import DIRECT_MARK
+from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
 from tests.helpers.nodes import make_world

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from smeg.edges.disk.document_table import MAX_DAMAGED
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError
-from smeg.model.manifest import Manifest, ManifestEntry, Topic
+from smeg.model.storage.manifest import Manifest, ManifestEntry, Topic
 from smeg.replacing import replace
 from tests.edges.state_programs import MEMORY
 from tests.edges.stores import ID, OTHER, codes, digest, everything, keep, load, mesh, opened, refused, seed

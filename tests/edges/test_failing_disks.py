@@ -225,7 +225,7 @@ import os, sys
 from pathlib import Path
 from smeg.documents.keys import Secret
 from smeg.edges.disk.store import Store
-from smeg.model.stored import StoredMesh
+from smeg.model.storage.stored_mesh import StoredMesh
 first = Store(Path(sys.argv[1]), os.urandom)
 first.load()
 first.save_mesh(StoredMesh("a2" * 16, "home", bytes(32), "smeg0", 1, Secret(bytes(range(32))), (b"x",),

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.model.interface import DIRECT_MARK, EXIT_MARK
+from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from tests.daemons.host_resolvers import DNSMASQ, own_resolvers, set_resolvers, sh
 from tests.helpers.left_out import need
 from tests.helpers.nodes import wait_for

@@ -18,7 +18,7 @@ from smeg.edges.firewalls.opening import Firewalls
 from smeg.edges.system import root_helper
 from smeg.edges.system import root_requests as r
 from smeg.errors import LocalError
-from smeg.model.openings import Opening
+from smeg.model.host_setup.firewall_openings import Opening
 from smeg.replacing import replace
 from tests.helpers.nodes import wait_for
 

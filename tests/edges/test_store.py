@@ -15,7 +15,7 @@ from smeg.documents.keys import Secret, wireguard_text
 from smeg.documents.tokens import Contact
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
-from smeg.model.stored import Ended, StoredMesh
+from smeg.model.storage.stored_mesh import Ended, StoredMesh
 from smeg.replacing import replace
 from tests.edges.stores import ID, OTHER, digest, everything, keep, load, mesh, opened, refused, seed
 

@@ -8,7 +8,7 @@ import pytest
 
 from smeg.edges.gossip.datagrams import TunnelSockets
 from smeg.messages import TcpTunnels
-from smeg.model.path_state import LOCALHOST
+from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.relaying.table import DATA, INITIATION
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack

@@ -15,7 +15,7 @@ from smeg.edges.disk.store import Store
 from smeg.edges.disk.volumes import state_folder
 from smeg.errors import LocalError
 from smeg.messages import Loaded
-from smeg.model.stored import StoredMesh
+from smeg.model.storage.stored_mesh import StoredMesh
 
 MESH = StoredMesh("a" * 32, "home", node_key(Secret(bytes(32))), "smeg-home", 51820, Secret(bytes(range(32))), ())
 

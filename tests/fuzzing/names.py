@@ -7,7 +7,7 @@ from itertools import count
 import dns.message
 import dns.rrset
 
-from smeg.model.settings.given_names import GivenName
+from smeg.model.settings.dns_records import GivenName
 from smeg.names.choice import ThisHost, choose_answerer
 from smeg.names.dns_messages import Responder
 from smeg.names.exit_queries import final_answer, other_meshes, query_for_exit, read_query

@@ -41,7 +41,7 @@ from smeg.gossip_versions import Since
 from smeg.membership.admission import Admission
 from smeg.membership.ledger import Ledger
 from smeg.membership.ledger_changes import LedgerChanges
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 WALL = 1_800_000_000

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings.merged_state import NO_CLOCK
 from smeg.model.settings.settings_in_force import SettingsInForce
-from smeg.model.settings.standing import NO_CLOCK
 from tests.helpers.builders import WALL
 
 

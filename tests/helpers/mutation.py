@@ -136,7 +136,7 @@ def prepare() -> None:
         "hypothesis.strategies",
         "smeg.documents.tokens",
         "smeg.documents.verifier",
-        "smeg.model.members",
+        "smeg.model.membership.members",
     ):
         importlib.import_module(name)
 

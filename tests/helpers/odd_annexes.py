@@ -33,13 +33,17 @@ from smeg.documents.signing import parse
 from smeg.errors import LocalError
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.local.admin import renewing
-from smeg.model import enforced_rules, exit_chains, ipv4, new_keys, restored, seniority, shares, withheld_offers
-from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
+from smeg.model import restored
+from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices import details as device_details
 from smeg.model.devices import evictions as device_evictions
 from smeg.model.devices import sightings as device_sightings
 from smeg.model.devices import static_clients
 from smeg.model.devices.files import FileFacts
+from smeg.model.membership import key_rotation
+from smeg.model.routes import exit_chains, shares, withheld_offers
+from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
+from smeg.model.settings import enforced_rules
 from smeg.names.zone import Zone
 from smeg.replacing import replace
 from smeg.requests import encode_reply
@@ -176,7 +180,7 @@ class MeshWithLiar(World):
             enforced_rules.LABEL: orjson.dumps({"version": 0, "problem": "nft is not installed"}),
             exit_chains.LABEL: exit_chains.body(exit_chains.ExitChain((node_id(self.victim.key),), True)),
             ipv4.LABEL: ipv4.body(7),
-            new_keys.LABEL: new_keys.KeyRequest(x25519_public(new_key), proof, 51820, 60).body(),
+            key_rotation.LABEL: key_rotation.KeyRequest(x25519_public(new_key), proof, 51820, 60).body(),
             renewing.LABEL: pack(PayloadKind.DOCUMENTS, [self._admin.raw]),
             restored.LABEL: restored.body(WALL_START),
             seniority.LABEL: seniority.body({seniority.number_claim(7): 60}),

@@ -9,13 +9,13 @@ from random import Random
 from smeg.host.forwarding import forwarding_of
 from smeg.host.layout import WHOLE_HOST, Layout
 from smeg.host.plan import plan_host
-from smeg.model.exits import ExitSwitch
-from smeg.model.forwarding import Mode
-from smeg.model.host_plan import HostFacts, HostLink, HostPlan, HostSettings, MeshOnHost
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import RoutePolicy
-from smeg.model.shared_here import SharedHere
-from smeg.model.shares import Share
+from smeg.model.host_setup.forwarding import Mode
+from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings, MeshOnHost
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from tests.helpers.variations import long_cases
 

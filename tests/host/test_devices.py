@@ -6,9 +6,9 @@ import pytest
 
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import WHOLE_HOST
-from smeg.model.exits import ExitSwitch
-from smeg.model.forwarding import Mode
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.host_setup.forwarding import Mode
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.load_balancing import DEFAULT
 from smeg.replacing import replace
 from tests.host.hosts import DEVICE, HOME, WORK, Case, sysctls
 from tests.host.outcomes import NO_NFT, judged, outcome

@@ -1,7 +1,7 @@
 """smegmesh overtakes the rule of another VPN, but does not race it."""
 
 from smeg.host.diversions import Overtaking
-from smeg.model.kernel_routing import Diversion
+from smeg.model.host_setup.kernel_routing import Diversion
 
 
 def vpn(priority):

@@ -10,13 +10,14 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.host.meshes import HostMeshes
-from smeg.model import ipv4, withheld_offers
+from smeg.model.addressing import ipv4
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.static_clients import NEVER, StaticClient
-from smeg.model.exits import ExitSwitch
-from smeg.model.host_plan import Filter, HostSettings
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.host_setup.host_plan import Filter, HostSettings
+from smeg.model.routes import withheld_offers
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from tests.helpers.odd_annexes import MeshWithLiar
 
 HOME = "a" * 32

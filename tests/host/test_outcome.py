@@ -8,11 +8,11 @@ from random import Random
 import pytest
 
 from smeg.errors import Problem
-from smeg.model.exits import ExitSwitch
-from smeg.model.ipv4 import mapped
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.shared_here import SharedHere
-from smeg.model.shares import Share
+from smeg.model.addressing.ipv4 import mapped
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, SEED_RANGES, UPLINK, Case, random_case
 from tests.host.outcomes import NO_NFT, judged, outcome

@@ -11,12 +11,12 @@ from smeg.host.forwarding import forwarding_of
 from smeg.host.ipv6_rules import ipv6_rules
 from smeg.host.layout import WHOLE_HOST
 from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN
-from smeg.model.exits import ExitSwitch
-from smeg.model.forwarding import Mode
-from smeg.model.host_plan import HostFacts, HostLink, HostPlan
-from smeg.model.kernel_routing import MAIN_TABLE, METRIC
-from smeg.model.shared_here import SharedHere
-from smeg.model.shares import Share
+from smeg.model.host_setup.forwarding import Mode
+from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan
+from smeg.model.host_setup.kernel_routing import MAIN_TABLE, METRIC
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from tests.host.hosts import (
     ADVERTISED,

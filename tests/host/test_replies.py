@@ -8,11 +8,11 @@ from smeg import messages as m
 from smeg.host.meshes import HostMeshes
 from smeg.host.outcome import Applied, Outcome
 from smeg.host.replies import OFFER_TIMEOUT, ROUTE_TIMEOUT, Replies
-from smeg.model.exits import ExitSwitch
-from smeg.model.host_plan import HostSettings
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
-from smeg.model.shared_here import SharedHere
-from smeg.model.shares import Share
+from smeg.model.host_setup.host_plan import HostSettings
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.host.hosts import HOME, LAN, Case

@@ -9,9 +9,9 @@ import pytest
 
 from smeg.host.nft_text import contents
 from smeg.host.packet_path import TABLE
-from smeg.model.exits import ExitSwitch
-from smeg.model.shared_here import SharedHere
-from smeg.model.shares import Share
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from tests.host.hosts import FAR_LAN, HOME, LAN, UPLINK, Case
 

@@ -15,11 +15,11 @@ from smeg.documents.records import Member, Route
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.model import ipv4
+from smeg.model.addressing import ipv4
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.interface import Backend, InterfaceSpec, RemovePeer, SetPeer, WgPeer
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.model.tracked_map import TrackedMap
+from smeg.model.tunnels.interface import Backend, InterfaceSpec, RemovePeer, SetPeer, WgPeer
 from smeg.paths.evidence.endpoint_search import Search
 from smeg.paths.view import View
 from smeg.replacing import replace

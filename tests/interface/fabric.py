@@ -8,8 +8,8 @@ from ipaddress import IPv6Address
 
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
-from smeg.model.interface import InterfaceState
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import InterfaceState
 
 FAR = 20
 """Hops after which a packet counts as looping."""

@@ -15,10 +15,10 @@ from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import OwnRecord, Route
 from smeg.interface.desired_state import desired_state, joined
 from smeg.local.record import OwnRecordWriter
-from smeg.model.interface import InterfaceState
-from smeg.model.load_sharing import WHOLE, prefixes
-from smeg.model.members import Members
-from smeg.model.rings import Rings
+from smeg.model.membership.members import Members
+from smeg.model.membership.rings import Rings
+from smeg.model.routes.load_balancing import WHOLE, prefixes
+from smeg.model.tunnels.interface import InterfaceState
 from smeg.paths.older.hops import older_hops
 from smeg.paths.relays import relays_of
 from smeg.paths.view import View

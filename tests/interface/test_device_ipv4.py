@@ -7,7 +7,7 @@ from ipaddress import IPv4Network
 from smeg.documents.addresses import host_prefix, overlay_address
 from smeg.documents.records import Route
 from smeg.interface.desired_state import desired_state
-from smeg.model import ipv4
+from smeg.model.addressing import ipv4
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.static_clients import NEVER, StaticClient
 from smeg.paths.view import View

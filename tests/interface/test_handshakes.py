@@ -9,8 +9,8 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.interface.drift import answered_through_relay, former_keys_at_relays
 from smeg.interface.handshakes import unknown_to_relays
-from smeg.model.interface import PeerStats, WgPeer
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import PeerStats, WgPeer
 from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.paths.sample_members import MESH, NOBODY, clients, everybody, peers

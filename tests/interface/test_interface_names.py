@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.interface.interface_names import interface_name
-from smeg.model.interface import MAX_INTERFACE_NAME
+from smeg.model.tunnels.interface import MAX_INTERFACE_NAME
 from tests.helpers.builders import QUICK
 
 NAMES = st.from_regex(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?", fullmatch=True)

@@ -9,8 +9,8 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.model.interface import PeerStats
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.evidence.endpoint_search import Search
 from smeg.paths.view import View
 from tests.helpers.builders import WALL, MadeMesh, NodeLedger, grant

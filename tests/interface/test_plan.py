@@ -15,7 +15,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.errors import LocalError
 from smeg.interface.interface_model import InterfaceModel
 from smeg.interface.plan import batches, difference, plan
-from smeg.model.interface import (
+from smeg.model.tunnels.interface import (
     DIRECT_MARK,
     AddAddress,
     AddRoute,

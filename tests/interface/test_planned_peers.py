@@ -7,8 +7,8 @@ import pytest
 from smeg.documents.certificates import Role
 from smeg.interface.desired_state import desired_state
 from smeg.interface.plan import difference
-from smeg.model.interface import InterfaceState
 from smeg.model.tracked_map import changed_keys
+from smeg.model.tunnels.interface import InterfaceState
 from smeg.replacing import replace
 from tests.helpers.variations import long_cases
 from tests.interface.changing_mesh import ChangingMesh

@@ -13,10 +13,10 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.interface.desired_state import desired_state
 from smeg.interface.route_sizes import device_routes, ipv4_sizes, route_sizes
-from smeg.model import ipv4
+from smeg.model.addressing import ipv4
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.static_clients import NEVER, StaticClient
-from smeg.model.interface import Table
+from smeg.model.tunnels.interface import Table
 from smeg.paths.evidence.traffic import members_at, next_hops_to
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK

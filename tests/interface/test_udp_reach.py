@@ -7,7 +7,7 @@ import pytest
 from smeg.documents.endpoints import Endpoint
 from smeg.interface.reports import udp_reach
 from smeg.messages import UdpReach
-from smeg.model.interface import PeerStats, WgPeer
+from smeg.model.tunnels.interface import PeerStats, WgPeer
 
 FAR, NEAR, BY_TCP = (Endpoint(host, 51820) for host in ("203.0.113.7", "192.168.1.7", "127.0.0.1"))
 KEY = bytes(32)

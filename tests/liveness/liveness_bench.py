@@ -23,7 +23,7 @@ from smeg.documents.records import Member
 from smeg.liveness.core import UPDATE_EVERY, Heartbeat
 from smeg.liveness.detection import Detection
 from smeg.liveness.refresh import Refresh
-from smeg.model.members import Members, Ranks
+from smeg.model.membership.members import Members, Ranks
 from smeg.wire import PayloadKind, pack
 from tests.helpers.builders import MadeMesh, NodeLedger, grant
 

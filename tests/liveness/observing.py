@@ -10,7 +10,7 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import Beat
 from smeg.liveness.detection import Detection
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.model.rings import RINGS
+from smeg.model.membership.rings import RINGS
 from smeg.model.timeouts import NEWCOMER_GRACE
 from smeg.wire import PayloadKind, pack, unpack
 from tests.liveness.liveness_bench import OneCore, members, received

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.refresh import GRACE, read
-from smeg.model.members import Members, Ranks
+from smeg.model.membership.members import Members, Ranks
 from smeg.wire import unpack
 from tests.liveness.liveness_bench import (
     CLIENT,

@@ -13,7 +13,7 @@ from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import Detection
 from smeg.liveness.failure_detector import RESEND_EVERY, SUSPICION_LIFETIME
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.model.timeouts import NEWCOMER_GRACE
 from smeg.replacing import replace
 from smeg.wire import PayloadKind, pack

@@ -19,7 +19,7 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import FIRST_EPOCH, GRACE, MAX_JUMP, SILENT_EPOCHS
 from smeg.liveness.watched_member import STAGGER
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import (
     CLIENT,

@@ -11,7 +11,7 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import GRACE, SILENT_EPOCHS
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import (
     EVERYBODY,

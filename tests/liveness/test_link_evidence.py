@@ -16,7 +16,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.liveness.watched_links import QUICK_RETRIES, QUICK_RETRY, RETRY, Outcome, Redial, WatchedLinks
 from smeg.membership.switchboard import Switchboard
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, REFUSED, SILENT, members

@@ -23,7 +23,7 @@ from smeg.liveness.member_states import (
     read_update,
 )
 from smeg.liveness.refresh import KEPT_EPOCHS
-from smeg.model.rings import Rings
+from smeg.model.membership.rings import Rings
 from smeg.model.timeouts import REPAIR_AFTER
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.builders import QUICK

@@ -14,8 +14,8 @@ from smeg.gossip_versions import VERSION, Since
 from smeg.liveness.beat import METERED_EVERY
 from smeg.liveness.core import Detection
 from smeg.liveness.probes import METERED_TIMEOUT
-from smeg.model.members import Members
-from smeg.model.role_reasons import METERED
+from smeg.model.membership.members import Members
+from smeg.model.membership.role_reasons import METERED
 from smeg.replacing import replace
 from tests.liveness.liveness_bench import Bench, members, sent
 

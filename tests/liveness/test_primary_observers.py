@@ -10,8 +10,8 @@ import pytest
 from smeg.liveness.beat import BEAT_EVERY
 from smeg.liveness.beat_schedule import TO_ALL_EVERY, TO_ALL_FOR
 from smeg.liveness.watched_member import FIRST_PING_AHEAD, MISSED_AFTER, PRIMARY_OBSERVERS, STAGGER, WatchedMember
-from smeg.model.members import Members
-from smeg.model.rings import RINGS
+from smeg.model.membership.members import Members
+from smeg.model.membership.rings import RINGS
 from smeg.replacing import replace
 from smeg.wire import PayloadKind
 from tests.helpers.variations import long_cases

@@ -14,7 +14,7 @@ from smeg.liveness.detection import Detection
 from smeg.liveness.epochs import Epochs
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import EPOCHS_AT_ONCE, GRACE, SILENT_EPOCHS, Refresh, read
-from smeg.model.members import Ranks
+from smeg.model.membership.members import Ranks
 from smeg.model.timeouts import LATE_STEPS, MAX_SINGLE_STALL
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.builders import QUICK

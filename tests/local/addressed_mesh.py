@@ -16,9 +16,9 @@ from smeg.core import Message
 from smeg.documents.annexes import seal_annex
 from smeg.documents.keys import NodeKey, new_secret, node_key
 from smeg.membership.ledger import Ledger
-from smeg.model import ipv4
-from smeg.model.arrival import Arrival
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.addressing import ipv4
+from smeg.model.membership.initial_sync import Arrival
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.replacing import replace
 
 

@@ -9,7 +9,7 @@ from smeg.commands.meshes import TEST_PORTS
 from smeg.commands.profile import PUT_ALIAS
 from smeg.local.behaviours import Behaviours
 from smeg.local.requests import function_for
-from smeg.model.record_settings import MeshSettings, RoleSetting
+from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from tests.helpers.builders import MadeMesh
 from tests.local.worlds import context_of
 

@@ -11,8 +11,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.tokens import Contact
 from smeg.local.contacts import INTRODUCTION_INTERVAL, MIN_REFRESH_INTERVAL, REFRESH_DELAY, Introduction, StoredContacts
-from smeg.model.members import Members
-from smeg.model.stored import StoredMesh
+from smeg.model.membership.members import Members
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.helpers.builders import MadeMesh, NodeLedger

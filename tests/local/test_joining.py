@@ -20,9 +20,9 @@ from smeg.errors import Problem
 from smeg.local.core import Mesh
 from smeg.local.joining import LONGEST_JOIN, SERIAL_STEPS, Joining, JoinKeys
 from smeg.local.settings import Keys, Origin
-from smeg.model.record_settings import MeshSettings, RoleSetting
-from smeg.model.round_trip import RoundTrip
-from smeg.model.stored import StoredMesh
+from smeg.model.membership.record_settings import MeshSettings, RoleSetting
+from smeg.model.storage.stored_mesh import StoredMesh
+from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack

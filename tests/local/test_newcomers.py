@@ -7,7 +7,7 @@ import pytest
 from smeg import messages as m
 from smeg.membership import answer_limits
 from smeg.membership.first_state import INTERRUPTED_AFTER, OVERDUE_AFTER
-from smeg.model.arrival import Arrival
+from smeg.model.membership.initial_sync import Arrival
 from tests.local.addressed_mesh import AddressedMesh
 from tests.local.worlds import codes, only_via
 

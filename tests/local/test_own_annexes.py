@@ -18,8 +18,8 @@ from smeg.local import annexes as own_annexes
 from smeg.local.annexes import AFTER_CONFLICT, MAX_WITH_BODY, MAX_WITHDRAWN, MIN_INTERVAL, AnnexWriter, OwnAnnexes
 from smeg.local.record import OwnRecordWriter
 from smeg.membership.replica import Replica
-from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
+from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
 from smeg.replacing import replace
 from smeg.routing.received_advertisements import AFTER_START
 from tests.helpers.builders import QUICK, MadeMesh, NodeLedger, record_of

@@ -12,8 +12,8 @@ from smeg.local.progress import State
 from smeg.local.requests import Requests
 from smeg.local.saving import RETRY_AFTER, Change, Saving
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.record_settings import MeshSettings, RoleSetting
-from smeg.model.stored import StoredMesh
+from smeg.model.membership.record_settings import MeshSettings, RoleSetting
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.helpers.builders import MadeMesh

@@ -14,7 +14,7 @@ from smeg.documents.tokens import Contact, read_token, write_token
 from smeg.errors import LocalError, Problem
 from smeg.local.context import MeshContext
 from smeg.local.settings import Keys
-from smeg.model.stored import StoredMesh
+from smeg.model.storage.stored_mesh import StoredMesh
 from tests.helpers.builders import VERIFIER, WALL, MadeMesh, Node
 
 DAY = 24 * 3600

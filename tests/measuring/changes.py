@@ -27,9 +27,10 @@ from smeg.documents.keys import NodeKey, Secret, new_secret, node_key, x25519_pu
 from smeg.documents.signed_settings import seal_setting
 from smeg.documents.signing import parse
 from smeg.edges.disk.store import Store
-from smeg.model import enforced_rules, ipv4
-from smeg.model.rings import Rings
-from smeg.model.stored import StoredMesh
+from smeg.model.addressing import ipv4
+from smeg.model.membership.rings import Rings
+from smeg.model.settings import enforced_rules
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from smeg.rules.entities import ID_LENGTH
 from smeg.rules.signed_rules import SignedRules, pack

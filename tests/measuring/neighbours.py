@@ -37,8 +37,8 @@ from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import read
 from smeg.liveness.watched_member import PRIMARY_OBSERVERS
 from smeg.messages import Channel
-from smeg.model.members import Ranks
-from smeg.model.rings import Rings
+from smeg.model.membership.members import Ranks
+from smeg.model.membership.rings import Rings
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack

@@ -19,7 +19,7 @@ from smeg.documents.keys import NodeKey
 from smeg.edges.firewalls.nftables import replacement
 from smeg.host.nft_text import changed_elements, contents
 from smeg.host.rules_filter import open_filter, rules_filter
-from smeg.model.host_plan import Filter
+from smeg.model.host_setup.host_plan import Filter
 from smeg.rules.access import targets
 from smeg.rules.entities import INTERNET_ENTITY, Entity, Kind
 from smeg.rules.signed_rules import SignedRules

@@ -8,7 +8,7 @@ from random import Random
 from statistics import median
 
 from smeg.documents.keys import KEY_BYTES, NodeKey
-from smeg.model.rings import CLIENT_PEERS, Rings
+from smeg.model.membership.rings import CLIENT_PEERS, Rings
 
 PEERS = (2, 3, 5, 10, 20, 50)
 MESHES = 40

@@ -13,7 +13,7 @@ from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import BLANK
 from smeg.model.devices.static_clients import LABEL, StaticClient, body
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.names.zone import Target, Zone
 from smeg.names.zone_meshes import reverse_name
 from tests.helpers.builders import QUICK, WALL

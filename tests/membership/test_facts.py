@@ -13,7 +13,7 @@ from smeg.documents.signed_settings import seal_setting
 from smeg.membership.announcements import CLOCK_CHECK_SECONDS
 from smeg.membership.core import Membership
 from smeg.membership.ledger import Ledger
-from smeg.model import ipv4
+from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions, static_clients
 from smeg.model.devices.static_clients import NEVER, StaticClient
 from smeg.model.mesh_facts import MeshFacts

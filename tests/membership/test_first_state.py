@@ -13,7 +13,7 @@ from smeg.errors import RemoteError
 from smeg.membership.core import Membership
 from smeg.membership.first_state import INTERRUPTED_AFTER, OVERDUE_AFTER, FirstState, read_numbers, read_part
 from smeg.membership.ledger import Ledger
-from smeg.model.arrival import Arrival
+from smeg.model.membership.initial_sync import Arrival
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack, unpack
 from tests.helpers.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger
 

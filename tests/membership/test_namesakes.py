@@ -9,7 +9,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.membership.name_conflicts import NameConflictCheck, name_keepers
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.names.index import MeshNames
 from smeg.schedule import Schedule
 from tests.helpers.builders import QUICK, MadeMesh, NodeLedger

@@ -17,7 +17,7 @@ from smeg.documents.keys import x25519_public
 from smeg.errors import RemoteError
 from smeg.membership.switchboard import FROM_THE_DIALLED, Switchboard
 from smeg.messages import Channel
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, MadeMesh, Node, grant
 from tests.membership.replicas import ledger_with

@@ -12,7 +12,7 @@ from smeg.documents.addresses import mesh_id, overlay_prefix
 from smeg.documents.certificates import EVERYWHERE, Grant, Role
 from smeg.documents.keys import NodeKey, Secret, node_key
 from smeg.errors import RemoteError
-from smeg.model.advertised_routes import (
+from smeg.model.routes.advertised_routes import (
     HOP_BYTES,
     MAX_ROUTE_BYTES,
     AdvertisedRoute,
@@ -25,7 +25,7 @@ from smeg.model.advertised_routes import (
     sign_route,
     unpack_routes,
 )
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.routes.load_balancing import DEFAULT
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, secret
 

@@ -19,7 +19,7 @@ from smeg.membership.device_names import find_device
 from smeg.model.devices.evictions import LABEL, MAX_EVICTED, NOBODY, evicted, evictions, read_evictions
 from smeg.model.devices.static_clients import LABEL as STATIC
 from smeg.model.devices.static_clients import StaticClient, body
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.replacing import replace
 from tests.daemons.simulated import world
 from tests.helpers.builders import DAY, QUICK, WALL, MadeMesh, secret

@@ -11,10 +11,10 @@ import pytest
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
+from smeg.model.addressing.ipv4 import derived_network, last_quarter, static_client_address
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import choose_address, device_addresses, numbers_of, why_without_ipv4
 from smeg.model.devices.static_clients import MAX_STATIC, NEVER, StaticClient
-from smeg.model.ipv4 import derived_network, last_quarter, static_client_address
 from smeg.replacing import replace
 
 MESH = "b" * 32

@@ -18,7 +18,7 @@ from actors.daemon import read_config
 from smeg.edges.system.command_sequence import MAX_OUTPUT
 from smeg.edges.system.hook_run import HookRun, check_trusted
 from smeg.errors import LocalError
-from smeg.model.hooks import Command, Hook, HookPolicy, Hooks, command
+from smeg.model.host_setup.hooks import Command, Hook, HookPolicy, Hooks, command
 from tests.helpers.builders import QUICK
 from tests.helpers.loopback import Daemon, daemon_factory, form_mesh
 from tests.helpers.nodes import wait_for
@@ -117,7 +117,7 @@ def test_a_command_that_times_out_is_killed_with_its_children(tmp_path: Path) ->
 OWNER = """
 import sys, time
 from smeg.edges.system.hook_run import HookRun
-from smeg.model.hooks import Hook, command
+from smeg.model.host_setup.hooks import Hook, command
 
 run = HookRun(Hook.POST_UP, [command(sys.argv[1])], {}, 60.0, time.monotonic())
 while not run.poll(time.monotonic()):

@@ -12,9 +12,9 @@ from smeg.documents.annexes import read_annex, seal_annex
 from smeg.documents.keys import Secret, node_key
 from smeg.documents.signed_settings import seal_setting
 from smeg.errors import LocalError
-from smeg.model import ipv4
-from smeg.model.members import Members
-from smeg.model.shared_here import read_network
+from smeg.model.addressing import ipv4
+from smeg.model.membership.members import Members
+from smeg.model.routes.local_shares import read_network
 from tests.helpers.builders import QUICK, WALL, MadeMesh, remove_of
 from tests.helpers.mesh_facts import facts_of
 

@@ -8,9 +8,9 @@ import pytest
 
 from smeg.documents.annexes import Annex
 from smeg.gossip_versions import Since
-from smeg.model import ipv4, seniority
-from smeg.model.annex_table import AnnexTable, authors, labelled
-from smeg.model.ipv4_numbers import Ipv4Numbers
+from smeg.model.addressing import ipv4, seniority
+from smeg.model.addressing.ipv4_numbers import Ipv4Numbers
+from smeg.model.membership.annex_table import AnnexTable, authors, labelled
 from smeg.replacing import replace
 from tests.actors.device_bench import members
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.model.members import Members, Ranks
+from smeg.model.membership.members import Members, Ranks
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, MadeMesh, NodeLedger, grant
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from smeg.model.record_settings import lan_addresses
+from smeg.model.membership.record_settings import lan_addresses
 
 LAN = "192.168.1.10"
 

@@ -12,8 +12,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
-from smeg.model import rings as rings_module
-from smeg.model.rings import CLIENT_PEERS, FLOOD_RINGS, NOBODY, RINGS, Rings, ring_positions
+from smeg.model.membership import rings as rings_module
+from smeg.model.membership.rings import CLIENT_PEERS, FLOOD_RINGS, NOBODY, RINGS, Rings, ring_positions
 from tests.helpers.builders import QUICK
 from tests.liveness.liveness_bench import Bench, members
 

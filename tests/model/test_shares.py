@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
-from smeg.model.shares import FIRST_RANGE, Share, body, holders, range_of, read_body, routes, with_ranges
+from smeg.model.routes.shares import FIRST_RANGE, Share, body, holders, range_of, read_body, routes, with_ranges
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK
 

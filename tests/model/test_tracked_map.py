@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
-from smeg.model.rings import sorted_differences
+from smeg.model.membership.rings import sorted_differences
 from smeg.model.tracked_map import KEPT_STEPS, TrackedMap, changed_keys
 
 CHANGES = st.dictionaries(st.integers(0, 9), st.none() | st.integers(0, 2), max_size=3)

@@ -11,7 +11,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import BLANK, NodeProfile
 from smeg.documents.records import Member, OwnRecord
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import Name
 from tests.helpers.builders import MadeMesh, NodeLedger

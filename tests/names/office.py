@@ -11,11 +11,11 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.lineage import Lineage
 from smeg.documents.records import OwnRecord
 from smeg.documents.signed_settings import seal_setting
-from smeg.model import shares
-from smeg.model.ipv4 import derived_network
-from smeg.model.members import Members
+from smeg.model.addressing.ipv4 import derived_network
+from smeg.model.membership.members import Members
+from smeg.model.routes import shares
 from smeg.model.settings import forwardings
-from smeg.model.settings.given_names import GivenName, Machine
+from smeg.model.settings.dns_records import GivenName, Machine
 from smeg.model.settings.name_merging import SETTING, Decision, pack
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import APEX

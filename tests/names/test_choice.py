@@ -8,7 +8,7 @@ import dns.rcode
 import pytest
 
 from smeg import messages as m
-from smeg.model.settings.given_names import GivenName
+from smeg.model.settings.dns_records import GivenName
 from smeg.names.choice import Asker, Container, Device, ExitUser, OtherMember, Reply, ThisHost, choose_answerer
 from smeg.names.container_names import ContainerZone
 from smeg.names.device_names import NamesForDevices

@@ -8,7 +8,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.addresses import overlay_address
-from smeg.model import ipv4
+from smeg.model.addressing import ipv4
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import numbers_of
 from smeg.model.devices.static_clients import NEVER, StaticClient, bodies

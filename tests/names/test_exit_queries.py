@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.documents.addresses import overlay_prefix
-from smeg.model.ipv4 import derived_network
+from smeg.model.addressing.ipv4 import derived_network
 from smeg.names.exit_queries import (
     NO_RESOLVER,
     OtherMeshes,

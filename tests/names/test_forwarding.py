@@ -8,7 +8,7 @@ import dns.rcode
 import dns.rrset
 import pytest
 
-from smeg.model.settings.given_names import DnsServer, Forwarding, GivenName
+from smeg.model.settings.dns_records import DnsServer, Forwarding, GivenName
 from smeg.names.choice import ThisHost, choose_answerer
 from smeg.names.forwarding import ToUpstream
 from tests.names.office import GATE, MOVED, NAS, WEB, zone_with

@@ -6,7 +6,7 @@ import dns.message
 import pytest
 
 from smeg import messages as m
-from smeg.model.settings.given_names import DnsServer, Forwarding, GivenName
+from smeg.model.settings.dns_records import DnsServer, Forwarding, GivenName
 from smeg.names.choice import ThisHost, choose_answerer
 from smeg.names.office_silence import WATCH_SECONDS, OfficeSilence
 from smeg.schedule import Schedule

@@ -14,7 +14,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.profile import BLANK, NodeProfile, Service
 from smeg.documents.records import Member
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.names.index import MAX_MEMBERS, MeshNames
 from smeg.names.zone import ServiceLocation, Target, Texts, Zone
 from smeg.names.zone_meshes import Name, reverse_name

@@ -1,7 +1,7 @@
 """Makes the agreements and the states of paths for tests."""
 
 from smeg import messages as m
-from smeg.model.path_state import AgreedPath, Agreement, PathState
+from smeg.model.tunnels.path_state import AgreedPath, Agreement, PathState
 
 
 def agreed(mesh, hops=(), dialled=(), by_tcp=()):

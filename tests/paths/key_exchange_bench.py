@@ -10,7 +10,7 @@ from random import Random
 from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Secret
-from smeg.model.interface import PeerStats
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.agreements.core import Paths
 from smeg.paths.agreements.ml_kem import INSTALLED
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger, grant

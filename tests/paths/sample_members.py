@@ -11,7 +11,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, OwnRecord
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.paths.view import View
 from smeg.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeLedger, grant, older

@@ -14,7 +14,7 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.model.interface import PeerStats
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.agreements.detours import HIGHER_KEY_DELAY
 from smeg.paths.agreements.path_messages import Kind, PathMessage, forward, read, write
 from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, ledger_of

@@ -8,9 +8,9 @@ from hypothesis import strategies as st
 
 from smeg.errors import RemoteError
 from smeg.gossip_versions import Since
-from smeg.model.interface import PeerStats
-from smeg.model.path_state import Cause, Diagnosis
-from smeg.model.record_settings import MeshSettings
+from smeg.model.membership.record_settings import MeshSettings
+from smeg.model.tunnels.interface import PeerStats
+from smeg.model.tunnels.path_state import Cause, Diagnosis
 from smeg.paths.agreements.numbers import RequestNumbers
 from smeg.paths.diagnosis import steps
 from smeg.paths.diagnosis.answering import FORGET_INTERVAL, Answering

@@ -10,7 +10,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.model.interface import PeerStats
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.agreements.direct_paths import IDLE_TIMEOUT
 from tests.helpers.builders import NodeLedger, grant
 from tests.paths import cores

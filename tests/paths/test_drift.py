@@ -6,7 +6,7 @@ from actors.runtimes.address import ActorKind
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.interface.monitor import FAST_POLL
-from smeg.model.path_state import LOCALHOST, is_by_tcp
+from smeg.model.tunnels.path_state import LOCALHOST, is_by_tcp
 from smeg.relaying.table import MOVE_GRACE
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk

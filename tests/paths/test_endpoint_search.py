@@ -11,9 +11,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
-from smeg.model.interface import PeerStats
-from smeg.model.round_trip import UNKNOWN, RoundTrip
 from smeg.model.timeouts import Slack
+from smeg.model.tunnels.interface import PeerStats
+from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
 from smeg.paths.evidence.endpoint_search import (
     ATTEMPT_TIMEOUT,
     FIRST_TIMEOUT,

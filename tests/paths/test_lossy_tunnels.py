@@ -8,9 +8,9 @@ from random import Random
 import pytest
 
 from smeg.documents.endpoints import Endpoint
-from smeg.model.interface import PeerStats
-from smeg.model.round_trip import UNKNOWN, RoundTrip
 from smeg.model.timeouts import Slack
+from smeg.model.tunnels.interface import PeerStats
+from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
 from smeg.paths.evidence.endpoint_search import EndpointSearches
 
 OWN, PEER = b"a" * 32, b"b" * 32

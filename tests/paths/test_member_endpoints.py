@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import Member, OwnRecord
-from smeg.model.interface import InterfaceState, PeerStats, WgPeer
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import InterfaceState, PeerStats, WgPeer
 from smeg.paths.member_endpoints import MAX_REMEMBERED, MemberEndpoints
 from smeg.paths.view import View
 from smeg.replacing import replace

@@ -11,7 +11,7 @@ from collections.abc import Iterable
 import pytest
 
 from smeg.gossip_versions import Since
-from smeg.model.record_settings import MeshSettings
+from smeg.model.membership.record_settings import MeshSettings
 from smeg.replacing import replace
 from tests.paths.random_networks import RandomNetwork
 

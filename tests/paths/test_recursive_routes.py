@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.model.interface import Table
+from smeg.model.tunnels.interface import Table
 from smeg.paths.recursive_routes import ipv6_numbers, outside, table_for
 
 prefixes = st.builds(

@@ -15,9 +15,9 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import MAX_VIA, Member, Route
 from smeg.interface.desired_state import desired_state
-from smeg.model.interface import InterfaceState
-from smeg.model.members import Members
-from smeg.model.rings import Rings
+from smeg.model.membership.members import Members
+from smeg.model.membership.rings import Rings
+from smeg.model.tunnels.interface import InterfaceState
 from smeg.paths.relays import RELAY_TIMEOUT, RETURN_AFTER, RelayChoice, Relays, relays_of
 from smeg.paths.view import View
 from smeg.replacing import replace

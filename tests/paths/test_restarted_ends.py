@@ -9,7 +9,7 @@ from scenarios.script.actions import NatRebind
 from scenarios.script.selectors import Everyone
 from scenarios.simulated.stage import SimulatedStage
 from smeg.gossip_versions import Since
-from smeg.model.record_settings import MeshSettings
+from smeg.model.membership.record_settings import MeshSettings
 from smeg.replacing import replace
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import STEP, talk

@@ -17,7 +17,7 @@ from scenarios.script.selectors import Everyone
 from scenarios.simulated.underlay import UDP_TEST_PORT
 from scenarios.simulated.wireguard import Tunnel
 from smeg.gossip_versions import Since
-from smeg.model.record_settings import MeshSettings
+from smeg.model.membership.record_settings import MeshSettings
 from smeg.paths.relays import Relays
 from smeg.replacing import replace
 from tests.helpers.variations import long_cases

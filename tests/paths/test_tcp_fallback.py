@@ -15,8 +15,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
 from smeg.edges.gossip.datagrams import SERVED_FOR
 from smeg.interface.handshakes import HIGHER_KEY_WAIT
-from smeg.model.interface import PeerStats, Quality
-from smeg.model.path_state import LOCALHOST, Agreement
+from smeg.model.tunnels.interface import PeerStats, Quality
+from smeg.model.tunnels.path_state import LOCALHOST, Agreement
 from smeg.paths.evidence.endpoint_search import AFTER_RETURN
 from smeg.paths.evidence.path_size import SMALL
 from smeg.paths.evidence.udp_tests import ANSWER_TIMEOUT

@@ -10,9 +10,9 @@ from scenarios.playing.stage import PlannedAct
 from scenarios.script.actions import PowerOff, Start
 from scenarios.script.selectors import Everyone
 from smeg.documents.endpoints import Endpoint
-from smeg.model.interface import INITIATION_BYTES, PeerStats, WgPeer
-from smeg.model.members import Members
-from smeg.model.path_state import LOCALHOST
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.interface import INITIATION_BYTES, PeerStats, WgPeer
+from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.paths.evidence.udp_tests import (
     ANSWER_TIMEOUT,
     FIRST_RETRY,

@@ -8,7 +8,7 @@ import pytest
 
 from scenarios.script.model import Group, Script
 from scenarios.simulated.stage import SimulatedStage
-from smeg.model.record_settings import MeshSettings
+from smeg.model.membership.record_settings import MeshSettings
 from smeg.replacing import replace
 from tests.helpers.variations import long_cases
 from tests.paths.random_networks import BY_PATH, Nobody

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from smeg.documents.keys import NodeKey, Secret
-from smeg.model.interface import PeerStats
 from smeg.model.timeouts import Slack
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.evidence.udp_tests import (
     UdpTests,
 )

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.model.interface import PeerStats
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.evidence.initiation import ENTROPY, initiation
 from smeg.relaying.table import (
     COOKIE,

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator
 from random import Random
 
 from smeg.documents.endpoints import Endpoint
-from smeg.model.interface import PeerStats
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.evidence.path_probes import PathProbes
 from smeg.relaying.local_addresses import ROUTED, LocalAddresses
 from smeg.relaying.port import OffloadResult

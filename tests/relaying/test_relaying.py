@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.model.interface import PeerStats
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
 from smeg.relaying.table import (
     COOKIE,

@@ -13,8 +13,8 @@ from random import Random
 
 from smeg.documents.addresses import mesh_id, overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.model.advertised_routes import Advertisement, Advertisements
-from smeg.model.load_sharing import part_of
+from smeg.model.routes.advertised_routes import Advertisement, Advertisements
+from smeg.model.routes.load_balancing import part_of
 from smeg.routing.path_vector import PathVector
 from smeg.schedule import Schedule
 

@@ -19,9 +19,9 @@ from smeg.documents.keys import NodeKey, node_key
 from smeg.documents.signing import document_hash
 from smeg.errors import Problem
 from smeg.local.annexes import bodies_beside_routes
-from smeg.model.advertised_routes import Advertisement
-from smeg.model.members import Members
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.membership.members import Members
+from smeg.model.routes.advertised_routes import Advertisement
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.replacing import replace
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.core import GRACE, RoutingTable

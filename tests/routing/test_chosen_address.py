@@ -9,10 +9,10 @@ import pytest
 
 from smeg import messages as m
 from smeg.config.configuration import parse
-from smeg.model import ipv4
-from smeg.model.arrival import Arrival
-from smeg.model.members import Members
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.addressing import ipv4
+from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.members import Members
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.routing.chosen_address import BACKOFF
 from smeg.routing.core import RoutingTable
 from tests.helpers.builders import WALL

@@ -8,11 +8,12 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.model import ipv4, seniority, shares
-from smeg.model.arrival import Arrival
-from smeg.model.members import Members
-from smeg.model.route_policy import RoutePolicy
-from smeg.model.shares import Share
+from smeg.model.addressing import ipv4, seniority
+from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.members import Members
+from smeg.model.routes import shares
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from smeg.routing.claims import PATIENCE
 from smeg.routing.core import RoutingTable

@@ -15,10 +15,11 @@ from smeg.answers.exits import exits
 from smeg.config.configuration import parse
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import node_key
-from smeg.model import exit_chains, ipv4
-from smeg.model.exits import ExitSwitch
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import RoutePolicy
+from smeg.model.addressing import ipv4
+from smeg.model.routes import exit_chains
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import RoutePolicy
 from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
 from tests.answers.route_views import views

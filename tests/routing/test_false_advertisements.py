@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop, pack_routes, sign_route
-from smeg.model.load_sharing import part_of
+from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop, pack_routes, sign_route
+from smeg.model.routes.load_balancing import part_of
 from smeg.routing.advertisement_budget import choose
 from smeg.routing.advertisement_labels import bodies
 from smeg.routing.member_advertisements import CHECK_BURST

@@ -15,9 +15,9 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member, OwnRecord
 from smeg.interface.desired_state import desired_state
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.members import Members
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.membership.members import Members
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.paths.view import View
 from tests.helpers.builders import QUICK, MadeMesh, Node, NodeLedger, grant
 from tests.routing.routed_meshes import BRIDGE, Meshes

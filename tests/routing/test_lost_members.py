@@ -7,8 +7,8 @@ from ipaddress import IPv6Network
 import pytest
 
 from smeg import messages as m
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from tests.routing.routed_meshes import Meshes
 
 SUBNET = IPv6Network("2001:db8:1::/48")

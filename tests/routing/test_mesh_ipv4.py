@@ -9,9 +9,9 @@ import pytest
 from smeg import messages as m
 from smeg.config.configuration import parse
 from smeg.documents.keys import NodeKey
-from smeg.model import ipv4
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
-from smeg.model.shares import Share
+from smeg.model.addressing import ipv4
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.routes.shares import Share
 from smeg.routing.mesh_ipv4 import TAKEOVER_DELAY
 from tests.helpers.builders import grant
 from tests.routing.routed_meshes import Daemon, Meshes

@@ -13,9 +13,9 @@ from smeg.config.values import read_prefix_rule
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
-from smeg.model.advertised_routes import AdvertisedRoute, Advertisement, Hop
-from smeg.model.load_sharing import DEFAULT, part_of
-from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
+from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
+from smeg.model.routes.load_balancing import DEFAULT, part_of
+from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, grant
 from tests.routing.routed_meshes import BRIDGE, Daemon, Meshes, bridging, chain, forge

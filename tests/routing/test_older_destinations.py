@@ -5,7 +5,7 @@ from __future__ import annotations
 from ipaddress import IPv4Network
 
 from smeg.documents.records import Route
-from smeg.model.ipv4 import read
+from smeg.model.addressing.ipv4 import read
 from smeg.routing.older_destinations import OlderDestinations
 from tests.helpers.builders import MadeMesh, NodeLedger, older
 

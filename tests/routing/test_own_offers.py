@@ -16,10 +16,11 @@ from smeg.answers.exits import exits
 from smeg.answers.shares import shares_answer
 from smeg.documents.annexes import seal_annex
 from smeg.documents.records import MAX_COUNTER
-from smeg.model import ipv4, shares, withheld_offers
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
-from smeg.model.shares import Share
+from smeg.model.addressing import ipv4
+from smeg.model.routes import shares, withheld_offers
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, PrefixRule, RoutePolicy
+from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from smeg.routing.core import RoutingTable
 from smeg.routing.own_offers import NO_ROUTE, NO_UPLINK

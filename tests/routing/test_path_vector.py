@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg.documents.addresses import overlay_prefix
-from smeg.model.advertised_routes import MAX_HOPS
+from smeg.model.routes.advertised_routes import MAX_HOPS
 from smeg.routing import path_vector
 from smeg.routing.path_vector import PathVector
 from smeg.schedule import Schedule

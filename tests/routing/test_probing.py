@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.config.values import PublicEndpoint
 from smeg.edges.underlay.tcp_probe import TcpProbe
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT, Probing
 from tests.helpers.builders import QUICK
 from tests.helpers.nodes import wait_for

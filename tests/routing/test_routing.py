@@ -10,7 +10,7 @@ from smeg import messages as m
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
-from smeg.model.route_policy import MeshPolicy, RoutePolicy
+from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.replacing import replace
 from smeg.routing.core import WITHDRAWN_WITHIN
 from smeg.routing.path_vector import HOLD

@@ -5,8 +5,8 @@ from __future__ import annotations
 from ipaddress import IPv4Network
 
 from smeg.config.configuration import parse
-from smeg.model import ipv4
-from smeg.model.shared_here import SharedHere
+from smeg.model.addressing import ipv4
+from smeg.model.routes.local_shares import SharedHere
 from smeg.replacing import replace
 from tests.helpers.builders import grant
 from tests.routing.routed_meshes import Meshes

@@ -13,8 +13,8 @@ from smeg.answers.rules import RulesReport
 from smeg.commands.rules import ALLOWED
 from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.errors import LocalError
-from smeg.model.ipv4 import derived_network
-from smeg.model.shares import range_of
+from smeg.model.addressing.ipv4 import derived_network
+from smeg.model.routes.shares import range_of
 from smeg.replacing import replace
 from tests.answers.route_views import views
 from tests.helpers.builders import WALL, older, secret

@@ -7,8 +7,8 @@ from ipaddress import IPv4Network
 import pytest
 
 from smeg.documents.addresses import overlay_prefix
-from smeg.model import ipv4
-from smeg.model.shares import range_of
+from smeg.model.addressing import ipv4
+from smeg.model.routes.shares import range_of
 from smeg.rules.access import targets
 from smeg.rules.entities import known_entities
 from smeg.rules.services import Service

@@ -23,7 +23,7 @@ from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.local_health import LocalHealth
 from smeg.liveness.refresh import _HEAD, Refresh, _bits
-from smeg.model.advertised_routes import MAX_HOPS
+from smeg.model.routes.advertised_routes import MAX_HOPS
 from smeg.paths.view import View
 from smeg.routing.path_vector import CandidateRoute, PathVector
 

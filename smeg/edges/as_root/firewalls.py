@@ -13,7 +13,7 @@ from smeg.edges.firewalls.firewall_chains import has_legacy
 from smeg.edges.firewalls.firewalld import Policy
 from smeg.edges.system.commands import run
 from smeg.edges.system.root_requests import ChangeIptables, EnsurePolicy, HasLegacyIptables, PolicyOpening
-from smeg.model.openings import Opening
+from smeg.model.host_setup.firewall_openings import Opening
 
 _policy = Policy()
 _changing_policy = threading.Lock()

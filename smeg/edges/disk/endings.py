@@ -13,7 +13,7 @@ import orjson
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.errors import Problem
-from smeg.model.stored import Ended
+from smeg.model.storage.stored_mesh import Ended
 
 FILE = "ended.json"
 MAX_ENDINGS = 20

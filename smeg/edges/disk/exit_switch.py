@@ -8,7 +8,7 @@ from pathlib import Path
 import orjson
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, private_folder, write_file
-from smeg.model.exits import ExitSwitch
+from smeg.model.routes.exit_choice import ExitSwitch
 
 _FILE = "exit.json"
 

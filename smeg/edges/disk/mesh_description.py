@@ -22,8 +22,8 @@ from smeg.documents.profile import NodeProfile, read_profile
 from smeg.documents.tokens import Contact
 from smeg.errors import LocalError
 from smeg.model.devices.static_clients import StaticClient, read_clients
-from smeg.model.interface import MAX_INTERFACE_NAME
-from smeg.model.stored import StoredMesh
+from smeg.model.storage.stored_mesh import StoredMesh
+from smeg.model.tunnels.interface import MAX_INTERFACE_NAME
 from smeg.problems.daemon import MESH_NEWER
 
 FORMAT = 1

@@ -27,9 +27,9 @@ from smeg.edges.disk.keyfiles import (
 )
 from smeg.edges.disk.mesh_description import MAX_DESCRIPTION, PUBLIC_KEY_OF, TEMPORARY_KEYS, Description, parse, secrets
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.model.manifest import Manifest
-from smeg.model.new_keys import KeptKey, PlannedKey
-from smeg.model.stored import StoredMesh
+from smeg.model.membership.key_rotation import KeptKey, PlannedKey
+from smeg.model.storage.manifest import Manifest
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.problems.daemon import MESH_DAMAGED
 
 BACKED_UP = "backed-up"

@@ -7,7 +7,7 @@ from pathlib import Path
 import orjson
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, private_folder, write_file
-from smeg.model.shared_here import SharedHere, read_shared_here
+from smeg.model.routes.local_shares import SharedHere, read_shared_here
 
 _FILE = "shares.json"
 

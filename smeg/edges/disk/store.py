@@ -46,8 +46,8 @@ from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MeshFolder
 from smeg.errors import LocalError, Problem
 from smeg.messages import Loaded
-from smeg.model.manifest import Manifest
-from smeg.model.stored import Ended, StoredMesh
+from smeg.model.storage.manifest import Manifest
+from smeg.model.storage.stored_mesh import Ended, StoredMesh
 from smeg.problems.daemon import DATABASE_DAMAGED, MESH_DAMAGED, STORE_FAILED
 from smeg.problems.members import REPLACED
 from smeg.replacing import replace

@@ -19,8 +19,8 @@ from smeg.edges.dns.nameservers import PORT, Server, announced_servers, nameserv
 from smeg.edges.netlink.route_lookup import way_to
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.sockets import family_of, underlay_socket
-from smeg.model.exits import ANY_DNS_SERVER
-from smeg.model.interface import DIRECT_MARK
+from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.tunnels.interface import DIRECT_MARK
 
 _TIMEOUT = 2.0
 _MAX_SERVERS = 3

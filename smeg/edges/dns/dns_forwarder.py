@@ -27,10 +27,10 @@ from msgspec import Struct, field
 
 from smeg.edges.dns.nameservers import PORT, Server
 from smeg.edges.netlink.route_lookup import look_up
-from smeg.model.exits import ANY_DNS_SERVER
-from smeg.model.interface import DIRECT_MARK, EXIT_MARK
-from smeg.model.kernel_routing import Packet
-from smeg.model.settings.given_names import DnsServer
+from smeg.model.host_setup.kernel_routing import Packet
+from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.settings.dns_records import DnsServer
+from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from smeg.names.dns_messages import rcode_of
 from smeg.names.forwarding import ToOffice
 from smeg.names.office_silence import OfficeSilence, Suspect

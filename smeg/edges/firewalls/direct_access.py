@@ -22,7 +22,7 @@ from msgspec import Struct
 
 from smeg.edges.firewalls.firewall_chains import FilterChain, Fingerprint, fingerprint, read_before_routing
 from smeg.errors import LocalError, Problem
-from smeg.model.kernel_routing import Network
+from smeg.model.host_setup.kernel_routing import Network
 from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.routes import CONTAINERS_BLOCKED
 

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from smeg.edges.firewalls.firewall_chains import FilterChain, FilterRule
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.model.openings import FOR_CONTAINERS, Opening
+from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS, Opening
 from smeg.replacing import replace
 
 COMMENT_PREFIX = "smegmesh "

@@ -18,7 +18,7 @@ from itertools import product
 from smeg.edges.system import root_helper
 from smeg.edges.system.commands import run
 from smeg.edges.system.root_requests import EnsurePolicy, PolicyOpening
-from smeg.model.openings import Opening
+from smeg.model.host_setup.firewall_openings import Opening
 
 POLICY = "smegmesh"
 _CREATE = (

@@ -31,7 +31,7 @@ from smeg.edges.system.commands import TIMEOUT, run
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.root_requests import ChangeIptables
 from smeg.errors import LocalError, Problem
-from smeg.model.openings import FOR_CONTAINERS, Opening
+from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS, Opening
 from smeg.problems.host import PACKET_FILTER
 
 MAX_ROUNDS = 4

@@ -31,7 +31,7 @@ from smeg.edges.gossip.descriptors import (
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY
 from smeg.edges.gossip.routers import Limits
-from smeg.model.round_trip import RoundTrip
+from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
 SWEEP_STRANGERS_EVERY = 0.25

@@ -23,7 +23,7 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.window import Window
 from smeg.errors import RemoteError
-from smeg.model.path_state import LOCALHOST
+from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.schedule import Schedule
 from smeg.wire import MAX_PAYLOAD, PayloadKind, pack, unpack
 

@@ -19,7 +19,7 @@ from ipaddress import IPv4Address, IPv6Address
 from msgspec import Struct
 
 from smeg.edges.system.sockets import parse_address
-from smeg.model.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
 
 _TCP_INFO = 11
 """Linux's number of this option. Other systems do not know it, and then no descriptor seems to be a TCP connection."""

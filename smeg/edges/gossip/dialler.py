@@ -31,7 +31,7 @@ from smeg.edges.gossip.routers import Limits, MonitorEvent, make_router, monitor
 from smeg.edges.gossip.targets import Attempt, Target, literal
 from smeg.edges.system.sockets import parse_address
 from smeg.errors import RemoteError
-from smeg.model.round_trip import RoundTrip
+from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
 _NEVER = 24 * 3600 * 1000

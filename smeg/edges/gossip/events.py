@@ -7,7 +7,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
-from smeg.model.round_trip import RoundTrip
+from smeg.model.tunnels.round_trip import RoundTrip
 
 
 class Reason(StrEnum):

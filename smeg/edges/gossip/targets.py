@@ -9,8 +9,8 @@ from msgspec import Struct
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.events import Reason
 from smeg.edges.gossip.routers import Limits
-from smeg.model.round_trip import UNKNOWN, RoundTrip
 from smeg.model.timeouts import handshake_factor
+from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
 
 RETRIED_WITHIN = 0.02
 """Seconds after a failure within which libzmq reports a retry. Without that report, the connection was refused."""

@@ -49,7 +49,7 @@ from smeg.edges.gossip.sender import Sender
 from smeg.edges.gossip.socket_poller import SocketPoller
 from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.model.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

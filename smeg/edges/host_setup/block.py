@@ -25,7 +25,7 @@ from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
 from smeg.host.plan import plan_host
-from smeg.model.host_plan import HostSettings
+from smeg.model.host_setup.host_plan import HostSettings
 from smeg.replacing import replace
 
 LIFTED_FILE = "exit.nft.lifted"

@@ -18,9 +18,9 @@ from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.host.diversions import vpn_in_the_way
 from smeg.host.expected_routes import ALWAYS_ASKED
 from smeg.host.nft_text import can_be_named
-from smeg.model.host_plan import HostFacts, HostLink
-from smeg.model.ipv4 import PRIVATE
-from smeg.model.kernel_routing import (
+from smeg.model.addressing.ipv4 import PRIVATE
+from smeg.model.host_setup.host_plan import HostFacts, HostLink
+from smeg.model.host_setup.kernel_routing import (
     DEAD_END,
     INTERFACE_RULES,
     LOCAL_TABLE,

@@ -12,7 +12,7 @@ from contextlib import suppress
 
 from smeg.edges.host_setup import table_holder
 from smeg.host.nft_text import changed_elements, contents
-from smeg.model.host_plan import Filter
+from smeg.model.host_setup.host_plan import Filter
 
 SUFFIX = ".held"
 """The name of a held table is that of the ordinary one, and this."""

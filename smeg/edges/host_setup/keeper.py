@@ -25,8 +25,8 @@ from smeg.errors import LocalError, Problem
 from smeg.host.nft_text import contents
 from smeg.host.outcome import Applied
 from smeg.host.packet_path import TABLE
-from smeg.model.host_plan import Filter, HostFacts, HostPlan
-from smeg.model.kernel_routing import Network
+from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan
+from smeg.model.host_setup.kernel_routing import Network
 from smeg.problems.host import EXIT_STAYS
 from smeg.replacing import replace
 

@@ -11,7 +11,7 @@ from smeg.edges.netlink.route_lookup import look_up
 from smeg.errors import Problem
 from smeg.host.layout import Layout
 from smeg.host.misrouting import TunnelPackets, routing_problems
-from smeg.model.kernel_routing import Network
+from smeg.model.host_setup.kernel_routing import Network
 from smeg.problems.interfaces import DEVICE_FAILED
 from smeg.schedule import Schedule
 

@@ -16,9 +16,9 @@ from smeg.edges.wireguard.routes import Routes
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.host.routing_rules import EXIT_RULES
-from smeg.model.host_plan import HostPlan, HostRoute
-from smeg.model.ipv4 import is_private
-from smeg.model.kernel_routing import (
+from smeg.model.addressing.ipv4 import is_private
+from smeg.model.host_setup.host_plan import HostPlan, HostRoute
+from smeg.model.host_setup.kernel_routing import (
     DEAD_END,
     DEAD_END_METRIC,
     INTERFACE_RULES,

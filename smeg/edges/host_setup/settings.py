@@ -24,7 +24,7 @@ from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError, Problem
 from smeg.host.layout import WHOLE_HOST
-from smeg.model.host_plan import Sysctls
+from smeg.model.host_setup.host_plan import Sysctls
 from smeg.problems.daemon import STORE_FAILED
 from smeg.problems.interfaces import NO_PERMISSION
 

@@ -15,8 +15,8 @@ from smeg.edges.wireguard.netlink_errors import explained
 from smeg.host.nft_text import changed_elements, contents, table_name
 from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN, TABLE
 from smeg.host.rules_filter import closed_filter, pausing_filter
-from smeg.model.enforced_rules import Instead
-from smeg.model.host_plan import Filter
+from smeg.model.host_setup.host_plan import Filter
+from smeg.model.settings.enforced_rules import Instead
 
 _EXIT_OF_RELEASE_3 = "smeg-exit"
 _OFFER_OF_RELEASE_3 = "smeg-offer"

@@ -12,7 +12,7 @@ from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.host.misrouting import explain_way, way_of
-from smeg.model.kernel_routing import DEAD_END, Packet, Routed
+from smeg.model.host_setup.kernel_routing import DEAD_END, Packet, Routed
 from smeg.problems.kind import encodable
 
 

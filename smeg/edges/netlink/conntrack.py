@@ -7,7 +7,7 @@ from ipaddress import IPv6Address, ip_address
 
 from smeg.edges.netlink.requests import GET, HEADER_BYTES, Netlink, attribute, attributes, nested
 from smeg.edges.system.sockets import family_of
-from smeg.model.kernel_routing import Address
+from smeg.model.host_setup.kernel_routing import Address
 
 # From linux/netlink.h and linux/netfilter/nfnetlink_conntrack.h.
 _NETLINK_NETFILTER = 12

@@ -18,10 +18,10 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 from smeg.edges.netlink.host_watch import Ipv4RouteWatch
 from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.model.exits import ANY_DNS_SERVER
-from smeg.model.ipv4 import EVERYTHING, PRIVATE, mapped, plain
-from smeg.model.kernel_routing import DEAD_END, MAIN_TABLE, ListedRoute
-from smeg.model.shares import WIDEST
+from smeg.model.addressing.ipv4 import EVERYTHING, PRIVATE, mapped, plain
+from smeg.model.host_setup.kernel_routing import DEAD_END, MAIN_TABLE, ListedRoute
+from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.routes.shares import WIDEST
 
 _SIOCGIFFLAGS = 0x8913
 _IFF_RUNNING = 0x40

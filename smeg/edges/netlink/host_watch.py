@@ -20,7 +20,7 @@ from smeg.edges.system.sockets import (
     attach_filter,
     discard_waiting,
 )
-from smeg.model.kernel_routing import PROTOCOL
+from smeg.model.host_setup.kernel_routing import PROTOCOL
 
 # From linux/netlink.h and linux/rtnetlink.h.
 _NETLINK_NETFILTER = 12

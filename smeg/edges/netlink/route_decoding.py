@@ -16,7 +16,7 @@ from typing import Literal
 
 from smeg.edges.netlink.requests import GET, HEADER_BYTES, U32, Attributes, Netlink, attribute, attributes, number_in
 from smeg.host.nft_text import collapsed
-from smeg.model.kernel_routing import PROTOCOL, Address, ListedRoute, Network, Refusal
+from smeg.model.host_setup.kernel_routing import PROTOCOL, Address, ListedRoute, Network, Refusal
 
 FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
 RTM_GETROUTE = 26

@@ -14,8 +14,8 @@ from itertools import chain
 from smeg.edges.netlink.requests import Netlink
 from smeg.edges.netlink.route_decoding import FAMILIES, ROUTE, RTM_GETROUTE, Overlapping, decode_route
 from smeg.edges.netlink.route_lookup import matching_routes
-from smeg.model.interface import DIRECT_MARK
-from smeg.model.kernel_routing import PROTOCOL, ListedRoute, Network, Packet
+from smeg.model.host_setup.kernel_routing import PROTOCOL, ListedRoute, Network, Packet
+from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.problems.interfaces import DEVICE_FAILED
 
 MAX_LISTED = 4096

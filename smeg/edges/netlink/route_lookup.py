@@ -34,7 +34,7 @@ from smeg.edges.netlink.route_decoding import (
     interface_at,
 )
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.model.kernel_routing import UDP, Packet, Refusal, Routed
+from smeg.model.host_setup.kernel_routing import UDP, Packet, Refusal, Routed
 
 _RTM_F_LOOKUP_TABLE, _RTM_F_FIB_MATCH = 0x1000, 0x2000
 _REFUSALS: dict[int | None, Refusal] = {

@@ -12,7 +12,7 @@ from smeg.edges.system import root_helper
 from smeg.edges.system.command_sequence import PATH, CommandSequence
 from smeg.edges.system.root_requests import RunHook
 from smeg.errors import LocalError, Problem
-from smeg.model.hooks import NAME_VARIABLES, Command, Hook, Hooks
+from smeg.model.host_setup.hooks import NAME_VARIABLES, Command, Hook, Hooks
 from smeg.problems.interfaces import HOOK_FAILED
 
 DOWN_LIMIT = 3.0

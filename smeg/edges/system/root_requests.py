@@ -10,7 +10,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from smeg.model.hooks import Hook
+from smeg.model.host_setup.hooks import Hook
 
 Label = Annotated[str, Meta(pattern=r"\A[a-z0-9][a-z0-9-]{0,62}\Z")]
 Domain = Annotated[str, Meta(pattern=r"\A\.?[a-z0-9_][a-z0-9_.-]{0,252}\Z")]

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
-from smeg.model.interface import DIRECT_MARK
+from smeg.model.tunnels.interface import DIRECT_MARK
 
 # Operations of classic BPF (linux/bpf_common.h).
 LOAD_BYTE = 0x30

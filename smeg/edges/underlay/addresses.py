@@ -29,8 +29,8 @@ from smeg.edges.system.interfaces import (
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.edges.underlay import nat64
 from smeg.errors import LocalError
-from smeg.model.exits import ANY_DNS_SERVER
-from smeg.model.interface import DIRECT_MARK, EXIT_MARK
+from smeg.model.routes.exit_choice import ANY_DNS_SERVER
+from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from smeg.public_addresses import is_public
 
 __all__ = ["MESH_PREFIX"]

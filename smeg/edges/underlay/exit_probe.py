@@ -26,8 +26,8 @@ from smeg.edges.dns.nameservers import asked_nameservers
 from smeg.edges.netlink.route_lookup import way_to
 from smeg.edges.system.sockets import family_of, is_readable
 from smeg.errors import LocalError, Problem
-from smeg.model.exits import ANY_DNS_SERVER, NO_ANSWER
-from smeg.model.interface import EXIT_MARK
+from smeg.model.routes.exit_choice import ANY_DNS_SERVER, NO_ANSWER
+from smeg.model.tunnels.interface import EXIT_MARK
 from smeg.names.exit_queries import NO_RESOLVER, answering_exit, query_for_exit
 from smeg.problems.host import EXIT_DIVERTED
 

@@ -17,8 +17,8 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Network, IPv6Network
 
 from smeg.documents.keys import KEY_BYTES
-from smeg.model.interface import RemovePeer, SetPeer, WgPeer
-from smeg.model.ipv4 import EVERYTHING, is_private, plain
+from smeg.model.addressing.ipv4 import EVERYTHING, is_private, plain
+from smeg.model.tunnels.interface import RemovePeer, SetPeer, WgPeer
 from smeg.replacing import replace
 
 

@@ -10,7 +10,7 @@ from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.edges.wireguard.kernel import KernelBackend
 from smeg.edges.wireguard.userspace import UserspaceBackend
 from smeg.errors import LocalError
-from smeg.model.interface import Backend, InterfaceSpec
+from smeg.model.tunnels.interface import Backend, InterfaceSpec
 from smeg.problems.interfaces import NO_BACKEND
 
 KINDS = ("auto", "kernel", "userspace", "dry-run")

@@ -14,7 +14,7 @@ from zlib import crc32
 from smeg.documents.keys import x25519_public
 from smeg.edges.wireguard.netlink_errors import check_mtu, check_name, device_gone
 from smeg.interface.interface_model import InterfaceModel
-from smeg.model.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, SetInterface, Table
+from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, SetInterface, Table
 
 _FIRST_DYNAMIC_PORT = 49152
 """The first dynamic port: RFC 6335, section 6."""

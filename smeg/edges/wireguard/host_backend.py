@@ -18,7 +18,7 @@ from smeg.edges.wireguard.routes import Routes
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.interface.plan import batches
-from smeg.model.interface import (
+from smeg.model.tunnels.interface import (
     AddAddress,
     AddRoute,
     InterfaceSpec,
@@ -56,7 +56,7 @@ class OpenInterface(Struct):
 
 
 class HostBackend(ABC):
-    """Implements most of `Backend` and `OnHost` (`smeg/model/interface.py`). Subclasses add WireGuard itself."""
+    """Implements most of `Backend` and `OnHost` (`smeg/model/tunnels/interface.py`). Subclasses add WireGuard itself."""
 
     link_kind: str
     """The kind of the interfaces, as `ip -details link` shows it."""

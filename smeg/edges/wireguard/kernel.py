@@ -35,8 +35,16 @@ from smeg.edges.wireguard.netlink_errors import explained, port_in_use
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError
-from smeg.model.interface import DIRECT_MARK, InterfaceSpec, InterfaceState, PeerStats, RemovePeer, SetPeer, WgPeer
-from smeg.model.ipv4 import mapped, plain
+from smeg.model.addressing.ipv4 import mapped, plain
+from smeg.model.tunnels.interface import (
+    DIRECT_MARK,
+    InterfaceSpec,
+    InterfaceState,
+    PeerStats,
+    RemovePeer,
+    SetPeer,
+    WgPeer,
+)
 from smeg.replacing import replace
 
 MESSAGE_BYTES = 32 << 10

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from smeg.errors import LocalError
-from smeg.model.interface import MAX_INTERFACE_NAME
+from smeg.model.tunnels.interface import MAX_INTERFACE_NAME
 from smeg.problems.interfaces import (
     DEVICE_FAILED,
     DEVICE_GONE,

@@ -24,7 +24,7 @@ from smeg.edges.wireguard.background_offload import BackgroundOffload
 from smeg.edges.wireguard.relay_offload import RelayOffload
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError
-from smeg.model.interface import DIRECT_MARK, INITIATION_BYTES
+from smeg.model.tunnels.interface import DIRECT_MARK, INITIATION_BYTES
 from smeg.paths.evidence.path_probes import MAGIC
 from smeg.public_addresses import is_public
 from smeg.relaying.local_addresses import ROUTED, LocalAddresses

@@ -24,7 +24,7 @@ from smeg.edges.wireguard.joined_packets import joins_packets, wireguard_wants_j
 from smeg.edges.wireguard.relay_rules import NOTHING, Contents, Route
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
-from smeg.model.path_state import LOCALHOST
+from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.problems.host import SLOW_RELAY
 from smeg.problems.nftables import nft_remedy
 from smeg.relaying.table import Flow

@@ -19,8 +19,17 @@ from pyroute2.netlink.rtnl.ifaddrmsg import IFA_F_NODAD, ifaddrmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
 from smeg.edges.netlink.route_decoding import FAMILIES as FAMILIES
-from smeg.model.interface import DIRECT_MARK
-from smeg.model.kernel_routing import ANY, MAIN_TABLE, PROTOCOL, KernelRoute, OtherRule, Refusal, RouteKind, RoutingRule
+from smeg.model.host_setup.kernel_routing import (
+    ANY,
+    MAIN_TABLE,
+    PROTOCOL,
+    KernelRoute,
+    OtherRule,
+    Refusal,
+    RouteKind,
+    RoutingRule,
+)
+from smeg.model.tunnels.interface import DIRECT_MARK
 
 _KINDS: dict[int, RouteKind] = {rtnl.rt_type["local"]: "local", rtnl.rt_type["unreachable"]: "unreachable"}
 _FIB_RULE_INVERT = 2

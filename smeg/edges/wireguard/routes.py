@@ -21,8 +21,7 @@ from threading import Lock
 from smeg.edges.system.interfaces import outside_ipv6
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket, check_ipv6
 from smeg.errors import LocalError
-from smeg.model.interface import Table
-from smeg.model.kernel_routing import (
+from smeg.model.host_setup.kernel_routing import (
     MAIN_TABLE,
     METRIC,
     OVERLAY_TABLE,
@@ -30,10 +29,11 @@ from smeg.model.kernel_routing import (
     UNMARKED_TABLE,
     KernelRoute,
 )
-from smeg.model.kernel_routing import MTU_METRIC as MTU_METRIC
-from smeg.model.kernel_routing import PROTOCOL as PROTOCOL
-from smeg.model.kernel_routing import own_table as own_table
-from smeg.model.load_sharing import is_part_of_default
+from smeg.model.host_setup.kernel_routing import MTU_METRIC as MTU_METRIC
+from smeg.model.host_setup.kernel_routing import PROTOCOL as PROTOCOL
+from smeg.model.host_setup.kernel_routing import own_table as own_table
+from smeg.model.routes.load_balancing import is_part_of_default
+from smeg.model.tunnels.interface import Table
 from smeg.replacing import replace
 
 _settling = Lock()

@@ -33,8 +33,8 @@ from smeg.edges.wireguard.route_messages import (
     route_message,
     rule_message,
 )
-from smeg.model.interface import DIRECT_MARK
-from smeg.model.kernel_routing import PROTOCOL, KernelRoute, OtherRule, RoutingRule
+from smeg.model.host_setup.kernel_routing import PROTOCOL, KernelRoute, OtherRule, RoutingRule
+from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.problems.interfaces import NO_POLICY_ROUTING
 
 _UNICAST = rtnl.rt_type["unicast"]

@@ -28,8 +28,8 @@ from smeg.edges.wireguard.netlink_errors import device_gone, failure
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.edges.wireguard.programs import STOP_SECONDS, socket_path
 from smeg.errors import LocalError
-from smeg.model import ipv4
-from smeg.model.interface import PeerStats, RemovePeer, SetPeer, WgPeer
+from smeg.model.addressing import ipv4
+from smeg.model.tunnels.interface import PeerStats, RemovePeer, SetPeer, WgPeer
 from smeg.problems.interfaces import UAPI_GARBLED
 
 MAX_ANSWER = 64 << 20

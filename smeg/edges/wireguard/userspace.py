@@ -35,7 +35,7 @@ from smeg.edges.wireguard.uapi import (
     uapi_socket,
 )
 from smeg.errors import LocalError
-from smeg.model.interface import (
+from smeg.model.tunnels.interface import (
     DIRECT_MARK,
     InterfaceSpec,
     InterfaceState,

@@ -25,10 +25,10 @@ from smeg.local.admin.name_targets import TargetFinder, refused_askers
 from smeg.local.carrying_out import method_carries_out
 from smeg.local.context import MeshContext
 from smeg.local.saving import Change
+from smeg.model.membership.name_resolution import names_of
 from smeg.model.name_warnings import incomplete_name, kept_from_server, older_members
-from smeg.model.naming import names_of
 from smeg.model.settings import forwardings
-from smeg.model.settings.given_names import MAX_NAMES, WILDCARD, Forwarding, GivenName, GivenNames, full_name, key_of
+from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, Forwarding, GivenName, GivenNames, full_name, key_of
 from smeg.model.settings.name_merging import SETTING, Decision, pack
 from smeg.names.outside import endpoint_names
 

@@ -24,7 +24,7 @@ from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import grant_to_device
 from smeg.local.lookup import as_member, find_node_or_device
 from smeg.local.saving import Change
-from smeg.model.ipv4 import plain, read
+from smeg.model.addressing.ipv4 import plain, read
 from smeg.model.settings import tags
 from smeg.replacing import replace
 

@@ -7,7 +7,7 @@ from smeg.errors import LocalError
 from smeg.local.carrying_out import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.saving import Change
-from smeg.model.ipv4 import NONE, PRIVATE, SETTING, read_range
+from smeg.model.addressing.ipv4 import NONE, PRIVATE, SETTING, read_range
 
 
 @carries_out(SET_IPV4)

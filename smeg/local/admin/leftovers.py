@@ -16,7 +16,7 @@ from smeg.domains import USUAL_ZONE
 from smeg.errors import Problem
 from smeg.local.directory import MemberDirectory
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.given_names import GivenName, Machine, full_name
+from smeg.model.settings.dns_records import GivenName, Machine, full_name
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.rebinding import command_to_rebind, stale_names
 from smeg.rules.signed_rules import rules_of

@@ -19,9 +19,9 @@ from smeg.local.admin.setting_conflicts import signers
 from smeg.local.carrying_out import method_carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
-from smeg.model import enforced_rules
-from smeg.model.enforced_rules import SETTING
-from smeg.model.settings.standing import Rival, Standing
+from smeg.model.settings import enforced_rules
+from smeg.model.settings.enforced_rules import SETTING
+from smeg.model.settings.merged_state import Rival, Standing
 from smeg.replacing import replace
 from smeg.rules.based_on import HINT, check_base, later_version
 from smeg.rules.entities import known_entities

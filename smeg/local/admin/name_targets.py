@@ -16,7 +16,7 @@ from smeg.domains import without_zone
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.lookup import find_member, member_at
-from smeg.model.settings.given_names import DNS_PORT, MAX_PORT, DnsServer, Forwarding, GivenName, Machine
+from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsServer, Forwarding, GivenName, Machine
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_of

@@ -24,9 +24,9 @@ from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.local.admin.admins import renew_admins
 from smeg.local.context import Behaviour, MeshContext
-from smeg.model.annex_table import labelled
-from smeg.model.new_keys import LABEL as KEY_REQUEST
-from smeg.model.new_keys import KeyRequest, read_request
+from smeg.model.membership.annex_table import labelled
+from smeg.model.membership.key_rotation import LABEL as KEY_REQUEST
+from smeg.model.membership.key_rotation import KeyRequest, read_request
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack

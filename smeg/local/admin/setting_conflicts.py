@@ -8,8 +8,8 @@ from functools import partial
 from smeg.documents.certificates import AdminCertificate
 from smeg.errors import Problem
 from smeg.local.directory import MemberDirectory
+from smeg.model.settings.merged_state import Rival, Standing
 from smeg.model.settings.setting_kinds import KINDS, MeshAndSigners
-from smeg.model.settings.standing import Rival, Standing
 
 
 def conflicts(directory: MemberDirectory, standings: Mapping[str, Standing]) -> list[Problem]:

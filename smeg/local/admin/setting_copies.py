@@ -18,10 +18,10 @@ from smeg.local.admin.setting_conflicts import conflicts, mesh_and_signers
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.local.setting_signer import Signed
+from smeg.model.settings.merged_state import Standing
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_kinds import KINDS, TIMED
 from smeg.model.settings.settings_in_force import SettingsInForce
-from smeg.model.settings.standing import Standing
 from smeg.schedule import Schedule
 
 PAUSE = 1.0

@@ -6,7 +6,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import is_private, may_be_public_ipv4
 from smeg.documents.records import Member, Record
 from smeg.local.directory import MemberDirectory
-from smeg.model.role_reasons import CHOSEN, METERED
+from smeg.model.membership.role_reasons import CHOSEN, METERED
 
 
 def better_peer(directory: MemberDirectory, own: Record, can_serve: bool = True) -> str:

@@ -15,7 +15,7 @@ from smeg.local.devices.spares import find_spare, spare_answer
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.files import FileFacts, FileOptions, best_endpoint
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.naming import names_of
+from smeg.model.membership.name_resolution import names_of
 from smeg.replacing import replace
 
 

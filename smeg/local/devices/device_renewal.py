@@ -17,8 +17,8 @@ from smeg.local.devices.device_identity import change_tags, with_address
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import device_addresses
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.enforced_rules import SETTING
 from smeg.model.settings import tags
+from smeg.model.settings.enforced_rules import SETTING
 from smeg.replacing import replace
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
 

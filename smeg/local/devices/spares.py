@@ -17,7 +17,7 @@ from smeg.local.lookup import find_member, member_at
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.proofs import is_proven
 from smeg.model.devices.static_clients import StaticClient, spare_of
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 MAX_AS_SPARE = 64

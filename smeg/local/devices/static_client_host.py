@@ -43,6 +43,7 @@ from smeg.local.devices.device_renewal import carry_over, inheriting
 from smeg.local.devices.served_devices import ServedDevices
 from smeg.local.devices.spares import spare_answer, with_proof, with_spare
 from smeg.local.saving import Change
+from smeg.model.addressing.ipv4 import static_client_address
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import address_in_file
 from smeg.model.devices.static_clients import (
@@ -57,7 +58,6 @@ from smeg.model.devices.static_clients import (
     with_client,
     without_client,
 )
-from smeg.model.ipv4 import static_client_address
 from smeg.replacing import replace
 
 _PEERS_SHOWN = 8

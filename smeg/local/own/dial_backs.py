@@ -29,8 +29,8 @@ from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret,
 from smeg.documents.records import Record
 from smeg.gossip_versions import Since
 from smeg.local.own.discovery import seen_address
-from smeg.model.members import Members
-from smeg.model.round_trip import RoundTrip
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.wire import PayloadKind, expect, pack, unpack
 
 NUMBER_BYTES = 8

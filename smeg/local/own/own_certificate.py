@@ -24,7 +24,7 @@ from smeg.local.own.own_role import OwnRole
 from smeg.local.own.rekeying import Rekeying
 from smeg.local.remembered import verify_admission
 from smeg.local.saving import RETRY_AFTER, Change
-from smeg.model.annex_table import labelled
+from smeg.model.membership.annex_table import labelled
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

@@ -11,7 +11,7 @@ decides:
 | otherwise | client | its endpoints, for later tests, and the failed protocols |
 
 `publishing` takes the new record to all members. They accept the role in it, with one exception
-(`smeg/model/members.py`): while the mesh has no other peer, or has a node of release 1, a client counts as a peer if
+(`smeg/model/membership/members.py`): while the mesh has no other peer, or has a node of release 1, a client counts as a peer if
 its certificate allows that.
 """
 
@@ -26,7 +26,7 @@ from smeg.errors import RemoteError
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.own.dial_backs import DialBacks, Outcome
 from smeg.local.own.reachability import Reachability
-from smeg.model.record_settings import MeshSettings, RoleSetting
+from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind

@@ -26,8 +26,8 @@ from smeg.documents.records import Record
 from smeg.gossip_versions import Since
 from smeg.local.own.dial_backs import Outcome, Round, majority_outcome
 from smeg.local.own.hysteresis import Hysteresis
-from smeg.model.members import Members
-from smeg.model.round_trip import UNKNOWN
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.round_trip import UNKNOWN
 from smeg.public_addresses import is_public
 from smeg.schedule import Schedule
 

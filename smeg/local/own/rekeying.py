@@ -25,8 +25,8 @@ from smeg.local.carrying_out import method_carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.model.devices.static_clients import still_valid
-from smeg.model.new_keys import LABEL, KeptKey, KeyRequest, PlannedKey
-from smeg.model.stored import StoredMesh
+from smeg.model.membership.key_rotation import LABEL, KeptKey, KeyRequest, PlannedKey
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

@@ -11,7 +11,7 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.local.record import OwnRecordWriter
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.paths.relays import RelayChoice, Relays, direct_peers
 from smeg.schedule import Schedule
 

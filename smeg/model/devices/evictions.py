@@ -25,7 +25,7 @@ from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, base64, from_base64,
 from smeg.documents.removes import AdminDocument, SettingPart
 from smeg.documents.signing import parse
 from smeg.errors import RemoteError
-from smeg.model.annex_table import labelled
+from smeg.model.membership.annex_table import labelled
 
 LABEL = "static-evicted"
 """The label of the annex."""

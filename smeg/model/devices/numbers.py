@@ -20,12 +20,12 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
-from smeg.model.annex_table import Annexes, labelled
+from smeg.model.addressing.ipv4 import static_client_address
 from smeg.model.devices import details as device_details
 from smeg.model.devices import static_clients
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.ipv4 import static_client_address
-from smeg.model.members import Members
+from smeg.model.membership.annex_table import Annexes, labelled
+from smeg.model.membership.members import Members
 
 _FIRST, _LAST = 0xC001, 0xFFFE
 """The numbers for devices, as offsets in the network of the mesh."""

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.keys import NodeKey
-from smeg.model.annex_table import Annexes
+from smeg.model.membership.annex_table import Annexes
 
 LABEL = "devices-seen"
 """The label of the annex."""

@@ -30,13 +30,13 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import MAX_TIME, Role
 from smeg.documents.keys import KEY_BYTES, NodeKey, from_wireguard_text, wireguard_text
 from smeg.errors import LocalError
-from smeg.model.annex_table import Annexes, labelled
 from smeg.model.devices import details as device_details
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.files import FileOptions
 from smeg.model.devices.proofs import is_proven
 from smeg.model.devices.sightings import sighting
-from smeg.model.members import Members
+from smeg.model.membership.annex_table import Annexes, labelled
+from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 LABEL = "static"

@@ -22,10 +22,10 @@ from smeg.dns_labels import label
 from smeg.documents.lineage import has_seen
 from smeg.foreign_json import parse_json
 from smeg.model.settings import name_merging
-from smeg.model.settings.given_names import DNS_PORT, MAX_PORT, DnsServer, Forwarding, checked_key
+from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsServer, Forwarding, checked_key
+from smeg.model.settings.merged_state import Rival, Standing
 from smeg.model.settings.name_merging import Forwardings, MergedNames, PackedTarget, packed_target, read_target
 from smeg.model.settings.setting_versions import seen_in
-from smeg.model.settings.standing import Rival, Standing
 from smeg.replacing import replace
 
 SETTING = "forwardings"

@@ -23,8 +23,8 @@ from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.documents.lineage import ChangeId, has_seen
 from smeg.foreign_json import parse_json
-from smeg.model.settings.given_names import Forwarding, GivenName, GivenNames, Machine, checked_key
-from smeg.model.settings.standing import Rival
+from smeg.model.settings.dns_records import Forwarding, GivenName, GivenNames, Machine, checked_key
+from smeg.model.settings.merged_state import Rival
 from smeg.replacing import replace
 
 SETTING = "names"

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from smeg.documents.signed_settings import Setting
 from smeg.foreign_json import parse_json
-from smeg.model.enforced_rules import SETTING
+from smeg.model.settings.enforced_rules import SETTING
 
 MAX_UNPACKED = 2 * 1024 * 1024
 """In bytes: eight times the longest text."""

@@ -13,10 +13,10 @@ from msgspec import Struct
 
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.documents.signed_settings import Setting
-from smeg.model import ipv4
+from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import evicted_key, name_and_reason
 from smeg.model.settings import forwardings, tags
-from smeg.model.settings.given_names import DNS_PORT, Machine
+from smeg.model.settings.dns_records import DNS_PORT, Machine
 from smeg.model.settings.name_merging import Decision, unpack
 from smeg.model.settings.tag_merging import signed_tags
 

@@ -1,6 +1,6 @@
 """The kinds of settings that admins sign for a whole mesh. Each kind is declared here, and nowhere else is a list.
 
-A new kind takes three things. `smeg/model/ipv4.py` and `smeg/local/admin/ipv4_setting.py` are the smallest example.
+A new kind takes three things. `smeg/model/addressing/ipv4.py` and `smeg/local/admin/ipv4_setting.py` are the smallest example.
 
 1. A module with the name of the setting, and a function that reads its value. Each actor that gets `FactsChanged` finds
    the version that counts in `facts.settings.standing(NAME).setting`.
@@ -22,11 +22,11 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.documents.signed_settings import Setting
 from smeg.errors import Problem
-from smeg.model import enforced_rules, ipv4
+from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
-from smeg.model.settings import forwardings, name_merging, setting_history, tags
+from smeg.model.settings import enforced_rules, forwardings, name_merging, setting_history, tags
+from smeg.model.settings.merged_state import Rival, Standing
 from smeg.model.settings.setting_history import HistoryLine, MemberName
-from smeg.model.settings.standing import Rival, Standing
 from smeg.problems.kind import ProblemKind
 from smeg.problems.members import IPV4_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
 from smeg.problems.names import NAMES_CONFLICT

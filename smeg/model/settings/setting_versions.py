@@ -1,4 +1,4 @@
-"""Reads the signed versions of one setting as the changes that people have made. `standing.py` picks the winner.
+"""Reads the signed versions of one setting as the changes that people have made. `merged_state.py` picks the winner.
 
 A *version* is a signed value with a number, which is higher than all numbers that its signer knew. Numbers cannot say
 which version replaces which: admins who are cut off from each other count on separately, and daemons also sign old

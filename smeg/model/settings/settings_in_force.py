@@ -11,12 +11,12 @@ from msgspec import Struct
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.documents.removes import AdminDocument
-from smeg.model import enforced_rules, ipv4
+from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import evicted_by_settings
-from smeg.model.manifest import Loss
-from smeg.model.settings import forwardings, name_merging, tags
-from smeg.model.settings.given_names import GivenNames
-from smeg.model.settings.standing import SettingsClock, Standing, standing_of, standings
+from smeg.model.settings import enforced_rules, forwardings, name_merging, tags
+from smeg.model.settings.dns_records import GivenNames
+from smeg.model.settings.merged_state import SettingsClock, Standing, standing_of, standings
+from smeg.model.storage.manifest import Loss
 
 
 class SettingsInForce(Struct, frozen=True, eq=False, dict=True):

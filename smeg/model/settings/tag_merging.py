@@ -16,7 +16,7 @@ from msgspec import Struct
 from smeg.documents.keys import base32
 from smeg.documents.lineage import ChangeId, Original, has_seen
 from smeg.foreign_json import parse_json
-from smeg.model.settings.standing import Rival
+from smeg.model.settings.merged_state import Rival
 
 MAX_TAKEN = 64
 """Tags that a version remembers as taken away."""

@@ -22,7 +22,7 @@ from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.errors import LocalError
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.settings.standing import Standing
+from smeg.model.settings.merged_state import Standing
 from smeg.model.settings.tag_merging import Merged, merge, read_tags, write_tags
 
 PREFIX = "tags:"

@@ -10,10 +10,10 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint, is_private, may_be_public_ipv4
 from smeg.documents.keys import NodeKey, Secret
-from smeg.model.interface import PeerStats
-from smeg.model.members import Members
-from smeg.model.path_state import LOCALHOST
+from smeg.model.membership.members import Members
 from smeg.model.timeouts import Slack
+from smeg.model.tunnels.interface import PeerStats
+from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.paths.agreements.numbers import RequestNumbers
 from smeg.paths.agreements.path_messages import FURTHER_STEPS, NOT_ABOUT_PATHS, Kind, PathMessage, nearby, write
 from smeg.paths.evidence.endpoint_search import AFTER_RETURN

@@ -17,7 +17,7 @@ from smeg.backoff import Backoff
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.model.path_state import AgreedPath, Agreement
+from smeg.model.tunnels.path_state import AgreedPath, Agreement
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.negotiation import Event, State
 from smeg.paths.agreements.path_messages import Kind, PathMessage, candidate_endpoints

@@ -25,7 +25,7 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.gossip_versions import Since
-from smeg.model.path_state import NO_AGREEMENT, Agreement
+from smeg.model.tunnels.path_state import NO_AGREEMENT, Agreement
 from smeg.paths.agreements.context import PathContext
 from smeg.paths.agreements.member_backoffs import MemberBackoffs
 from smeg.paths.agreements.negotiation import Event, State

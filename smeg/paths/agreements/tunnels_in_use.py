@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from smeg.model.interface import PeerStats, has_session
+from smeg.model.tunnels.interface import PeerStats, has_session
 
 WINDOW = 60.0
 """Seconds after which counting starts again."""

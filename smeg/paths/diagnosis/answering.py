@@ -13,7 +13,7 @@ from msgspec import Struct
 from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.documents.keys import Entropy
 from smeg.documents.records import Member
-from smeg.model.interface import PeerStats
+from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.diagnosis.steps import CHALLENGE_BYTES, Announcement, Question, Report, Watching
 
 WATCH_FOR = 30.0

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from smeg.allowance import TokenBucket
 from smeg.documents.keys import Entropy, NodeKey
-from smeg.model.path_state import Diagnosis
+from smeg.model.tunnels.path_state import Diagnosis
 from smeg.paths.diagnosis.steps import INDEX_BYTES, Announcement, Question, Report, Step, Watching
 from smeg.paths.evidence.initiation import ENTROPY, answered
 

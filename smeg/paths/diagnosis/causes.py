@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-from smeg.model.path_state import Cause, Diagnosis
+from smeg.model.tunnels.path_state import Cause, Diagnosis
 from smeg.paths.diagnosis.steps import Report
 
 CLOCK_TOLERANCE = 5

@@ -21,8 +21,8 @@ from msgspec import Struct, field
 
 from smeg.backoff import Backoff
 from smeg.documents.endpoints import Endpoint
-from smeg.model.interface import PeerStats, has_session
 from smeg.model.timeouts import Slack
+from smeg.model.tunnels.interface import PeerStats, has_session
 
 FIRST_TIMEOUT = 2.0
 """Seconds for the handshake of a new tunnel. The end with the higher key starts 1.5 s after the other."""

@@ -11,7 +11,7 @@ from collections.abc import Collection
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 
 
 class OutdatedEvidence:

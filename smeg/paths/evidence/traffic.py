@@ -9,7 +9,7 @@ from itertools import chain
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.model.ipv4 import EVERYTHING
+from smeg.model.addressing.ipv4 import EVERYTHING
 from smeg.paths.view import View
 
 

@@ -26,8 +26,8 @@ from smeg.backoff import Backoff
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.errors import RemoteError
-from smeg.model.interface import PeerStats, WgPeer
 from smeg.model.timeouts import Slack
+from smeg.model.tunnels.interface import PeerStats, WgPeer
 from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
 from smeg.paths.view import View
 

@@ -14,7 +14,7 @@ from collections.abc import Set as AbstractSet
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.paths.hops import Hops
 from smeg.paths.relays import ClientRelays, direct_peers, relays_of
 from smeg.replacing import replace

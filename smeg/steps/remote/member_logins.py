@@ -17,7 +17,7 @@ from smeg.edges.ssh.connection import Connection
 from smeg.edges.ssh.logins import log_in_to_member
 from smeg.edges.ssh.settings import MeshNames, Setting
 from smeg.errors import LocalError, SmegError
-from smeg.model.naming import Named, Naming
+from smeg.model.membership.name_resolution import Named, Naming
 from smeg.steps.configuring import configured, default_config
 from smeg.steps.remote.members import address_of
 from smeg.steps.remote.own_node import OwnNode

@@ -11,7 +11,7 @@ from smeg.commands.members import MEMBERS, MemberRow
 from smeg.commands.values import ID_SHOWN
 from smeg.documents.addresses import MAX_COLLISION, overlay_address
 from smeg.errors import LocalError
-from smeg.model.naming import Named, Naming, ambiguous, unknown_node
+from smeg.model.membership.name_resolution import Named, Naming, ambiguous, unknown_node
 from smeg.steps.remote.own_node import OwnNode
 
 

@@ -22,8 +22,8 @@ from smeg.config.configuration import Config, defaults
 from smeg.core import Message
 from smeg.edges.disk.exit_switch import read_switch
 from smeg.errors import LocalError, Problem
-from smeg.model.exits import ExitSwitch
-from smeg.model.stored import StoredMesh
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.actors.failing import (

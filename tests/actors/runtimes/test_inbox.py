@@ -14,7 +14,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from smeg.replacing import replace
 from tests.actors.gossip_samples import CLIENTS, EVICTION, HEARTBEAT, MEMBERSHIP, MESH, RUMOUR, beat
 from tests.helpers.mesh_facts import facts_changed

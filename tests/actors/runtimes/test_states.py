@@ -12,7 +12,7 @@ from actors.runtimes.wiring import MESH_ACTORS, Directory
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import Problem
-from smeg.model.members import Members
+from smeg.model.membership.members import Members
 from tests.actors.failing import actor_of, codes, fail, is_working, two_meshes
 from tests.actors.virtual_probe import Probe, started
 from tests.helpers.mesh_facts import facts_changed

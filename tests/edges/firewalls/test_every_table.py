@@ -24,7 +24,7 @@ import json, sys
 from pathlib import Path
 from smeg.edges.host_setup.tables import Tables, instead_of_rules
 from smeg.host.rules_filter import open_filter, rules_filter
-from smeg.model.enforced_rules import Instead
+from smeg.model.settings.enforced_rules import Instead
 from smeg.rules.access import targets
 from smeg.rules.senders import senders
 from smeg.rules.signed_rules import check

@@ -10,7 +10,7 @@ from contextlib import closing
 
 import pytest
 
-from smeg.model.openings import FOR_CONTAINERS
+from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS
 from smeg.replacing import replace
 from tests.edges.gateway import DNS_PORT, HOME, OFFICE, WORK, Gateway, network, opening
 from tests.helpers.left_out import need
@@ -72,7 +72,7 @@ CLOSED_INPUT = [
 RELOADED_MEANWHILE = f"""
 import subprocess, sys
 from smeg.edges.firewalls.opening import Firewalls
-from smeg.model.openings import Opening
+from smeg.model.host_setup.firewall_openings import Opening
 
 left = int(sys.argv[1])
 def reload_before_a_command(event, _):
@@ -268,7 +268,7 @@ def open_without_iptables(gateway: Gateway, *guarded: str) -> str:
     script = f"""
 from ipaddress import ip_network
 from smeg.edges.firewalls.opening import Firewalls
-from smeg.model.openings import Opening
+from smeg.model.host_setup.firewall_openings import Opening
 opening = Opening("{HOME}", 4, False, True, guarded=tuple(map(ip_network, {guarded})))
 for each in Firewalls().ensure([opening], ["{HOME}"], True).values(): print(each.hint)
 """

@@ -27,7 +27,7 @@ RULES = """
 import os
 from smeg.edges.host_setup.tables import Tables, instead_of_rules
 from smeg.host.rules_filter import open_filter, rules_filter
-from smeg.model.enforced_rules import Instead
+from smeg.model.settings.enforced_rules import Instead
 from smeg.rules.access import Target
 
 def after_a_refusal(tables):

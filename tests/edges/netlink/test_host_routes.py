@@ -9,8 +9,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.edges.netlink.host_routes import Reach, reached
-from smeg.model.kernel_routing import ListedRoute
-from smeg.model.load_sharing import DEFAULT
+from smeg.model.host_setup.kernel_routing import ListedRoute
+from smeg.model.routes.load_balancing import DEFAULT
 from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, OfferedNetworks
 from tests.helpers.builders import QUICK
 

@@ -8,7 +8,7 @@ import pytest
 
 from scenarios.simulated.simulation import Host, World
 from smeg.errors import LocalError
-from smeg.model.ipv4 import NONE
+from smeg.model.addressing.ipv4 import NONE
 from tests.local.worlds import quick_mesh
 
 

@@ -18,7 +18,7 @@ from smeg.membership.core import Membership
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.sightings import LABEL, sighting
 from smeg.model.devices.static_clients import NEVER, StaticClient
-from smeg.model.interface import PeerStats
+from smeg.model.tunnels.interface import PeerStats
 from tests.daemons.simulated import core
 from tests.local.worlds import UntracedWorld, formed_mesh, quick_mesh, refusal
 

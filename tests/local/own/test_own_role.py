@@ -11,7 +11,7 @@ from smeg.documents.records import OwnRecord
 from smeg.local.own.own_role import OwnRole
 from smeg.local.record import OwnRecordWriter
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.record_settings import MeshSettings, RoleSetting
+from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.replacing import replace
 from tests.helpers.builders import MadeMesh, NodeLedger, record_of
 from tests.local.worlds import context_of

@@ -18,8 +18,8 @@ from smeg.documents.records import OwnRecord
 from smeg.local.own.dial_backs import BURST, DialBacks, Outcome, majority_outcome
 from smeg.local.own.hysteresis import LONGEST_HOLD, LONGEST_INTERVAL, RETRIES, Hysteresis
 from smeg.local.own.reachability import STAND_IN_AFTER, Reachability
-from smeg.model.members import Members
-from smeg.model.round_trip import RoundTrip
+from smeg.model.membership.members import Members
+from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule, act_until_settled
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.builders import QUICK, MadeMesh, NodeLedger, grant

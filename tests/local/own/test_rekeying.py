@@ -12,7 +12,7 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.edges.wireguard.dry_run import DryRunBackend
-from smeg.model.interface import Backend, InterfaceSpec, InterfaceState
+from smeg.model.tunnels.interface import Backend, InterfaceSpec, InterfaceState
 from tests.helpers.builders import secret
 from tests.helpers.variations import long_cases
 from tests.local.worlds import UntracedWorld, refusal

@@ -20,8 +20,8 @@ from smeg.local.authority import create_mesh
 from smeg.local.core import Mesh
 from smeg.local.settings import Keys, Origin
 from smeg.model.devices.static_clients import StaticClient, body
-from smeg.model.record_settings import MeshSettings, RoleSetting
-from smeg.model.stored import StoredMesh
+from smeg.model.membership.record_settings import MeshSettings, RoleSetting
+from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, VERIFIER, WALL, NodeLedger, secret
 from tests.helpers.mesh_facts import facts_changed

@@ -9,7 +9,7 @@ import pytest
 
 from smeg.documents.signed_settings import LONGEST
 from smeg.model.settings import forwardings
-from smeg.model.settings.given_names import MAX_NAMES, GivenName
+from smeg.model.settings.dns_records import MAX_NAMES, GivenName
 from smeg.model.settings.name_merging import MAX_REMOVED, Decision, pack, unpack
 from tests.helpers.builders import WALL
 

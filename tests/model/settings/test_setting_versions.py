@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from smeg.documents.lineage import Lineage
 from smeg.documents.signed_settings import Setting
+from smeg.model.settings.merged_state import NO_CLOCK, Standing
 from smeg.model.settings.setting_versions import seen_in
-from smeg.model.settings.standing import NO_CLOCK, Standing
 
 ANN, BOB = b"ann", b"bob"
 

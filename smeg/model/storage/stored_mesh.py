@@ -12,8 +12,8 @@ from smeg.documents.profile import BLANK, NodeProfile
 from smeg.documents.tokens import Contact
 from smeg.errors import Problem
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.manifest import Manifest
-from smeg.model.new_keys import KeptKey, PlannedKey
+from smeg.model.membership.key_rotation import KeptKey, PlannedKey
+from smeg.model.storage.manifest import Manifest
 
 
 @dataclass(frozen=True, slots=True)

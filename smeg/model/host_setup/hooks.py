@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from smeg.model.mesh_settings import of_mesh
+from smeg.model.per_mesh_config import of_mesh
 from smeg.replacing import replace
 
 MAX_COMMANDS = 8

@@ -8,14 +8,14 @@ from ipaddress import IPv4Address, IPv4Interface, IPv4Network, IPv6Address, IPv6
 from msgspec import Struct, field
 
 from smeg.errors import Problem
-from smeg.model.exits import ExitSwitch
-from smeg.model.forwarding import Mode
-from smeg.model.kernel_routing import Address as Address
-from smeg.model.kernel_routing import ListedRoute, Network, OtherRules, RouteKind, RoutingRule
-from smeg.model.openings import Opening
-from smeg.model.route_policy import RoutePolicy
-from smeg.model.shared_here import SharedHere
-from smeg.model.shares import Share
+from smeg.model.host_setup.firewall_openings import Opening
+from smeg.model.host_setup.forwarding import Mode
+from smeg.model.host_setup.kernel_routing import Address as Address
+from smeg.model.host_setup.kernel_routing import ListedRoute, Network, OtherRules, RouteKind, RoutingRule
+from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.shares import Share
 
 Sysctls = Mapping[str, str]
 """The values of settings of the kernel, by their path below /proc/sys/net."""

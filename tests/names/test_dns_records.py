@@ -10,7 +10,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.config.configuration import parse
-from smeg.model.settings.given_names import GivenName, Machine
+from smeg.model.settings.dns_records import GivenName, Machine
 from smeg.names.device_names import NamesForDevices
 from smeg.names.exit_queries import final_answer, other_meshes
 from smeg.names.zone import Zone

@@ -12,7 +12,7 @@ from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_dialable, is_pr
 from smeg.documents.profile import Service
 from smeg.documents.records import OwnRecord
 from smeg.gossip_versions import VERSION
-from smeg.model.role_reasons import CHOSEN, METERED
+from smeg.model.membership.role_reasons import CHOSEN, METERED
 from smeg.replacing import replace
 
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from smeg.errors import LocalError
-from smeg.model.shared_here import SharedHere, read_shared_here
-from smeg.model.shares import MAX_SHARES
+from smeg.model.routes.local_shares import SharedHere, read_shared_here
+from smeg.model.routes.shares import MAX_SHARES
 
 
 def asking(network: str, **more: object) -> dict[str, Any]:

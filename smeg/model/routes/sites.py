@@ -7,8 +7,8 @@ from ipaddress import IPv4Address, IPv4Network
 
 from msgspec import Struct
 
-from smeg.model.settings.given_names import Machine
-from smeg.model.shares import Location
+from smeg.model.routes.shares import Location
+from smeg.model.settings.dns_records import Machine
 
 
 class Sites(Struct, frozen=True):

@@ -7,7 +7,7 @@ from typing import Literal
 
 from msgspec import Struct
 
-from smeg.model.interface import DIRECT_MARK
+from smeg.model.tunnels.interface import DIRECT_MARK
 
 Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network

@@ -6,7 +6,7 @@ from ipaddress import IPv4Network, IPv6Network
 
 from msgspec import Struct
 
-from smeg.model.exits import DNS_PORT
+from smeg.model.routes.exit_choice import DNS_PORT
 
 
 class Opening(Struct, frozen=True):

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
-from smeg.model.naming import Named, Naming, owner_of_id
+from smeg.model.membership.name_resolution import Named, Naming, owner_of_id
 from tests.helpers.builders import QUICK
 
 KEYS = st.lists(st.binary(min_size=32, max_size=32).map(NodeKey), min_size=2, max_size=6, unique_by=lambda key: key[:2])

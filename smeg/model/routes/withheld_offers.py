@@ -19,10 +19,10 @@ from smeg.decoding import short_line
 from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
-from smeg.model import ipv4
-from smeg.model.advertised_routes import may_advertise
-from smeg.model.annex_table import labelled
-from smeg.model.members import Members
+from smeg.model.addressing import ipv4
+from smeg.model.membership.annex_table import labelled
+from smeg.model.membership.members import Members
+from smeg.model.routes.advertised_routes import may_advertise
 
 LABEL = "withheld"
 """The label of the annex."""

@@ -10,8 +10,8 @@ from smeg.commands.shares import NewShare
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
 from smeg.former_keywords import with_former_keyword
-from smeg.model.ipv4 import read_plain
-from smeg.model.shares import MAX_SHARES, Share, check, read_shares
+from smeg.model.addressing.ipv4 import read_plain
+from smeg.model.routes.shares import MAX_SHARES, Share, check, read_shares
 from smeg.replacing import replace
 
 

@@ -10,9 +10,9 @@ from copy import copy
 from immutables import Map
 
 from smeg.documents.keys import NodeKey
-from smeg.model import ipv4
-from smeg.model.annex_table import Annexes
-from smeg.model.members import Members
+from smeg.model.addressing import ipv4
+from smeg.model.membership.annex_table import Annexes
+from smeg.model.membership.members import Members
 from smeg.model.tracked_map import TrackedMap, changed_keys
 
 

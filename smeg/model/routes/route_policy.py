@@ -10,10 +10,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
-from smeg.model.ipv4 import mapped
-from smeg.model.load_sharing import DEFAULT
-from smeg.model.mesh_settings import SHORT_ID, of_mesh
-from smeg.model.shares import Share
+from smeg.model.addressing.ipv4 import mapped
+from smeg.model.per_mesh_config import SHORT_ID, of_mesh
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.shares import Share
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,7 @@ from smeg.documents.addresses import MESH_ID, MESH_ID_BYTES, overlay_prefix
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import KEY_BYTES, SIGNATURE_BYTES, NodeKey, Secret, base32, sign, verify
 from smeg.errors import RemoteError
-from smeg.model.load_sharing import DEFAULT, MAX_WEIGHT, PARTS, WHOLE
+from smeg.model.routes.load_balancing import DEFAULT, MAX_WEIGHT, PARTS, WHOLE
 from smeg.replacing import replace
 
 MAX_HOPS = 16

@@ -12,7 +12,16 @@ from hypothesis import strategies as st
 
 from smeg.documents.addresses import mesh_id, overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.model.load_sharing import PARTS, WHOLE, bridge_cost, link_costs, part_of, prefixes, rendezvous, shards
+from smeg.model.routes.load_balancing import (
+    PARTS,
+    WHOLE,
+    bridge_cost,
+    link_costs,
+    part_of,
+    prefixes,
+    rendezvous,
+    shards,
+)
 from tests.helpers.builders import QUICK
 
 MESH = mesh_id(bytes(32))

@@ -23,8 +23,8 @@ from smeg.documents.annex_readers import reads_bytes
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.signed_settings import Setting
-from smeg.model import seniority
-from smeg.model.members import Members
+from smeg.model.addressing import seniority
+from smeg.model.membership.members import Members
 from smeg.prefixes import prefix
 
 LABEL = "ipv4"
@@ -94,7 +94,7 @@ def is_private(network: IPv4Network) -> bool:
 def static_client_network(mesh: str) -> IPv4Network:
     """The addresses in files from `export --static`: the last quarter of the network that follows from the id of the
     mesh. They stay if an admin gives the mesh another network. Their peer translates them, so no other node sees them.
-    `devices/numbers.py` has the addresses of other devices."""
+    `smeg/model/devices/numbers.py` has the addresses of other devices."""
     return last_quarter(derived_network(mesh))
 
 

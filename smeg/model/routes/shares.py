@@ -26,10 +26,10 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
-from smeg.model import ipv4, seniority
-from smeg.model.annex_table import labelled
+from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices.numbers import has_numbered_devices
-from smeg.model.members import Members
+from smeg.model.membership.annex_table import labelled
+from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 LABEL = "shares"

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from smeg.documents.lineage import Lineage, Original, lineage_as_json, read_lineage
 from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import newest, seal_setting
-from smeg.model.settings.standing import Standing, standing_of
+from smeg.model.settings.merged_state import Standing, standing_of
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh
 

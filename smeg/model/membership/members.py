@@ -23,8 +23,8 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.gossip_versions import VERSION, Since
-from smeg.model.rings import NOBODY, Rings, sorted_differences
-from smeg.model.role_reasons import METERED
+from smeg.model.membership.rings import NOBODY, Rings, sorted_differences
+from smeg.model.membership.role_reasons import METERED
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
 

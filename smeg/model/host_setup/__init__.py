@@ -1,0 +1,1 @@
+"""The desired state of a host outside WireGuard: routes, routing rules, forwarding, firewalls and hooks."""

@@ -1,0 +1,1 @@
+"""The data that is stored on disk for a mesh."""
