@@ -72,7 +72,7 @@ class Since:
     `smeg/interface/host_forwarding.py`, and all of `smeg/paths/older/` and `smeg/paths/agreements/older/`. The same
     code serves relays that lack the capability NET_RAW."""
     RULES: Final = 6
-    """Older members are listed as not enforcing the rules: `smeg/answers/rules.py`."""
+    """Older members are listed as not enforcing the rules: `smeg/answers/access/rules.py`."""
     IPV4: Final = 6
     """Older members have no IPv4 address, so they have no say in who keeps one: `smeg/model/addressing/seniority.py`."""
     PINGS: Final = 6
@@ -98,7 +98,7 @@ class Since:
     """Older members cannot be the spare peer of a device, and know only its first peer:
     `smeg/local/devices/spares.py`."""
     SIGHTINGS: Final = 7
-    """Older peers do not publish whether their devices are connected: `smeg/answers/members.py`."""
+    """Older peers do not publish whether their devices are connected: `smeg/answers/members/rows.py`."""
     EPHEMERAL: Final = 7
     """Older members are not asked for `LONG_DEAD` (`smeg/liveness/hiding.py`). While a member is older, nobody drops
     the documents of ephemeral members: `smeg/membership/past.py`, `smeg/membership/upkeep.py`."""
@@ -119,7 +119,7 @@ class Since:
     """Older members are not asked to pass greetings between two daemons with one key: `smeg/local/own/witnesses.py`. An
     older daemon answers no greeting, so only its documents show that it is a twin: `smeg/local/publishing.py`."""
     GIVEN_NAMES: Final = 8
-    """Older members pass on the names that admins give, but do not use them. `smeg/answers/given_names.py` says so."""
+    """Older members pass on the names that admins give, but do not use them. `smeg/answers/names/dns_records.py` says so."""
 
     # Release 6 speaks version 9.
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import click
 
 from actors.program import main as node
-from smeg.answers import metrics
+from smeg.answers.metrics import families
 from smeg.api.main import main as api
 from smeg.cli.main import COMMANDS
 from smeg.cli.main import main as cli
@@ -69,7 +69,7 @@ PARTS: dict[str, Callable[[], str]] = {
     "commands.md": _commands,
     "problems.md": _problems,
     "configuration.md": _keys,
-    "metrics.md": metrics.table,
+    "metrics.md": families.table,
 }
 
 

@@ -5,7 +5,7 @@ A command that only shows something is answered here, from the newest snapshots 
 `Request` with a ticket, and the `Reply` with that ticket goes back to the client. Only `exit-check` goes to
 `exit_check.py` instead.
 
-This actor also writes the events of `smeg/answers/journal.py` to the log, and each change that a command makes. It
+This actor also writes the events of `smeg/answers/events/journal.py` to the log, and each change that a command makes. It
 feeds the watchdog of the service manager, unless an actor is stuck (`stuck_actors.py`).
 """
 
@@ -23,12 +23,12 @@ from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from actors.runtimes.wiring import short_name
 from smeg import messages as m
-from smeg.answers.change_log import change_fields
 from smeg.answers.dashboard import Dashboard
-from smeg.answers.journal import Event
-from smeg.answers.mesh_view import SHORT_ID_LENGTH
-from smeg.answers.metrics import Queue
+from smeg.answers.events.change_log import change_fields
+from smeg.answers.events.journal import Event
+from smeg.answers.metrics.families import Queue
 from smeg.answers.queries import OBJECTIONS, QUERIES, Query, is_early, lacks_members
+from smeg.answers.shared.mesh_view import SHORT_ID_LENGTH
 from smeg.commands.catalogue import find
 from smeg.commands.checking import checked
 from smeg.commands.exits import EXIT_CHECK

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from threading import BoundedSemaphore, Thread
 
 from smeg.answers.dashboard import Dashboard
-from smeg.answers.mesh_view import MeshView
+from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.exits import ExitTest
 from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id

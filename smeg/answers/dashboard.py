@@ -12,26 +12,26 @@ from typing import cast
 
 from smeg import __version__
 from smeg import messages as m
-from smeg.answers.absent_members import absent_members
-from smeg.answers.cut_off import cut_off, with_dialled_endpoints
-from smeg.answers.dns_names import DnsNames
-from smeg.answers.exits import exit_status
-from smeg.answers.forecast import forecast
-from smeg.answers.given_names import NamesReport, Services
-from smeg.answers.journal import MAX_EVENTS, Event, Journal
-from smeg.answers.lookup import Lookup
-from smeg.answers.members import member_rows, mesh_row, own_offers, static_client_rows
-from smeg.answers.mesh_view import MeshView, find_memberships, find_mesh
-from smeg.answers.metrics import EventCounters, Process, Queue, Readings, metrics_page
-from smeg.answers.notes import all_notes, by_tcp, unreached_members
-from smeg.answers.path_reports import affects_paths
-from smeg.answers.plan_reports import changes, describe
-from smeg.answers.problems import name_conflicts, path_problems
-from smeg.answers.route_reports import RouteReports
-from smeg.answers.rules import RulesReport
-from smeg.answers.short_names import clashes_of_others, long_names, short_name_notes, unserved_short_names
-from smeg.answers.why import Tracer
-from smeg.answers.withheld import with_reasons, withheld_notes
+from smeg.answers.access.rules import RulesReport
+from smeg.answers.events.journal import MAX_EVENTS, Event, Journal
+from smeg.answers.members.rows import member_rows, mesh_row, own_offers, static_client_rows
+from smeg.answers.metrics.families import EventCounters, Process, Queue, Readings, metrics_page
+from smeg.answers.names.dns_names import DnsNames
+from smeg.answers.names.dns_records import NamesReport, Services
+from smeg.answers.names.short_names import clashes_of_others, long_names, short_name_notes, unserved_short_names
+from smeg.answers.paths.isolation import cut_off, with_dialled_endpoints
+from smeg.answers.paths.path_reports import affects_paths
+from smeg.answers.paths.plan_reports import changes, describe
+from smeg.answers.routes.exits import exit_status
+from smeg.answers.routes.forecast import forecast
+from smeg.answers.routes.route_reports import RouteReports
+from smeg.answers.routes.withheld_offers import with_reasons, withheld_notes
+from smeg.answers.shared.lookup import Lookup
+from smeg.answers.shared.mesh_view import MeshView, find_memberships, find_mesh
+from smeg.answers.status.notes import all_notes, by_tcp, unreached_members
+from smeg.answers.status.offline_members import absent_members
+from smeg.answers.status.problems import name_conflicts, path_problems
+from smeg.answers.why.trace import Tracer
 from smeg.commands.members import MemberList, MemberState
 from smeg.commands.meshes import MeshList
 from smeg.commands.node import ActorRow, DnsStatus, Events, GossipStatus, Rights, Status

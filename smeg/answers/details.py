@@ -5,9 +5,9 @@ from __future__ import annotations
 from ipaddress import IPv4Address
 
 from smeg.answers.dashboard import Dashboard
-from smeg.answers.lookup import Host
-from smeg.answers.members import member_rows, static_client_rows
-from smeg.answers.mesh_view import MeshView
+from smeg.answers.members.rows import member_rows, static_client_rows
+from smeg.answers.shared.lookup import Host
+from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.details import Details
 from smeg.commands.values import problem_row
 from smeg.documents.addresses import node_id

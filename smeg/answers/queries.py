@@ -10,13 +10,13 @@ from typing import Any
 
 from msgspec import Struct
 
-from smeg.answers.convergence import convergence
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.details import details
-from smeg.answers.device_files import DeviceFiles
-from smeg.answers.exits import exits as exits_answer
-from smeg.answers.members import static_client_rows
-from smeg.answers.shares import shares_answer
+from smeg.answers.members.device_files import DeviceFiles
+from smeg.answers.members.rows import static_client_rows
+from smeg.answers.routes.exits import exits as exits_answer
+from smeg.answers.routes.shares import shares_answer
+from smeg.answers.status.convergence import convergence
 from smeg.commands import devices, exits, members, meshes, names, node, routes, rules, shares
 from smeg.commands.declaration import A, Command, R
 from smeg.commands.details import SHOW, Details, Showing

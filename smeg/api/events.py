@@ -18,7 +18,7 @@ from fastapi import APIRouter, Depends, Header, Query, Request, Response
 from fastapi.responses import StreamingResponse
 from starlette.exceptions import HTTPException
 
-from smeg.answers.journal import MAX_EVENTS
+from smeg.answers.events.journal import MAX_EVENTS
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.notations import (
     OneMesh,

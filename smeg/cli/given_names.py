@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from smeg.answers.wording import first_few
+from smeg.answers.shared.wording import first_few
 from smeg.cli.names_ready import await_checks, await_given_name
 from smeg.cli.parameters import NODE, config_option, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings

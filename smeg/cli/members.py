@@ -1,6 +1,6 @@
 """`smeg-cli members`: the table of members, and of the devices behind them.
 
-`_MEMBER_COLUMNS` has all columns. The daemon computes their values in `smeg/answers/members.py`.
+`_MEMBER_COLUMNS` has all columns. The daemon computes their values in `smeg/answers/members/rows.py`.
 """
 
 from __future__ import annotations

@@ -6,8 +6,8 @@ import time
 from collections.abc import Collection
 from contextlib import suppress
 
-from smeg.answers.short_names import NOTE_CODES
-from smeg.answers.wording import first_few
+from smeg.answers.names.short_names import NOTE_CODES
+from smeg.answers.shared.wording import first_few
 from smeg.cli.settings import AsksDaemon
 from smeg.commands.members import MEMBERS
 from smeg.commands.names import LIST_NAMES, NameList

@@ -11,7 +11,7 @@ from urllib.parse import quote, urlsplit
 
 import click
 
-from smeg.answers.wording import first_few
+from smeg.answers.shared.wording import first_few
 from smeg.cli.parameters import MESH, only_mesh
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.qr import print_qr_code

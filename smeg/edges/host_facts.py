@@ -1,4 +1,4 @@
-"""Collects the facts about this host that `smeg-cli doctor` checks (`smeg.answers.checkup`).
+"""Collects the facts about this host that `smeg-cli doctor` checks (`smeg.answers.doctor.checks`).
 
 They come from the kernel, from other programs and from the system's resolver. No setting is changed. Only name lookups
 may send packets, and every port that is tried is released at once. Facts that cannot be determined are left open.
@@ -15,7 +15,7 @@ from pathlib import Path
 
 from smeg import __file__ as installed
 from smeg import __version__
-from smeg.answers.checkup import DaemonFacts, Facts
+from smeg.answers.doctor.checks import DaemonFacts, Facts
 from smeg.config.configuration import Config
 from smeg.edges.netlink.host_routes import default_routes
 from smeg.edges.system.commands import find_program, run

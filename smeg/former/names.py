@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from smeg.answers.convergence import convergence
+from smeg.answers.status.convergence import convergence
 from smeg.errors import LocalError
 from smeg.replacing import replace
 

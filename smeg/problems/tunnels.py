@@ -12,7 +12,7 @@ _FOR_SILENT_TUNNELS = {
     "inbound": "look for a firewall that drops UDP from {name} to this host",
     "clock": "set the clock of this host",
 }
-"""`smeg/answers/silences.py` chooses among these remedies."""
+"""`smeg/answers/paths/silent_tunnels.py` chooses among these remedies."""
 
 _NEW_CODE = "run `smeg-cli up` on an admin's machine, and here the command that it prints"
 
@@ -53,7 +53,7 @@ NO_PEER = ProblemKind(
     portal="if this network has a captive portal, the exit node {exit} blocks it: run `smeg-cli exit off --for 5m`, "
     "and log in. Otherwise {then}",
 )
-"""`smeg/answers/cut_off.py` chooses among these remedies."""
+"""`smeg/answers/paths/isolation.py` chooses among these remedies."""
 ONLY_CLIENTS = ProblemKind(
     "only-clients",
     Gravity.PROBLEM,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from smeg.answers.wording import first_few
+from smeg.answers.shared.wording import first_few
 from smeg.commands.members import MemberList
 
 

@@ -1,7 +1,7 @@
 """Checks this host, its configuration and its daemon for problems that affect meshes.
 
 This file gathers the facts: from the host, from the daemon if one runs, and from members that test this host's ports.
-`smeg/answers/checkup.py` turns the facts into findings with advice.
+`smeg/answers/doctor/checks.py` turns the facts into findings with advice.
 """
 
 from __future__ import annotations
@@ -10,10 +10,10 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TypedDict
 
-from smeg.answers.checkup import Finding, State, findings
-from smeg.answers.confined_meshes import confinement
-from smeg.answers.findings import DaemonFacts, Facts, MeshTest
-from smeg.answers.port_check import HOW_TO_PERSIST, commands_to_open, own_ports, ports_found_closed
+from smeg.answers.doctor.checks import Finding, State, findings
+from smeg.answers.doctor.findings import DaemonFacts, Facts, MeshTest
+from smeg.answers.doctor.lan_only_meshes import confinement
+from smeg.answers.doctor.port_check import HOW_TO_PERSIST, commands_to_open, own_ports, ports_found_closed
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS, MemberList, MemberRow
 from smeg.commands.meshes import TEST_PORTS

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 
-from smeg.answers.wording import naming_admins
+from smeg.answers.shared.wording import naming_admins
 from smeg.commands.admins import GRANT
 from smeg.commands.declaration import Ask
 from smeg.commands.details import SHOW

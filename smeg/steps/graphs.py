@@ -7,8 +7,8 @@ import subprocess
 from collections.abc import Sequence
 from typing import TypedDict
 
-from smeg.answers.graph import Graph, graph_of
-from smeg.answers.graph_text import dot, mermaid
+from smeg.answers.graph.formats import dot, mermaid
+from smeg.answers.graph.topology import Graph, graph_of
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES

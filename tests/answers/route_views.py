@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from smeg import messages as m
-from smeg.answers.forecast import forecast
-from smeg.answers.mesh_view import MeshView
-from smeg.answers.route_reports import RouteReports
-from smeg.answers.why import Tracer
+from smeg.answers.routes.forecast import forecast
+from smeg.answers.routes.route_reports import RouteReports
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.why.trace import Tracer
 from smeg.model.routes.route_policy import RoutePolicy
 from tests.helpers.builders import WALL
 from tests.helpers.mesh_facts import facts_changed

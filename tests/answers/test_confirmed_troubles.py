@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg import messages as m
-from smeg.answers.silences import DIAGNOSED_SECONDS, UNDIAGNOSED_SECONDS
+from smeg.answers.paths.silent_tunnels import DIAGNOSED_SECONDS, UNDIAGNOSED_SECONDS
 from smeg.documents.endpoints import Endpoint
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.path_state import Cause, Diagnosis, PathState

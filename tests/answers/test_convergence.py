@@ -14,7 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from scenarios.simulated.simulation import Host, World
-from smeg.answers.convergence import convergence
+from smeg.answers.status.convergence import convergence
 from smeg.steps.pings import parse_ping_summary
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
 from tests.helpers.typed import typed

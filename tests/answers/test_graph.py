@@ -14,8 +14,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from smeg.answers.graph import Graph, Kind, Link, graph_of
-from smeg.answers.graph_text import dot, mermaid
+from smeg.answers.graph.formats import dot, mermaid
+from smeg.answers.graph.topology import Graph, Kind, Link, graph_of
 from smeg.errors import LocalError
 from smeg.steps import graphs
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon

@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 
 from scenarios.simulated.simulation import World
 from smeg import messages as m
-from smeg.answers.journal import MAX_EVENTS, MAX_PER_CHANGE, Journal
-from smeg.answers.mesh_view import MeshView
+from smeg.answers.events.journal import MAX_EVENTS, MAX_PER_CHANGE, Journal
+from smeg.answers.shared.mesh_view import MeshView
 from smeg.documents.addresses import node_id
 from smeg.errors import Problem
 from tests.helpers.builders import MadeMesh, Node, NodeLedger

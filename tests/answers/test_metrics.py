@@ -22,8 +22,8 @@ from prometheus_client.parser import text_string_to_metric_families
 from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
-from smeg.answers.exposition import Family, Histogram, exposition
-from smeg.answers.metrics import DROPPED, FAMILIES, Process, Queue
+from smeg.answers.metrics.exposition import Family, Histogram, exposition
+from smeg.answers.metrics.families import DROPPED, FAMILIES, Process, Queue
 from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST_BYTES, MetricsServer
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule

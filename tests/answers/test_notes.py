@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.answers.mesh_view import MeshView
-from smeg.answers.notes import all_notes, shared_name
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.status.notes import all_notes, shared_name
 from smeg.documents.certificates import Role
 from smeg.documents.keys import node_key
 from smeg.documents.records import OwnRecord, Route

@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 from prometheus_client.parser import text_string_to_metric_families
 
 from smeg import messages as m
-from smeg.answers.metrics import Process
-from smeg.answers.problems import UNREACHABLE_AFTER
+from smeg.answers.metrics.families import Process
+from smeg.answers.status.problems import UNREACHABLE_AFTER
 from smeg.documents.endpoints import Endpoint
 from smeg.model.tunnels.interface import Quality
 from smeg.model.tunnels.path_state import Cause, Diagnosis, PathState

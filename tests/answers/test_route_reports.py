@@ -8,10 +8,10 @@ from ipaddress import IPv4Network, IPv6Network
 import pytest
 
 from smeg import messages as m
-from smeg.answers.exits import exit_status
-from smeg.answers.forecast import forecast
-from smeg.answers.members import own_offers
-from smeg.answers.why import Tracer
+from smeg.answers.members.rows import own_offers
+from smeg.answers.routes.exits import exit_status
+from smeg.answers.routes.forecast import forecast
+from smeg.answers.why.trace import Tracer
 from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.errors import LocalError
 from smeg.model.routes.load_balancing import DEFAULT

@@ -6,9 +6,9 @@ import pytest
 
 from smeg import __version__
 from smeg import messages as m
-from smeg.answers.members import member_rows
-from smeg.answers.mesh_view import MeshView
-from smeg.answers.notes import all_notes
+from smeg.answers.members.rows import member_rows
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.status.notes import all_notes
 from smeg.documents.records import MAX_RECORD_BYTES, OwnRecord
 from smeg.model.routes.route_policy import RoutePolicy
 from tests.helpers.builders import WALL, MadeMesh, NodeLedger

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.answers.wording import naming_admins
+from smeg.answers.shared.wording import naming_admins
 
 
 @pytest.mark.parametrize(

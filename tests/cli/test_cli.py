@@ -40,7 +40,7 @@ SLOW = (
     "jmespath",
     "pykka",
     "smeg.config.configuration",
-    "smeg.answers.graph",
+    "smeg.answers.graph.topology",
     "smeg.cli.up",
     "pyroute2",
     "rich",

@@ -18,7 +18,7 @@ from scenarios.simulated.packets import End, Packets, Walk
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
-from smeg.answers.mesh_view import MeshView
+from smeg.answers.shared.mesh_view import MeshView
 from smeg.core import Message
 from smeg.model.routes.advertised_routes import MAX_HOPS
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy

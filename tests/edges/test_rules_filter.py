@@ -12,7 +12,7 @@ from random import Random
 import pytest
 
 from scenarios.real.hosts import Host
-from smeg.answers.allowed import Question
+from smeg.answers.access.connection_check import Question
 from smeg.edges.firewalls.nftables import replacement
 from smeg.host.nft_text import contents
 from smeg.host.rules_filter import rules_filter

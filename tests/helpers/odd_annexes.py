@@ -19,7 +19,7 @@ from scenarios.simulated.gossip import SimulatedGossip
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
-from smeg.answers.metrics import Process
+from smeg.answers.metrics.families import Process
 from smeg.answers.queries import QUERIES, Query
 from smeg.commands.checking import checked
 from smeg.core import Message

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from scenarios.simulated.stage import SimulatedStage
-from smeg.answers.metrics import Process
+from smeg.answers.metrics.families import Process
 from smeg.model.timeouts import NEWCOMER_GRACE
 from tests.helpers.variations import long_cases
 from tests.paths.random_networks import started_stage

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from smeg.answers.short_names import long_names, short_name_notes
+from smeg.answers.names.short_names import long_names, short_name_notes
 from smeg.edges.disk.short_names_file import read_meanings, write_meanings
 from smeg.edges.dns.short_names import ShortNames
 from smeg.errors import LocalError, Problem

@@ -10,7 +10,7 @@ import pytest
 from actors.runtimes.base import Actor
 from scenarios.simulated.wireguard import HandshakingInterface
 from smeg import messages as m
-from smeg.answers.path_reports import PathReport
+from smeg.answers.paths.path_reports import PathReport
 from tests.paths.random_networks import started_stage
 from tests.paths.talking import talk
 

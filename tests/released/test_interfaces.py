@@ -18,7 +18,7 @@ from scenarios.playing import run_record
 from scenarios.script.names import check_hosts
 from scenarios.script.reading import parse as parse_script
 from scenarios.searching import soaking
-from smeg.answers.metrics import FAMILIES
+from smeg.answers.metrics.families import FAMILIES
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
 from smeg.config.configuration import defaults, parse

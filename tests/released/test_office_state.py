@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.answers.exits import exits
-from smeg.answers.shares import shares_answer
+from smeg.answers.routes.exits import exits
+from smeg.answers.routes.shares import shares_answer
 from smeg.host.packet_path import TABLE
 from tests.released import office
 from tests.released.folders import put_state

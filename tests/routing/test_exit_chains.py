@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg import messages as m
-from smeg.answers.exits import exits
+from smeg.answers.routes.exits import exits
 from smeg.config.configuration import parse
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import node_key

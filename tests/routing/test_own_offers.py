@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
-from smeg.answers.exits import exits
-from smeg.answers.shares import shares_answer
+from smeg.answers.routes.exits import exits
+from smeg.answers.routes.shares import shares_answer
 from smeg.documents.annexes import seal_annex
 from smeg.documents.records import MAX_COUNTER
 from smeg.model.addressing import ipv4

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from scenarios.simulated.simulation import World
+from smeg.answers.access.rules import RulesReport
 from smeg.answers.queries import QUERIES, Query
-from smeg.answers.rules import RulesReport
 from smeg.commands.rules import ALLOWED
 from smeg.documents.keys import wireguard_text, x25519_public
 from smeg.errors import LocalError

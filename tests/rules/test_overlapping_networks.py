@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from smeg.answers.allowed import Question
+from smeg.answers.access.connection_check import Question
 from smeg.errors import LocalError
 from smeg.rules.differences import Change, differences
 from smeg.rules.entities import Entity, Kind

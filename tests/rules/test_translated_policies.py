@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import permutations
 
-from smeg.answers.allowed import Question
+from smeg.answers.access.connection_check import Question
 from smeg.rules.signed_rules import check
 from tests.helpers.pasting import blocks
 from tests.rules.entities import EXIT, member

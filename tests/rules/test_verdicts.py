@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from smeg.answers.allowed import Question
+from smeg.answers.access.connection_check import Question
 from smeg.replacing import replace
 from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind

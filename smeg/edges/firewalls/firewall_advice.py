@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator
 
-from smeg.answers.findings import Firewall, Port
+from smeg.answers.doctor.findings import Firewall, Port
 from smeg.edges.firewalls.firewall_chains import FilterChain, read_filters
 from smeg.edges.firewalls.firewalld import zone_of
 

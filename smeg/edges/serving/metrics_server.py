@@ -11,7 +11,7 @@ import re
 from http import HTTPStatus
 from ipaddress import ip_address
 
-from smeg.answers.exposition import CONTENT_TYPE
+from smeg.answers.metrics.exposition import CONTENT_TYPE
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer
 from smeg.problems.daemon import METRICS_UNUSABLE
 

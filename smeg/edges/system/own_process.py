@@ -9,7 +9,7 @@ import pwd
 import resource
 from pathlib import Path
 
-from smeg.answers.metrics import Process
+from smeg.answers.metrics.families import Process
 from smeg.commands.node import Rights
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 

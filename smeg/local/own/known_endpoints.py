@@ -1,7 +1,7 @@
 """Remembers at which endpoints the other members know this node, also across restarts.
 
 These are its endpoints at the last contact with a member. They are saved only while the record lacks one of them.
-`smeg/answers/cut_off.py` reports a node that is no longer there and hears nobody.
+`smeg/answers/paths/isolation.py` reports a node that is no longer there and hears nobody.
 """
 
 from __future__ import annotations

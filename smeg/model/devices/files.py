@@ -1,5 +1,5 @@
 """The facts that went into the files of a device. A file cannot be changed afterwards, so every member can tell from
-them when the device needs a new one (`smeg/answers/device_files.py`)."""
+them when the device needs a new one (`smeg/answers/members/device_files.py`)."""
 
 from __future__ import annotations
 

@@ -1,0 +1,178 @@
+"""The answers about the rules of a mesh: what they say, who enforces them, and what other rules would change."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import cached_property, reduce
+from operator import or_
+
+from smeg.answers.access.connection_check import Question, hosts_called
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.wording import naming_admins
+from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRules, RulesInForce, RulesMistake
+from smeg.documents.addresses import node_id
+from smeg.documents.certificates import AdminCertificate
+from smeg.documents.keys import NodeKey
+from smeg.gossip_versions import Since
+from smeg.membership.admins import is_founder
+from smeg.model.settings.enforced_rules import read_body
+from smeg.model.settings.merged_state import Rival
+from smeg.model.versions import is_before
+from smeg.rules.access import Access, indexes
+from smeg.rules.based_on import objection_to_base
+from smeg.rules.differences import differences
+from smeg.rules.entities import Entity, Kind, in_words, known_entities
+from smeg.rules.lockout import Incoming, ends
+from smeg.rules.name_lookup import Remarks
+from smeg.rules.older_members import FIXED_IN, wrongly_allowed
+from smeg.rules.reading import read
+from smeg.rules.rebinding import stale_names
+from smeg.rules.signed_rules import SignedRules, check_proposal, rules_of
+
+_FORGEABLE = {
+    Kind.PHONE: "a device's peer can spoof its address",
+    Kind.NETWORK: "a subnet router can spoof the addresses of its subnet",
+    Kind.OUTSIDE: "any bridge between the meshes can spoof its address",
+    Kind.MEMBER: "relays decrypt such packets, because of an older version or a relay that cannot do without",
+}
+"""Why the source address of a packet may be forged, for each kind of source."""
+
+
+class RulesReport:
+    """`meshes` maps the ids of this node's meshes to their names. `wall` is in seconds since 1970."""
+
+    def __init__(self, view: MeshView, meshes: Mapping[str, str], wall: int) -> None:
+        self._view = view
+        self._meshes = meshes
+        self._wall = wall
+        self._standing = view.facts.settings.rules
+        self._current = self._standing.setting
+
+    @cached_property
+    def _entities(self) -> tuple[Entity, ...]:
+        return known_entities(self._view.facts.at(self._wall))
+
+    def show(self) -> RulesInForce:
+        """The rules, and which members enforce them."""
+        signed, present = rules_of(self._current), self._current
+        entities = self._entities
+        winner, lost = self._standing.winner, [self._lost_rules(each) for each in self._standing.lost]
+        made = winner.change if winner is not None and winner.change.at else present
+        rows = self._enforcement_rows(signed)
+        return {
+            "mesh": self._view.reference,
+            "version": present.version if present is not None else 0,
+            "highest": self._standing.top,
+            "text": signed.numbered(present.version).text if present is not None else None,
+            "signed": made.at if made is not None else None,
+            "by": self._signer(made.by) if made is not None else "",
+            "trial_until": signed.until or None,
+            "members": rows,
+            "phones": sum(entity.kind is Kind.PHONE for entity in entities),
+            "unproven": list(self._forgeable_sources(signed.access(entities))) if signed.text is not None else [],
+            "gone": stale_names(signed, entities),
+            "lost_by": [each["by"] for each in lost],
+            "lost": lost,
+        }
+
+    def _forgeable_sources(self, access: Access) -> Iterator[str]:
+        """A sentence for each kind of allowed source whose packets others could forge."""
+        allowed = reduce(or_, (rule.sources for rule in access.resolved), 0)
+        decrypted = self._view.relays.decrypted_members()
+        sources = (access.entities[index] for index in indexes(allowed))
+        unproven = [each for each in sources if each.kind is not Kind.MEMBER or each.via & decrypted]
+        for kind, words in _FORGEABLE.items():
+            if found := [each for each in unproven if each.kind is kind]:
+                yield f"the source address does not prove that a packet is from {in_words(found, 'or')}: {words}"
+
+    def _lost_rules(self, lost: Rival) -> LostRules:
+        change = lost.change
+        text = rules_of(lost.setting).numbered(change.number).text
+        return {"version": change.number, "by": self._signer(change.by), "signed": change.at or None, "text": text}
+
+    def _signer(self, certificate: bytes) -> str:
+        """The name of the member with the admin key for which this is the hash of a certificate."""
+        snapshot = self._view.snapshot
+        issuer = snapshot.authority.issuers.get(certificate) if snapshot is not None else None
+        if not isinstance(issuer, AdminCertificate):
+            return ""
+        if issuer.key in self._view.table:
+            return self._view.display_name(NodeKey(issuer.key))
+        founders = [each.record.name for each in self._view.table.values() if is_founder(each.certified, issuer)]
+        return founders[0] if len(founders) == 1 else "an admin"
+
+    def _enforcement_rows(self, signed: SignedRules) -> list[EnforcingMember]:
+        """A row for each member. An older member cannot enforce these rules if it allows more than they do."""
+        table = self._view.table
+        older = {key for key, member in table.items() if is_before(member.record, FIXED_IN)}
+        holes = wrongly_allowed(signed.access(self._entities), older) if older and signed.text is not None else {}
+        return [self._enforcement_row(key, holes.get(key, ())) for key in table]
+
+    def _enforcement_row(self, key: NodeKey, wrongly: Sequence[Entity]) -> EnforcingMember:
+        """Whether a member enforces the newest rules. It gives the rights of a wide network to `wrongly`."""
+        member, present = self._view.table[key], self._current
+        version, problem = read_body(self._view.facts.annexes.get(key, {}))
+        # Rules came with the same version of gossip as encrypted relaying.
+        if member.record.protocol < Since.RULES:
+            problem = "runs an older version of smegmesh"
+        elif wrongly and not problem:
+            problem = f"takes {in_words(wrongly, 'and')} for part of a wide network; upgrade it to {FIXED_IN} or later"
+        wanted = present.version if present is not None and present.value else 0
+        liveness = self._view.state_of(key)
+        if problem:
+            state = "cannot"
+        elif not wanted or version == wanted or version > self._standing.top:
+            state = "enforced"
+        else:
+            state = "not yet" if liveness in ("alive", "unknown") else "off"
+        return {
+            **self._view.node_reference(key),
+            "alive": liveness == "alive",
+            "state": state,
+            "version": version,
+            "problem": problem,
+        }
+
+    def check(self, text: str, connection: Incoming | None = None) -> CheckedRules:
+        """The mistakes in other rules, and the access that members would gain or lose by them."""
+        former = map(node_id, self._view.gone.nodes())
+        checked = check_proposal(text, self._entities, self._meshes, rules_of(self._current), former)
+        signed = checked.signed
+        enforced = SignedRules("") if self._view.facts.settings.are_rules_lost else rules_of(self._current)
+        changes = [] if checked.mistakes else differences(enforced, signed, self._entities)
+        allows = signed.rules is not None and bool(signed.rules.allow)
+        outdated = None if checked.mistakes else objection_to_base(self._standing, read(text).rules.version)
+        own = None if checked.mistakes else self._view.own
+        return {
+            "outdated": outdated,
+            "mistakes": _remarks(checked.mistakes),
+            "warnings": _remarks(checked.warnings),
+            "blocks_everything": not allows and not checked.mistakes,
+            "moved": list(checked.moved),
+            "changes": [
+                {"gained": each.gains, "from": each.sources, "to": each.destinations, "services": each.services}
+                for each in changes
+            ],
+            "unable": [row for row in self._enforcement_rows(signed) if row["state"] == "cannot"],
+            "ends_connection": bool(connection and own and ends(connection, own, enforced, signed, self._entities)),
+        }
+
+    def why(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> Allowed:
+        """Whether a member reaches another one, and by which rule. `resolve` replaces a given name by its target.
+        Raises `LocalError`."""
+        signed = rules_of(self._current)
+        meshes = {self._view.id: self._view.name, **self._meshes}
+        question = Question(signed, self._entities, self._view.id, meshes, self._view.pruned)
+        version = self._current.version if self._current is not None and signed.text is not None else 0
+        judgement = question.answer(source, destination, port, resolve)
+        judgement["notes"] = [naming_admins(each, self._view.admin_names) for each in judgement["notes"]]
+        return {"mesh": self._view.name, **judgement, "version": version}
+
+    def address_of(self, name: str) -> str:
+        """The address by which other meshes know a member or a phone. Empty if there is no such one."""
+        found = hosts_called(self._entities, name)
+        return str(found[0].networks[0].network_address) if len(found) == 1 else ""
+
+
+def _remarks(remarks: Remarks) -> list[RulesMistake]:
+    return [{"line": line, "message": message} for line, message in remarks]

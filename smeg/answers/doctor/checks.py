@@ -1,0 +1,261 @@
+"""The checks of `smeg-cli doctor`, with advice for each that fails. `smeg/steps/doctor.py` gathers the facts.
+
+Every check has a result, even if all is well, so that the user sees what was checked. If a fact could not be
+determined, the result is "unknown", not an error. These are pure functions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from smeg.answers.doctor.findings import DaemonFacts, Facts, Finding, State
+from smeg.answers.doctor.port_check import check_ports, own_ports
+from smeg.clock import NTP_ADVICE
+from smeg.config.configuration import Config
+from smeg.config.keys import MAX_MTU, MIN_MTU
+from smeg.errors import Problem
+from smeg.ports import in_words
+from smeg.problems.host import NO_FORWARDING
+from smeg.problems.interfaces import NO_BACKEND, without_ipv6
+from smeg.public_addresses import is_public
+
+__all__ = ["CHECKS", "OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "State", "findings"]
+
+OVERHEAD = 80
+"""Bytes that WireGuard adds to a packet over IPv6: 40 IPv6, 8 UDP, 32 its own. Over IPv4 it is 60."""
+
+INSTALL_NEWEST = "GOBIN=/tmp go install golang.zx2c4.com/wireguard@latest && install /tmp/wireguard /usr/local/bin/"
+"""A command that installs the newest wireguard-go where smeg-node looks for it."""
+
+Check = Callable[[Facts, Config], Iterable[Finding]]
+
+
+def findings(facts: Facts, config: Config) -> list[Finding]:
+    """The results of all checks, in the order in which problems should be solved."""
+    return [finding for check in CHECKS for finding in check(facts, config)]
+
+
+def _daemon(facts: Facts, config: Config) -> Iterable[Finding]:
+    if facts.daemon is None:
+        error = facts.daemon_error or Problem(
+            "daemon-not-running", "smeg-node is not running", "start it with `smeg-cli up`"
+        )
+        yield Finding("daemon", State.WRONG if facts.is_daemon_silent else State.WARNING, error.message, error.hint)
+    elif facts.daemon.version != facts.version:
+        message = f"smeg-node is version {facts.daemon.version}, but smeg-cli is {facts.version}"
+        yield Finding(
+            "version",
+            State.WARNING,
+            message,
+            "run `smeg-cli service restart`; if they still differ, install both from the same release",
+        )
+    else:
+        yield Finding("version", State.GOOD, f"smeg-node and smeg-cli are version {facts.version}")
+    if facts.daemon is not None:
+        for message, hint in facts.daemon.problems:
+            yield Finding("daemon", State.WRONG, message, hint or "see `smeg-cli status` and the log of smeg-node")
+        yield from (Finding("daemon", State.WARNING, message, hint) for message, hint in facts.daemon.notes)
+
+
+def _rights(facts: Facts, config: Config) -> Iterable[Finding]:
+    if facts.daemon is None or (rights := facts.daemon.rights) is None:
+        return
+    if rights["why_root"]:
+        message = f"smeg-node runs as root, because {rights['why_root']}"
+        yield Finding("rights", State.WARNING, message, "`smeg-cli manual rights` says how it gets a user of its own")
+    elif rights["user"] == "root":
+        yield Finding("rights", State.GOOD, "smeg-node runs as root")
+    else:
+        capabilities = ", ".join(rights["capabilities"]) or "no network capabilities"
+        helper = ", and has a root helper" if rights["helper"] else ""
+        yield Finding("rights", State.GOOD, f"smeg-node runs as the user {rights['user']} with {capabilities}{helper}")
+
+
+def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
+    if config.backend == "dry-run":
+        yield Finding("wireguard", State.WARNING, "the backend is dry-run, so there is no interface and no traffic",
+                      "set `backend: auto` in the configuration")  # fmt: skip
+        return
+    kernel = facts.module is not None
+    is_tun_closed = facts.root and bool(facts.tun)
+    userspace = facts.program is not None and facts.tun is not None and not is_tun_closed
+    if config.backend in ("auto", "kernel") and kernel:
+        detail = "has WireGuard" if facts.module == "loaded" else "can load WireGuard when needed"
+        yield Finding("wireguard", State.GOOD, f"kernel {facts.release} {detail}")
+    elif config.backend in ("auto", "userspace") and userspace:
+        is_fallback = config.backend == "auto"
+        detail = "the kernel has no WireGuard, so " if is_fallback else ""
+        yield Finding("wireguard", State.GOOD, f"{detail}smeg-node uses {facts.program} (userspace)")
+        yield from _speed(facts)
+        if facts.tun and facts.daemon is None and not facts.access_denied:
+            yield Finding("wireguard", State.WARNING, f"this user cannot open /dev/net/tun: {facts.tun}",
+                          "start smeg-node as root, or give its user access to the device")  # fmt: skip
+    elif facts.daemon is not None and facts.daemon.backends & {"kernel", "userspace"}:
+        detail = " and ".join(sorted(facts.daemon.backends))
+        yield Finding("wireguard", State.GOOD, f"smeg-node has WireGuard interfaces (backend: {detail})")
+        yield from _speed(facts)
+    else:
+        missing = [] if kernel else [f"kernel {facts.release} has no WireGuard"]
+        missing += [] if facts.program else [f"{config.wireguard_program} is not installed"]
+        missing += [] if facts.tun is not None else ["there is no /dev/net/tun"]
+        missing += [f"root cannot open /dev/net/tun: {facts.tun}"] if is_tun_closed else []
+        hint = "run `modprobe wireguard`, or install wireguard-go and run `modprobe tun`"
+        if facts.program and not userspace and config.backend != "kernel":
+            hint = NO_BACKEND.hint("closed_tun" if is_tun_closed else "tun")
+        yield Finding("wireguard", State.WRONG, "; ".join(missing), hint)
+    if facts.daemon is None and not facts.access_denied and not facts.net_admin:
+        yield Finding("permission", State.WARNING, "this user is not allowed to create network interfaces",
+                      "start smeg-node as root or with the capability NET_ADMIN")  # fmt: skip
+
+
+def _speed(facts: Facts) -> Iterable[Finding]:
+    """Warn if a slow wireguard-go is in use."""
+    version, has_faster = facts.slow_program
+    if version:
+        steps = [] if has_faster else [f"install a newer one, for example with Go 1.21 or later: `{INSTALL_NEWEST}`"]
+        # The process of wireguard-go goes on during a restart of smeg-node, so that no packet is lost.
+        if facts.daemon is not None:
+            steps.append("stop smeg-node and start it, because a restart keeps the old one")
+        message = f"wireguard-go {version} is slow: newer versions are about five times as fast"
+        yield Finding("wireguard", State.WARNING, message, "; then ".join(steps))
+
+
+def _ipv6(facts: Facts, config: Config) -> Iterable[Finding]:
+    if not facts.ipv6 or facts.ipv6_disabled:
+        problem = without_ipv6(is_absent=not facts.ipv6)
+        yield Finding("ipv6", State.WRONG, problem.message, problem.hint)
+    else:
+        yield Finding("ipv6", State.GOOD, "IPv6 is on for new interfaces")
+
+
+def _forwarding(facts: Facts, config: Config) -> Iterable[Finding]:
+    advertises = bool(config.advertise) or config.advertise_defaults
+    if config.is_client:
+        yield Finding("forwarding", State.GOOD, "not tested: a client does not forward packets")
+    elif facts.forwarding:
+        yield Finding("forwarding", State.GOOD, "the sysctl for IPv6 forwarding is on")
+    elif config.forwarding == "host" or (
+        config.forwarding == "mesh" and facts.can_forward_per_interface and not advertises
+    ):
+        yield Finding("forwarding", State.GOOD, "it is off, and the configuration lets smeg-node turn it on")
+    elif advertises or config.advertise_routes or any(each.get("advertise_routes") for each in config.meshes.values()):
+        message = f"this host does not forward IPv6 packets, but {'advertises routes' if advertises else 'is a bridge'}"
+        yield Finding("forwarding", State.WRONG, message, NO_FORWARDING.hint())
+    else:
+        message = "it is off, and the configuration does not need it; `smeg-cli status` says if members need it"
+        yield Finding("forwarding", State.GOOD, message)
+
+
+def _ports(facts: Facts, config: Config) -> Iterable[Finding]:
+    if config.is_client:
+        yield Finding("ports", State.GOOD, "not tested: a client needs no open port")
+        return
+    for (protocol, port), error in facts.listening.items():
+        label = f"{protocol.upper()} port {port}"
+        if not error:
+            yield Finding("ports", State.GOOD, f"{label} is free")
+        elif facts.daemon is not None:
+            yield Finding("ports", State.GOOD, f"{label} is in use while smeg-node runs")
+        elif facts.access_denied:
+            yield Finding("ports", State.UNKNOWN, f"{label} is in use, probably by smeg-node", "run this as root")
+        elif facts.is_daemon_silent:
+            yield Finding("ports", State.UNKNOWN, f"{label} is in use, and smeg-node does not say whether it uses it")
+        elif protocol == "udp":
+            yield Finding("ports", State.WARNING, f"{label} cannot be used ({error}), so the next free one is used",
+                          "open that port in the firewall, or set wireguardPort")  # fmt: skip
+        else:
+            yield Finding("ports", State.WRONG, f"{label} cannot be used: {error}",
+                          f"find the process that uses it (`ss -lpn sport = :{port}`), or set gossipPort")  # fmt: skip
+
+
+def _endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
+    confined = facts.daemon.confined if facts.daemon is not None else ()
+    for message, hint in confined:
+        yield Finding("endpoint", State.WARNING, message, hint)
+    if config.is_client or config.public_endpoint or (confined and facts.addresses):
+        return
+    if not facts.addresses:
+        yield Finding("endpoint", State.WRONG, "this host has no address that other members can reach",
+                      "connect it to a network, or set publicEndpoint")  # fmt: skip
+    elif not any(map(is_public, facts.addresses)):
+        message = f"this node publishes {' and '.join(facts.addresses)}, which only hosts on the same network can reach"
+        if config.role == "auto":
+            yield Finding("endpoint", State.GOOD, f"{message}. If other members cannot connect, it becomes a client")
+            return
+        ports = in_words(own_ports(facts, config))
+        hint = f"to be reached from elsewhere, forward {ports} and set publicEndpoint; or set `role: client`"
+        yield Finding("endpoint", State.WARNING, message, hint)
+    else:
+        yield Finding("endpoint", State.GOOD, f"this node publishes {' and '.join(facts.addresses)}")
+
+
+def _clock(facts: Facts, config: Config) -> Iterable[Finding]:
+    hint = f"set it, if it is wrong; {NTP_ADVICE}"
+    if facts.wall < facts.installed:
+        yield Finding("clock", State.WRONG, "the clock is wrong: it shows a time before smeg-cli was installed", hint)
+    elif facts.synchronised is False:
+        detail = "the clock is not synchronised, so certificates and tokens may expire at the wrong time"
+        yield Finding("clock", State.WARNING, detail, hint)
+    elif facts.synchronised is None:
+        yield Finding("clock", State.UNKNOWN, "the kernel does not say whether the clock is synchronised")
+    else:
+        yield Finding("clock", State.GOOD, "the kernel says that the clock is synchronised")
+
+
+def _mtu(facts: Facts, config: Config) -> Iterable[Finding]:
+    if facts.link is None:
+        yield Finding("mtu", State.UNKNOWN, "there is no default route to compare the MTU with")
+        return
+    name, mtu = facts.link
+    if config.mtu + OVERHEAD > mtu:
+        message = f"the tunnel MTU {config.mtu} needs a link MTU of {config.mtu + OVERHEAD}, but {name} has {mtu}"
+        if mtu - OVERHEAD >= MIN_MTU:
+            yield Finding("mtu", State.WARNING, message, f"set `mtu: {mtu - OVERHEAD}`")
+        else:
+            hint = f"raise the MTU of {name}: IPv6 needs a tunnel MTU of {MIN_MTU}"
+            yield Finding("mtu", State.WRONG, message, hint)
+    else:
+        message = f"the tunnel MTU {config.mtu} fits the MTU of {name}"
+        larger = min(mtu - OVERHEAD, MAX_MTU)
+        if larger >= 2 * config.mtu:
+            message += f"; `mtu: {larger}` raises throughput if the path MTU allows it"
+        yield Finding("mtu", State.GOOD, message)
+
+
+def _routing_rules(facts: Facts, config: Config) -> Iterable[Finding]:
+    if facts.rules_removed:
+        message = (
+            "systemd-networkd removes the routing rules of smeg-node whenever it sets up an interface; smeg-node adds "
+            "them again within a second"
+        )
+        hint = (
+            "to keep them, add ManageForeignRoutingPolicyRules=no to the section [Network] of "
+            "/etc/systemd/networkd.conf, and restart systemd-networkd"
+        )
+        yield Finding("routing", State.WARNING, message, hint)
+    else:
+        yield Finding("routing", State.GOOD, "systemd-networkd is not set to remove the routing rules of smeg-node")
+
+
+def _dns(facts: Facts, config: Config) -> Iterable[Finding]:
+    for name, error in facts.names.items():
+        if error:
+            hint = "correct the endpoint, or check the resolver in /etc/resolv.conf"
+            yield Finding("dns", State.WRONG, f"cannot resolve {name}: {error}", hint)
+    if facts.names and not any(facts.names.values()):
+        yield Finding("dns", State.GOOD, f"the names of endpoints resolve: {', '.join(sorted(facts.names))}")
+    served = " and ".join(facts.daemon.serves) if facts.daemon is not None else ""
+    if facts.resolver_error:
+        message = (
+            f"smeg-node serves DNS at {served}, but this host's resolver does not query it: {facts.resolver_error}"
+        )
+        hint = "`smeg-cli manual dns` explains how to set up systemd-resolved, dnsmasq and unbound"
+        yield Finding("dns", State.WARNING, message, hint)
+    elif facts.resolver_error is not None:
+        yield Finding("dns", State.GOOD, f"this host's resolver queries smeg-node at {served} for mesh names")
+
+
+CHECKS: tuple[Check, ...] = (
+    _daemon, _rights, _wireguard, _ipv6, _forwarding, _ports, _endpoint, _clock, _mtu, _routing_rules, check_ports,
+    _dns,
+)  # fmt: skip

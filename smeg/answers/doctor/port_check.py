@@ -1,0 +1,243 @@
+"""Evaluates the test in which members send packets to this host, and says how to open the ports that they missed.
+
+If no member could run the test, the finding names the active firewalls instead. A machine behind NAT that connects to
+other peers needs no open port, unless its owner has asked for one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+from smeg.answers.doctor.findings import Facts, Finding, Firewall, MeshTest, Port, State
+from smeg.answers.shared.wording import with_and
+from smeg.config.configuration import Config
+from smeg.documents.endpoints import is_private
+from smeg.ports import in_words, peer_ports
+
+OPEN_UPSTREAM = (
+    "no firewall on this host drops it, so open the port at the router, or in the cloud's firewall for this host"
+)
+HOW_TO_PERSIST = {
+    "nftables": "to keep the firewall rules, add them to your firewall's file, such as /etc/nftables.conf",
+    "iptables": "to keep the firewall rules, save them with the program that sets up your firewall",
+}
+"""Advice for the firewalls that lose their rules at a reboot."""
+_NO_PORT_NEEDED = Finding(
+    "firewall", State.GOOD, "this host is behind NAT, and needs no open port: it connects to the peers itself"
+)
+
+
+class _Result(NamedTuple):
+    port: Port | None
+    """None for pings."""
+    label: str
+    reached: list[str]
+    """The members whose packets arrived."""
+    missed: list[str]
+    is_doubtful: bool = False
+    """Whether only members have missed this UDP port that may be unable to send UDP."""
+
+
+def own_ports(facts: Facts, config: Config) -> list[Port]:
+    """The ports of this host that other hosts have to reach."""
+    daemon = facts.daemon
+    tunnels = {name: port for name, port in daemon.tunnels if port} if daemon is not None else {}
+    tunnels = tunnels or {"": config.wireguard_port}
+    codes = [port for name, port in tunnels.items() if daemon is None or name not in daemon.without_codes]
+    return peer_ports(_gossip_port(facts, config), tunnels.values(), [*codes, facts.code_port])
+
+
+def ports_found_closed(facts: Facts, config: Config) -> set[Port]:
+    """The own ports at which packets of members did not arrive. If no member answers at all, these are all own
+    ports."""
+    if _nobody_answers(facts):
+        return set(own_ports(facts, config))
+    found = [each for test in facts.tests for each in _results(test, facts, config)]
+    return {each.port for each in found if each.port is not None and each.missed and not each.reached}
+
+
+def check_ports(facts: Facts, config: Config) -> Iterator[Finding]:
+    findings = [finding for test in facts.tests for finding in _test_findings(test, facts, config)]
+    # Behind a router that translates addresses, members can test pings, but do not know which address to dial.
+    if not any("tcp" in result or config.is_client for test in facts.tests for result in test.results):
+        findings.append(_NO_PORT_NEEDED if _only_dials_out(facts, config) else _untested_finding(facts, config))
+    elif all(finding.state is State.GOOD for finding in findings):
+        findings += _code_findings(facts, config)
+    yield from dict.fromkeys([*findings, *_outgoing_findings(facts)])
+
+
+def commands_to_open(facts: Facts, config: Config) -> list[str]:
+    """The commands that open the own ports, for firewalls that may drop packets to them."""
+    ports = own_ports(facts, config)
+    closing = _blocking_firewalls(facts)
+    return list(dict.fromkeys(command for each in closing for port in ports for command in each.ports.get(port, ())))
+
+
+def _blocking_firewalls(facts: Facts) -> list[Firewall]:
+    """Firewalls that may keep members out. If no member answers, this includes firewalls that only drop what they
+    list."""
+    return [firewall for firewall in facts.firewalls if firewall.closes or _nobody_answers(facts)]
+
+
+def _nobody_answers(facts: Facts) -> bool:
+    return any(test.unanswered for test in facts.tests) and not any(test.results for test in facts.tests)
+
+
+def _only_dials_out(facts: Facts, config: Config) -> bool:
+    """Whether this host is behind NAT, has peers to connect to, and is not meant to accept connections."""
+    daemon, ipv4 = facts.daemon, [address for address in facts.addresses if ":" not in address]
+    if daemon is None or daemon.has_devices or config.role != "auto" or config.public_endpoint or config.port_mapping:
+        return False
+    return bool(ipv4) and all(map(is_private, ipv4)) and (daemon.is_client or daemon.has_public_peers)
+
+
+def _needs_no_port(test: MeshTest, facts: Facts, config: Config) -> bool:
+    """Whether the closed ports in this test are no fault. If a router forwards one port, it should forward the other.
+    And the members in its own network dial a peer."""
+    if facts.daemon is None or not _only_dials_out(facts, config):
+        return False
+    tested = [result for result in test.results if "tcp" in result]
+    outside = [result for result in tested if result.get("outside", True)]
+    if any(result["tcp"] or result.get("udp") for result in outside):
+        return False
+    missed = [result for result in tested if not result["tcp"] or result.get("udp") is False]
+    return bool(missed) and (facts.daemon.is_client or missed == outside)
+
+
+def _results(test: MeshTest, facts: Facts, config: Config) -> Iterator[_Result]:
+    """The result for each tested port, and for pings through the mesh."""
+    needs_ports = not config.is_client and not _needs_no_port(test, facts, config)
+    ports = [("tcp", _gossip_port(facts, config)), ("udp", test.port)] if needs_ports else []
+    for port in (*ports, None):
+        if port is None:
+            field, label = "ping", f"{test.interface} (pings)"
+        else:
+            field, label = port[0], f"{port[0].upper()} port {port[1]}"
+        reached = [result["member"] for result in test.results if result.get(field) is True]
+        missed = [result["member"] for result in test.results if result.get(field) is False]
+        if reached or missed:
+            yield _Result(port, label, reached, missed)
+        elif doubtful := [result["member"] for result in test.results if result.get(field, False) is None]:
+            yield _Result(port, label, [], doubtful, is_doubtful=True)
+
+
+def _gossip_port(facts: Facts, config: Config) -> int:
+    return facts.daemon.gossip_port if facts.daemon is not None else config.gossip_port
+
+
+def _test_findings(test: MeshTest, facts: Facts, config: Config) -> Iterator[Finding]:
+    client = config.is_client or (facts.daemon is not None and facts.daemon.is_client)
+    if _needs_no_port(test, facts, config):
+        yield _NO_PORT_NEEDED
+    good: list[str] = []
+    for port, label, reached, missed, is_doubtful in _results(test, facts, config):
+        if not missed:
+            good.append(label)
+            continue
+        message = f"packets from {with_and(missed)} to {label} of this host did not arrive"
+        message += f", but those from {with_and(reached)} did" if reached else ""
+        if is_doubtful:
+            message += f", but the network of {with_and(missed)} may block UDP"
+        elif client and port is not None and not reached:
+            message += ", so this node can only be a client"
+        names = [firewall.name for firewall in facts.firewalls]
+        message += f"; active here: {with_and(names)}" if names else ""
+        state = State.WARNING if reached or client or port is None else State.WRONG
+        if is_doubtful:
+            state = State.WARNING if names else State.UNKNOWN
+        elif port is None and not names and facts.daemon is not None and facts.daemon.problems:
+            # Pings need a tunnel, and the daemon's problem may be the reason why there is none.
+            state = State.UNKNOWN
+        hint = _how_to_open(facts, config, port, test.interface)
+        yield Finding("firewall", state, message, f"if that network allows UDP: {hint}" if is_doubtful else hint)
+    if good:
+        members = with_and([result["member"] for result in test.results])
+        yield Finding("firewall", State.GOOD, f"{members} reached {with_and(good)} of this host")
+    if old := [result["member"] for result in test.results if "ping" not in result]:
+        message = f"{with_and(old)} cannot test yet whether pings through {test.interface} get here"
+        yield Finding("firewall", State.UNKNOWN, message, "upgrade smegmesh there")
+
+
+def _unreached_ports(facts: Facts, config: Config) -> list[Port]:
+    """The own ports at which no member's test has arrived. Members never test the ports for short codes."""
+    reached = {each.port for test in facts.tests for each in _results(test, facts, config) if each.reached}
+    return [port for port in own_ports(facts, config) if port not in reached]
+
+
+def _code_findings(facts: Facts, config: Config) -> Iterator[Finding]:
+    """A closed port for short codes is no fault, because tokens and `add` work without it."""
+    if config.is_client or _only_dials_out(facts, config):
+        return
+    unreached = _unreached_ports(facts, config)
+    for firewall in _blocking_firewalls(facts):
+        ports = [port for port in unreached if port[0] == "tcp" and firewall.ports.get(port)]
+        if commands := [command for port in ports for command in firewall.ports[port]]:
+            message = f"{firewall.name} shows no rule for {in_words(ports)}, which only short codes need"
+            yield Finding(
+                "firewall", State.GOOD, _with_commands(f"{message}; allow it with", commands, [firewall.name])
+            )
+
+
+def _how_to_open(facts: Facts, config: Config, port: Port | None, interface: str) -> str:
+    """The advice for a closed port covers all ports that may be closed, so that one fix is enough."""
+    if port is None:
+        found = {each.name: list(each.pings.get(interface, ())) for each in facts.firewalls}
+    else:
+        ports = [port, *_unreached_ports(facts, config)]
+        found = {
+            each.name: [command for one in ports for command in each.ports.get(one, ())]
+            for each in facts.firewalls
+            if each.ports.get(port)
+        }
+    if commands := [command for each in found.values() for command in each]:
+        return _with_commands("allow it with", commands, [name for name, each in found.items() if each])
+    if facts.firewall_errors:
+        return f"run this as root, to see the firewall of this host ({facts.firewall_errors[0]})"
+    if port is None:
+        return "`smeg-cli status` shows whether the tunnels work"
+    return f"{OPEN_UPSTREAM}; this host needs {in_words(own_ports(facts, config))}"
+
+
+def _untested_finding(facts: Facts, config: Config) -> Finding:
+    """The finding if no member has tested the ports. It depends on the active firewalls."""
+    names = [firewall.name for firewall in _blocking_firewalls(facts)] if not config.is_client else []
+    if facts.firewall_errors and not names:
+        message = f"cannot read the firewall rules: {facts.firewall_errors[0]}"
+        return Finding("firewall", State.UNKNOWN, message, "run this as root")
+    if not names:
+        return Finding("firewall", State.GOOD, "nft and iptables show no firewall that drops packets by default")
+    commands = commands_to_open(facts, config)
+    if not commands:
+        return Finding(
+            "firewall", State.GOOD, f"{with_and(names)} is active, and has firewall rules for the ports of the mesh"
+        )
+    message = f"{with_and(names)} is active, and {_why_untested(facts)}"
+    return Finding("firewall", State.UNKNOWN, message, _with_commands("open the ports with", commands, names))
+
+
+def _outgoing_findings(facts: Facts) -> Iterator[Finding]:
+    for firewall in facts.firewalls:
+        if firewall.outgoing:
+            message = f"{firewall.name} blocks outgoing packets by default, and does not accept those to other members"
+            yield Finding(
+                "firewall",
+                State.WARNING,
+                message,
+                _with_commands("allow them with", firewall.outgoing, [firewall.name]),
+            )
+
+
+def _why_untested(facts: Facts) -> str:
+    old = sorted({name for test in facts.tests for name in test.too_old})
+    unanswered = sorted({name for test in facts.tests for name in test.unanswered})
+    if unanswered:
+        return f"{with_and(unanswered)} did not report whether packets arrive here"
+    if old:
+        return f"{with_and(old)} cannot test this host's ports until smegmesh is upgraded there"
+    return "no other member could test this host's ports"
+
+
+def _with_commands(advice: str, commands: Iterable[str], names: Iterable[str]) -> str:
+    keep = [HOW_TO_PERSIST[name] for name in names if name in HOW_TO_PERSIST]
+    return "; ".join([f"{advice} `{' && '.join(dict.fromkeys(commands))}`", *keep])

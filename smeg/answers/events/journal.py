@@ -1,0 +1,237 @@
+"""The events of the daemon. They are the differences between each snapshot and the one before it.
+
+The journal gets the same messages as the dashboard, just before the dashboard does. It keeps the last `MAX_EVENTS`
+events, each with a number that only grows. A client asks for the events from a number on, so the daemon need not
+remember its clients. The state in which a mesh starts is not an event.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from ipaddress import IPv6Network
+
+from msgspec import Struct
+
+from smeg import messages as m
+from smeg.answers.events.device_events import device_changes
+from smeg.answers.paths.isolation import cut_off
+from smeg.answers.paths.path_reports import PathReport
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.status.problems import Problems
+from smeg.commands.node import EventRow, Events
+from smeg.core import Message
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member, Route
+from smeg.errors import Problem
+from smeg.model.membership.annex_table import Annexes
+
+MAX_EVENTS = 4096
+MAX_PER_CHANGE = 32
+"""The largest number of events of one kind that one change may cause. The rest is counted in one more event. A node
+that joins a mesh of thousands learns of hundreds of members at a time, and earlier events should still be there to
+read."""
+
+_KIND_BY_REASON: Mapping[str, str] = {
+    "leave": "left",
+    "evict": "evicted",
+    "hidden": "hidden",
+    "expired": "expired",
+    "forgotten": "forgotten",
+    "orphaned": "orphaned",
+    "quarantined": "quarantined",
+    "usurping": "usurping",
+}
+"""The kind of the event, by the reason why a node is no longer a member."""
+
+
+class Event(Struct, frozen=True):
+    kind: str
+    mesh: str = ""
+    """The name of the mesh. Empty if the event is about the daemon."""
+    node: str = ""
+    """The id of the node that the event is about."""
+    name: str = ""
+    text: str = ""
+    """Further details, in words."""
+    code: str = ""
+    """The code of the problem, if the event is about one."""
+
+
+class Journal:
+    """`run` is different after each start. The numbers of events only hold for one run."""
+
+    def __init__(self, run: str) -> None:
+        self._run = run
+        self._events: deque[tuple[int, Event]] = deque(maxlen=MAX_EVENTS)
+        """Each event with its time, in seconds since 1970."""
+        self._next = 1
+        self.problems = Problems()
+        self._cut_off: dict[str, Problem] = {}
+        """By mesh: the problem that was last recorded while this node reaches no member."""
+
+    def update(self, message: Message, view: MeshView | None, wall: int) -> list[Event]:
+        """Record and return the events that follow from a message. `view` is the mesh before this message."""
+        events = list(self._events_of(message, view))
+        if isinstance(message, m.MeshStopped):
+            self.problems.forget_mesh(message.mesh)
+            self._cut_off.pop(message.mesh, None)
+        elif isinstance(message, m.ProblemsChanged) and (view is not None or not message.mesh):
+            mesh = view.name if view is not None else ""
+            for kind, problems in zip(("problem", "solved"), self.problems.update(message), strict=True):
+                events += [Event(kind, mesh, text=problem.message, code=problem.code) for problem in problems]
+        self._add(events, wall)
+        return events
+
+    def compare_paths(self, view: MeshView, own: NodeKey, wall: int, now: float = 0.0) -> list[Event]:
+        """Record and return an event for each member whose path has changed since the last call. `own` is this node."""
+        paths = PathReport(view, own, now, wall)
+        changed = sorted(view.history.compare(paths.updated(), wall, now))
+        events = [_member_event("path", view.table[key], view, paths.describe(key)) for key in changed[:MAX_PER_CHANGE]]
+        if len(changed) > MAX_PER_CHANGE:
+            events.append(Event("path", view.name, text=f"{len(changed) - MAX_PER_CHANGE} more paths have changed"))
+        self._add(events, wall)
+        return events
+
+    def compare_cut_off(self, view: MeshView, own: NodeKey, wall: int) -> list[Event]:
+        """Record and return an event if the dialling of peers has a new result, or a member is heard again."""
+        events = []
+        if not view.hears_nobody and (solved := self._cut_off.pop(view.id, None)):
+            events.append(Event("solved", view.name, text=solved.message, code=solved.code))
+        if view.hears_nobody and view.dialled:
+            for problem in cut_off(view, own):
+                if problem != self._cut_off.get(view.id):
+                    self._cut_off[view.id] = problem
+                    events.append(Event("problem", view.name, text=problem.message, code=problem.code))
+        self._add(events, wall)
+        return events
+
+    def _add(self, events: Sequence[Event], wall: int) -> None:
+        self._events.extend((wall, event) for event in events)
+        self._next += len(events)
+
+    def since(self, run: str, number: int | None, last: int, mesh: str) -> Events:
+        """The events from `number` on, in the mesh of this name, or in all if it is empty. If `run` is an earlier one,
+        all events are returned. If `number` is None, the `last` events are."""
+        first = self._next - len(self._events)
+        if number is None:
+            start = self._next - last
+        elif run == self._run:
+            start = number
+        else:
+            start = 1
+        rows = [
+            EventRow(
+                number=number,
+                time=wall,
+                kind=event.kind,
+                mesh=event.mesh,
+                node=event.node,
+                name=event.name,
+                text=event.text,
+                code=event.code,
+            )
+            for number, (wall, event) in enumerate(self._events, first)
+            if number >= start and (not mesh or event.mesh in ("", mesh))
+        ]
+        missed = max(0, first - start) if number is not None else 0
+        return {"run": self._run, "next": self._next, "missed": missed, "events": rows}
+
+    def _events_of(self, message: Message, view: MeshView | None) -> Iterator[Event]:
+        match message:
+            case m.MeshAnnounced() if view is None:
+                yield Event("mesh-known", message.name, text=f"the mesh is {message.state}")
+            case m.MeshStarted():
+                yield Event("mesh-works", message.name, text=f"this node has the address {message.address}")
+            case m.MeshStopped() if view is not None:
+                yield Event("mesh-ended", view.name, text=message.problem.message if message.problem else "")
+            case m.UplinkChanged() if message.reached:
+                yield Event("uplink", text="the targets of exitProbe answer")
+            case m.UplinkChanged():
+                text = "the targets of exitProbe do not answer, so this node does not advertise what is behind it"
+                yield Event("uplink", text=text)
+            case m.MembersChanged() if view is not None and view.members is not None:
+                yield from _member_events(message, view.members, view)
+            case m.LivenessChanged() if view is not None and view.liveness is not None:
+                yield from _liveness_events(message, view.liveness, view)
+            case m.RoutesChanged() if view is not None and view.routes is not None:
+                yield from _route_events(message.routes, view.routes.routes, view)
+            case m.FactsChanged() if view is not None and (view.facts.annexes or view.started is not None):
+                yield from _device_events(message.facts.annexes, view)
+
+
+def _device_events(annexes: Annexes, view: MeshView) -> Iterator[Event]:
+    counts = Counter[str]()
+    for kind, name, text in device_changes(view, annexes):
+        counts[kind] += 1
+        if counts[kind] <= MAX_PER_CHANGE:
+            yield Event(kind, view.name, name=name, text=text)
+    for kind, count in counts.items():
+        if count > MAX_PER_CHANGE:
+            yield Event(kind, view.name, text=f"{count - MAX_PER_CHANGE} more devices")
+
+
+def _member_events(new: m.MembersChanged, old: m.MembersChanged, view: MeshView) -> Iterator[Event]:
+    if new.members.ranks is not old.members.ranks:
+        moves = new.members.ranks.since(old.members.ranks)
+        reasons = dict(new.gone)
+        for rank in reversed(moves.gone):
+            key = old.members.ranks.keys[rank]
+            kind = "quarantined" if key in new.quarantined else _KIND_BY_REASON.get(reasons.get(key, ""), "gone")
+            yield _member_event(kind, old.members[key], view)
+        for rank in moves.come[:MAX_PER_CHANGE]:
+            member = new.members[new.members.ranks.keys[rank]]
+            yield _member_event("joined", member, view, f"as {member.role.value}, {member.address}")
+        if len(moves.come) > MAX_PER_CHANGE:
+            yield Event("joined", view.name, text=f"{len(moves.come) - MAX_PER_CHANGE} more members")
+
+
+def _liveness_events(new: m.LivenessChanged, old: m.LivenessChanged, view: MeshView) -> Iterator[Event]:
+    table = view.table
+    changes = (
+        ("pruned", new.pruned - old.pruned),
+        ("daemon-down", new.down - old.down),
+        ("back", (old.pruned | old.down) - new.pruned - new.down),
+    )
+    for kind, keys in changes:
+        for key in sorted(keys):
+            if key in table:
+                yield _member_event(kind, table[key], view)
+    if new.leader != old.leader:
+        yield _leader_event(new.leader, view)
+
+
+def _leader_event(leader: NodeKey | None, view: MeshView) -> Event:
+    if leader is None:
+        return Event("leader", view.name, text="there is no leader")
+    member = view.table.get(leader)
+    return _member_event("leader", member, view) if member is not None else Event("leader", view.name, node_id(leader))
+
+
+def _member_event(kind: str, member: Member, view: MeshView, text: str = "") -> Event:
+    return Event(kind, view.name, node_id(member.key), member.record.name, text)
+
+
+def _route_events(new: tuple[Route, ...], old: tuple[Route, ...], view: MeshView) -> Iterator[Event]:
+    """An event for each prefix that is reached through other members than before."""
+    old_routes, new_routes = _by_prefix(old), _by_prefix(new)
+    changed = [
+        prefix for prefix in sorted({*old_routes, *new_routes}) if old_routes.get(prefix) != new_routes.get(prefix)
+    ]
+    for prefix in changed[:MAX_PER_CHANGE]:
+        via = new_routes.get(prefix, ())
+        names = " and ".join(view.display_name(key) for key in via)
+        if via:
+            yield Event("route", view.name, node_id(via[0]), view.display_name(via[0]), f"{prefix} through {names}")
+        else:
+            yield Event("route", view.name, text=f"{prefix} can no longer be reached")
+    if len(changed) > MAX_PER_CHANGE:
+        yield Event("route", view.name, text=f"{len(changed) - MAX_PER_CHANGE} more routes have changed")
+
+
+def _by_prefix(routes: Iterable[Route]) -> dict[IPv6Network, tuple[NodeKey, ...]]:
+    found: dict[IPv6Network, tuple[NodeKey, ...]] = {}
+    for route in routes:
+        found[route.prefix] = (*found.get(route.prefix, ()), route.via)
+    return found

@@ -1,0 +1,127 @@
+"""The contents that a file for a device should have now, and the reasons why an earlier file is no longer true."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from functools import cached_property
+from ipaddress import IPv6Network
+
+from smeg.answers.paths.plan_reports import applied_plan
+from smeg.answers.routes.shares import ipv6_shares
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.commands.devices import FileTemplate
+from smeg.documents.addresses import node_id, overlay_prefix
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.interface.wg_quick import ALL_MESHES
+from smeg.model.devices.details import DeviceDetails
+from smeg.model.devices.files import MESH_DNS, RANGES, FileFacts, FileOptions
+from smeg.model.devices.networks import Network, apart_from, is_within, merged, parse_networks
+from smeg.model.devices.numbers import why_without_ipv4
+from smeg.model.devices.static_clients import StaticClient
+
+_ALL_MESHES = IPv6Network(ALL_MESHES)
+_FROM_EXPORT = "its file is from `export --static`, and may lack DNS and newer subnets"
+
+
+class DeviceFiles:
+    def __init__(self, view: MeshView, own: NodeKey, zone: str) -> None:
+        """`zone` is the DNS zone of this node. Those of other peers are not known."""
+        self._view = view
+        self._own = own
+        self._domain = f"{view.name}.{zone}"
+
+    def template(self) -> FileTemplate:
+        """The parts of a new file that are the same for all devices of this node. Raises `LocalError`."""
+        view, plan = self._view, applied_plan(self._view)
+        return {
+            "mesh": view.reference,
+            "name": view.display_name(self._own),
+            "id": node_id(self._own),
+            "address": view.address,
+            "wireguard": wireguard_text(plan.public_key),
+            "mtu": plan.mtu,
+            "domain": self._domain,
+            "ipv4_network": str(view.facts.network),
+            "networks": _texts({*self._in_every_file(self._own), *self._without_range}),
+            "without_range": _texts(self._without_range),
+            "shared_here": _texts((*self._ipv4_shared_by(self._own), *self._ipv6_shares.get(self._own, ()))),
+            "shared_elsewhere": _texts(view.routes.beyond if view.routes is not None else ()),
+            "private_ipv6": _texts(self._private_ipv6()),
+            "port": plan.listen_port,
+        }
+
+    def outdated(self, peer: NodeKey, client: StaticClient, has_ipv4: bool) -> list[str]:
+        """The reasons why a device needs a new file. `peer` has added it."""
+        details = client.details
+        if details is None:
+            return [_FROM_EXPORT]
+        lost = "" if has_ipv4 else why_without_ipv4(self._view.facts.network, client)
+        others = () if details.file is None else self._reasons(peer, details, details.file)
+        return [lost, *others] if lost else list(others)
+
+    def _reasons(self, peer: NodeKey, details: DeviceDetails, file: FileFacts) -> Iterator[str]:
+        view, options = self._view, file.options or FileOptions()
+        if peer == self._own and file.domain != self._domain and (not options.dns or MESH_DNS in options.dns):
+            yield f"the DNS domain is now {self._domain}, not {file.domain}"
+        if not details.exit and (missing := self._missing(peer, file)):
+            yield f"its file has no route to {', '.join(map(str, missing))}"
+        if not options.endpoint:
+            yield from self._moved(peer, file.endpoint)
+        if spare := NodeKey(details.spare):
+            if spare not in view.table:
+                yield "its spare peer is no longer a member"
+                return
+            if str(view.table[spare].address) != file.spare_address:
+                yield f"its spare peer {view.display_name(spare)} has another key"
+            yield from self._moved(spare, file.spare_endpoint)
+
+    def _moved(self, peer: NodeKey, endpoint: str) -> Iterator[str]:
+        member = self._view.table.get(peer)
+        if member is not None and endpoint not in map(str, member.record.wireguard):
+            yield f"{member.record.name} is no longer at {endpoint}"
+
+    def _missing(self, peer: NodeKey, file: FileFacts) -> list[Network]:
+        """The networks that a new file with the same options would have, and that this file lacks."""
+        wanted, endpoints = self._in_every_file(peer), file.endpoint_addresses
+        if file.options is None:
+            wanted += self._without_range
+            endpoints = tuple(endpoint.host for endpoint in self._view.table[peer].record.wireguard)
+        elif RANGES not in file.options.networks:
+            wanted += (*self._without_range, *self._ipv4_shared_by(peer))
+        listed = parse_networks(file.networks)
+        return merged([each for each in apart_from(wanted, parse_networks(endpoints)) if not is_within(each, listed)])
+
+    def _in_every_file(self, peer: NodeKey) -> list[Network]:
+        """The ranges and the IPv6 networks outside those of the meshes."""
+        facts = self._view.facts
+        return apart_from((*facts.ranges.values(), *self._ipv6(peer)), (facts.network, _ALL_MESHES))
+
+    def _ipv6(self, peer: NodeKey) -> list[IPv6Network]:
+        """Only this node's routes are known. The default route is left out."""
+        routed = (route.prefix for route in self._view.chosen_routes if peer == self._own and route.prefix.prefixlen)
+        return [*routed, *(prefix for shared in self._ipv6_shares.values() for prefix in shared)]
+
+    def _private_ipv6(self) -> list[Network]:
+        view = self._view
+        advertised = view.advertisements.advertisements if view.advertisements is not None else ()
+        used = (overlay_prefix(view.id), *self._ipv6(self._own), *advertised)
+        return merged([prefix for prefix in used if prefix.subnet_of(_ALL_MESHES)])
+
+    def _ipv4_shared_by(self, peer: NodeKey) -> list[Network]:
+        facts = self._view.facts
+        return apart_from((share.network for share in facts.shares.get(peer, ())), [facts.network])
+
+    @cached_property
+    def _without_range(self) -> list[Network]:
+        facts = self._view.facts
+        shares = (share for of_member in facts.shares.values() for share in of_member)
+        return apart_from((share.network for share in shares if share not in facts.ranges), [facts.network])
+
+    @cached_property
+    def _ipv6_shares(self) -> Mapping[NodeKey, Collection[IPv6Network]]:
+        view = self._view
+        return {key: found for key in view.facts.annexes if key in view.table and (found := ipv6_shares(view, key))}
+
+
+def _texts(networks: Iterable[Network]) -> list[str]:
+    return sorted(map(str, networks))

@@ -1,0 +1,251 @@
+"""The rows of `members` and `list-meshes`. Their fields are declared in `smeg/commands/`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from ipaddress import IPv4Address
+from typing import Literal
+
+from smeg.answers.members.device_files import DeviceFiles
+from smeg.answers.names.dns_names import NO_NAMES, DnsNames
+from smeg.answers.paths.path_reports import PathReport
+from smeg.answers.routes.exits import offers_exit
+from smeg.answers.routes.shares import ipv6_shares
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.commands.members import DeviceRow, MemberRow, MemberState, Offers, OtherAddresses, Presence, Traffic
+from smeg.commands.meshes import MeshRow
+from smeg.commands.node import OwnOffer
+from smeg.commands.values import DnsName, NodeName
+from smeg.documents.addresses import node_id, overlay_address
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.documents.records import Member
+from smeg.gossip_versions import Since
+from smeg.local.admin.granting import grant_as_json
+from smeg.model.devices.numbers import why_without_ipv4
+from smeg.model.devices.sightings import sighting
+from smeg.model.devices.static_clients import StaticClient, spare_of
+from smeg.model.membership.role_reasons import role_reason
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.shares import Share
+from smeg.model.settings.tags import tags_of_device
+from smeg.model.tunnels.interface import PeerStats
+from smeg.model.versions import version_of
+
+_PRESENCE: Mapping[MemberState, Presence] = {"alive": "online", "daemon-down": "online", "pruned": "offline"}
+
+
+def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRow:
+    """A mesh, and this node's part in it."""
+    member, leader = view.table.get(own), view.leader
+    ipv4 = view.facts.shown_ipv4(own) if member is not None else None
+    devices = view.facts.devices.values()
+    return {
+        **view.reference,
+        "interface": view.interface,
+        "backend": view.backend,
+        "wireguard_version": view.wireguard_version or None,
+        "port": view.listen_port,
+        **(names.at(member.address) if member is not None else DnsName()),
+        "address": view.address,
+        "ipv4": str(ipv4) if ipv4 is not None else None,
+        "role": member.role.value if member is not None else "",
+        "role_reason": _role_reason(view, member, own) if member is not None else "",
+        "via": _relays(view, member)[0] if member is not None else [],
+        "members": len(view.table),
+        "alive": view.alive_count,
+        "online": view.alive_count + len(view.down),
+        "devices": len(devices),
+        "devices_online": sum(_device_presence(view, peer, client) == "online" for peer, client in devices),
+        "leader": node_id(leader) if leader is not None else None,
+        "leader_name": view.display_name(leader) if leader is not None else "",
+        "admins": view.admin_names,
+        "epoch": view.epoch,
+        "rules_trial_until": view.rules_trial_until or None,
+        "state": view.state,
+    }
+
+
+def own_offers(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[OwnOffer]:
+    """The networks that this node is set to share, and its offer to be an exit."""
+    if not policy.offers:
+        return []
+    published = [_offers(view, own, view.facts.shares.get(own, ())) for view in views]
+    active = {network for each in published for network in each["shares"]}
+    active |= {str(DEFAULT) for each in published if each["exit"]}
+    networks = [*sorted(str(share.network) for share in policy.shares), *map(str, sorted(policy.behind))]
+    return [{"network": network, "active": network in active} for network in dict.fromkeys(networks)]
+
+
+def member_rows(
+    view: MeshView,
+    own: NodeKey,
+    states: Collection[str],
+    now: float,
+    wall: int,
+    only: NodeKey | None = None,
+    names: DnsNames = NO_NAMES,
+) -> list[MemberRow]:
+    """The members in one of these states. `only` limits the list to one member."""
+    paths = PathReport(view, own, now, wall)
+    facts = view.facts
+
+    def row(member: Member, state: MemberState) -> MemberRow:
+        key, certified = member.key, member.certified
+        via, warm = _relays(view, member)
+        return {
+            "node": node_id(key),
+            "name": member.record.name,
+            **member.record.profile.json(),
+            **names.at(member.address),
+            "address": str(member.address),
+            "role": member.role.value,
+            "role_reason": _role_reason(view, member, own),
+            "state": state,
+            "condition": paths.condition(key) if state == "alive" else state,
+            "presence": _PRESENCE.get(state, "unknown"),
+            "last_seen": view.last_seen(key),
+            "dead_since": view.dead_since.get(key) if state == "pruned" else None,
+            "version": version_of(member.record),
+            "ephemeral": member.is_ephemeral,
+            "leader": key == view.leader,
+            "self": key == own,
+            "wireguard": wireguard_text(certified.wireguard),
+            "via": via,
+            "warm": warm,
+            "endpoints": [str(endpoint) for endpoint in member.record.wireguard],
+            "protocol": member.record.protocol,
+            "admitted_by": view.node_reference(certified.countersigner) if certified.countersigner else None,
+            "expires": certified.expires,
+            "rights": grant_as_json(certified.grant),
+            **_traffic(view.handshakes.get(certified.wireguard)),
+            **paths.fields(key),
+            **_offers(view, key, facts.shares.get(key, ())),
+            "tags": sorted(facts.settings.tags_of(member)) if key in view.table else [],
+            **_other_addresses(view, member, facts.shown_ipv4(key), wall),
+        }
+
+    listed = (each for each in view.member_states() if only is None or each[0].key == only)
+    return [row(member, state) for member, state in listed if state in states]
+
+
+def static_client_rows(
+    view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNames = NO_NAMES
+) -> list[DeviceRow]:
+    """The static clients, which run no daemon."""
+    facts = view.facts.at(wall)
+    if not facts.devices:
+        return []
+    paths, files, ipv4 = PathReport(view, own), DeviceFiles(view, own, zone), facts.device_ipv4
+    return [
+        {
+            "name": client.name,
+            "display_name": client.display_name,
+            "options": client.file_options.fields(),
+            **names.at(address),
+            "address": str(address),
+            "ipv4": str(ipv4[address]) if address in ipv4 else None,
+            "ipv4_problem": "" if address in ipv4 else why_without_ipv4(facts.network, client),
+            "tags": sorted(tags_of_device(client.first_peer or peer, client, facts.settings.standings)),
+            "state": (state := _static_client_state(view, own, peer, client.wireguard)),
+            "condition": "unreachable" if paths.condition(peer) == "unreachable" else state,
+            "via": view.display_name(peer),
+            "peer": node_id(peer),
+            "first_peer": view.display_name(client.first_peer or peer),
+            "spare": view.display_name(spare) if (spare := spare_of(client, view.table)) else None,
+            "disabled": (is_disabled := client.details is not None and client.details.disabled),
+            "connected": not is_disabled and _is_connected(view, peer, client.wireguard),
+            "last_connected": (last_connected := _last_connected(view, peer, client, wall)),
+            "presence": (presence := _device_presence(view, peer, client)),
+            "last_seen": None if presence == "online" else _device_last_seen(view, peer, client, last_connected),
+            "wireguard": wireguard_text(client.wireguard),
+            "expires": client.expires,
+            "added_here": (client.first_peer or peer) == own,
+            "uses_exit": client.details is not None and client.details.exit,
+            "outdated": files.outdated(client.first_peer or peer, client, address in ipv4),
+            **_traffic(view.handshakes.get(client.wireguard)),
+        }
+        for address, (peer, client) in facts.devices.items()
+    ]
+
+
+def _is_connected(view: MeshView, peer: NodeKey, wireguard: bytes) -> bool:
+    return peer not in view.pruned and sighting(view.facts.annexes, peer, wireguard).connected
+
+
+def _device_presence(view: MeshView, peer: NodeKey, client: StaticClient) -> Presence:
+    if client.details is not None and client.details.disabled:
+        return "disabled"
+    if peer in view.pruned:
+        return "offline"
+    is_older = peer not in view.table or view.table[peer].record.protocol < Since.SIGHTINGS
+    if is_older or view.state_of(peer) == "unknown":
+        return "unknown"
+    return "online" if _is_connected(view, peer, client.wireguard) else "offline"
+
+
+def _device_last_seen(view: MeshView, peer: NodeKey, client: StaticClient, last_connected: int | None) -> int | None:
+    """A device that was connected when its peer went offline was last seen together with the peer."""
+    is_peer_silent = view.state_of(peer) in ("pruned", "unknown")
+    if is_peer_silent and sighting(view.facts.annexes, peer, client.wireguard).connected:
+        return view.last_seen(peer)
+    return last_connected
+
+
+def _last_connected(view: MeshView, peer: NodeKey, client: StaticClient, wall: int) -> int | None:
+    peers = {client.first_peer or peer, spare_of(client, view.table) or peer}
+    times = [sighting(view.facts.annexes, each, client.wireguard).at for each in peers]
+    if (tunnel := view.handshakes.get(client.wireguard)) is not None and tunnel.age is not None:
+        times.append(round(wall - tunnel.age))
+    return min(max(times), wall) or None
+
+
+def _static_client_state(
+    view: MeshView, own: NodeKey, peer: NodeKey, wireguard: bytes
+) -> Literal[MemberState, "never-connected"]:
+    """Only the peer that serves a static client knows whether it has ever connected."""
+    state, handshake = view.state_of(peer), view.handshakes.get(wireguard)
+    if state != "alive" or (handshake is not None and handshake.age is not None):
+        return state
+    return "never-connected" if peer == own else "unknown"
+
+
+def _offers(view: MeshView, key: NodeKey, ipv4_shares: Collection[Share]) -> Offers:
+    if key not in view.table or key not in view.facts.annexes:
+        return {"exit": False, "shares": []}
+    networks = [*(share.network for share in ipv4_shares), *ipv6_shares(view, key)]
+    return {"exit": offers_exit(view, key), "shares": list(map(str, networks))}
+
+
+def _role_reason(view: MeshView, member: Member, own: NodeKey) -> str:
+    return role_reason(member) or (view.role_reason if member.key == own else "")
+
+
+def _relays(view: MeshView, member: Member) -> tuple[list[NodeName], NodeName | None]:
+    """For a client: its relay followed by the peers with a direct tunnel, and its standby relay."""
+    is_client = member.key in view.table and member.role is Role.CLIENT
+    relays = view.relays.of(member) if is_client else None
+    if relays is None:
+        return [], None
+    via = [view.node_reference(key) for key in (relays.relay, *sorted(relays.direct))]
+    return via, view.node_reference(relays.standby) if relays.standby is not None else None
+
+
+def _other_addresses(view: MeshView, member: Member, ipv4: IPv4Address | None, wall: int) -> OtherAddresses:
+    found: OtherAddresses = {} if ipv4 is None else {"ipv4": str(ipv4)}
+    if member.certified.curve in view.found_at:
+        found["found_at"] = str(view.found_at[member.certified.curve])
+    if (former := member.certified.former) is not None and former.until > wall:
+        found["former_address"] = str(overlay_address(view.id, former.wireguard))
+        found["former_until"] = former.until
+    return found
+
+
+def _traffic(handshake: PeerStats | None) -> Traffic:
+    if handshake is None:
+        return {"handshake_age": None, "received": 0, "sent": 0}
+    traffic: Traffic = {"handshake_age": handshake.age, "received": handshake.received, "sent": handshake.sent}
+    if handshake.age is not None and handshake.endpoint is not None:
+        traffic["last_endpoint"] = str(handshake.endpoint)
+    return traffic

@@ -1,0 +1,295 @@
+"""Every metric: its name by the conventions of Prometheus, its meaning, and where its values come from.
+
+A new metric needs one entry in `METRICS`; `python -m tests.generated_pages` then writes it into the manual. To count
+how often something happens in a mesh, use `MeshCounters.messages` or `MeshCounters.events`: they count every message
+that Control receives, and every event of `smeg-cli watch`. A change between two snapshots needs a counter of its own,
+like `route_changes`.
+
+A label has few values, such as a mesh, a role or a reason. It is never a member or an address.
+
+Every counter exists from the start, with the value 0. Prometheus takes the first value that it sees as the beginning,
+so a counter that appears later would lose its first events.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Collection, Iterable, Mapping
+
+from msgspec import Struct, field
+
+from smeg import __version__
+from smeg import messages as m
+from smeg.answers.events.journal import Event
+from smeg.answers.metrics.exposition import Family, Histogram, Samples, exposition
+from smeg.answers.paths.path_reports import PathReport
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.commands.node import Status
+from smeg.core import Message
+from smeg.documents.keys import NodeKey
+from smeg.model.tunnels.interface import KINDS, PeerStats
+
+LATENCY_BOUNDS = (0.5, 1, 2, 3, 4, 5, 6, 8, 10, 15, 30, 60)
+"""The upper bounds of the histogram's buckets, in seconds."""
+ALARMS = (
+    "accept-failed", "advertise-refused", "bridged-around", "clock-differs", "double-counter", "hosts-unwritten",
+    "membership-ending", "membership-expired", "membership-orphaned", "membership-quarantined",
+    "membership-usurping", "name-doubled", "no-port-mapping", "route-refused", "second-daemon", "silent-connections",
+    "token-overdrawn", "too-many-offers",
+)  # fmt: skip
+"""The codes of problems whose counters start at 0."""
+MAX_LABEL_VALUES = 64
+"""Values of a label that other nodes can influence. Further ones are counted as `other`."""
+RECENT_HANDSHAKE = 180.0
+"""Seconds for which a handshake counts as recent. WireGuard makes new keys after 120 s if anything is sent (section 6.1
+of its paper)."""
+DROPPED = (
+    "bad-channel", "bad-hello", "bad-mesh-id", "claimed-id", "datagram", "evicted", "guest-channel", "guest-rate",
+    "late", "member-rate", "no-answer", "no-connection", "no-user-id", "queue-full", "receiver-rate", "server-channel",
+    "stranger", "too-large", "tunnel", "wrong-parts",
+)  # fmt: skip
+"""The reasons for which messages are dropped."""
+_CHANNELS = tuple(channel.name.lower() for channel in m.Channel)
+_MESH = ("mesh",)
+
+
+class Process(Struct, frozen=True):
+    """The resources that the process of the daemon uses, as reported by the operating system."""
+
+    memory: int = 0
+    """Bytes in RAM."""
+    cpu: float = 0.0
+    """Seconds of CPU time."""
+
+
+class Queue(Struct, frozen=True):
+    """The inbox of an actor."""
+
+    waiting: int
+    dropped: int
+
+
+class MeshCounters(Struct):
+    messages: Counter[type[Message]] = field(default_factory=Counter)
+    """By type."""
+    events: Counter[str] = field(default_factory=Counter)
+    """By kind."""
+    route_changes: int = 0
+    latency: Histogram = field(default_factory=lambda: Histogram(LATENCY_BOUNDS))
+    operations: Mapping[str, int] = field(default_factory=lambda: dict.fromkeys(KINDS.values(), 0))
+    received: int = 0
+    sent: int = 0
+
+    def count(self, message: Message, view: MeshView) -> None:
+        self.messages[type(message)] += 1
+        match message:
+            case m.DetectionTimes():
+                for seconds in message.after:
+                    self.latency.observe(seconds)
+            case m.RoutesChanged() if view.routes is not None and message.routes != view.routes.routes:
+                self.route_changes += 1
+            case m.InterfaceApplied():
+                self.operations = message.operations
+            case m.PeerStatsRead():
+                self._count_traffic(message.stats, view.handshakes)
+
+    def _count_traffic(self, new: Mapping[bytes, PeerStats], old: Mapping[bytes, PeerStats]) -> None:
+        """Add the bytes since the last snapshot. WireGuard's counters start again when a peer is removed and added."""
+        for key, current in new.items():
+            self.received += current.received
+            self.sent += current.sent
+            previous = old.get(key)
+            if previous is not None and previous.received <= current.received and previous.sent <= current.sent:
+                self.received -= previous.received
+                self.sent -= previous.sent
+
+
+class EventCounters:
+    def __init__(self) -> None:
+        self.alarms = Counter(dict.fromkeys(ALARMS, 0))
+        self.meshes: defaultdict[str, MeshCounters] = defaultdict(MeshCounters)
+
+    def count(self, message: Message, view: MeshView | None) -> None:
+        """`view` is the mesh before this message, if this node is in that mesh."""
+        match message:
+            case m.MeshStopped():
+                self.meshes.pop(message.mesh, None)
+            case _ if view is not None:
+                self.meshes[view.id].count(message, view)
+
+    def count_problems(self, events: Iterable[Event]) -> None:
+        for code in (event.code for event in events if event.kind == "problem"):
+            self.alarms[code if code in self.alarms or len(self.alarms) < MAX_LABEL_VALUES else "other"] += 1
+
+    def count_events(self, mesh: str, events: Iterable[Event]) -> None:
+        self.meshes[mesh].events.update(event.kind for event in events)
+
+
+class Readings(Struct, frozen=True):
+    """Everything from which one page of metrics is made."""
+
+    node: NodeKey
+    status: Status
+    """The answer to `status`."""
+    views: Collection[MeshView]
+    counters: EventCounters
+    gossip: Mapping[str, int]
+    """The counters of the transport."""
+    queues: Mapping[str, Queue]
+    """The inboxes, by the names of their actors."""
+    process: Process
+
+    def by_mesh(self, read: Callable[[MeshView], Samples]) -> Samples:
+        """The label of a mesh ends with the beginning of its id, because two meshes may have the same name."""
+        return {f"{view.name}@{view.id[:8]}": read(view) for view in self.views}
+
+    def counted_by_mesh(self, read: Callable[[MeshCounters], Samples]) -> Samples:
+        return self.by_mesh(lambda view: read(self.counters.meshes[view.id]))
+
+
+def _members(view: MeshView) -> Samples:
+    counts: dict[str, Counter[str]] = {}
+    for member, state in view.member_states():
+        counts.setdefault(member.role.value, Counter())[state] += 1
+    return counts
+
+
+def _by_channel(daemon: Readings, unit: str) -> Samples:
+    """`unit` is `messages` or `bytes`."""
+    return {direction: _with_prefix(daemon, f"{unit}-{direction}:", _CHANNELS) for direction in ("in", "out")}
+
+
+def _with_prefix(daemon: Readings, prefix: str, expected: Iterable[str]) -> dict[str, int]:
+    """The counters of the transport whose names have this prefix, by the rest of their names. A counter in `expected`
+    is 0 if the transport does not have it yet."""
+    found = {name.removeprefix(prefix): count for name, count in daemon.gossip.items() if name.startswith(prefix)}
+    return dict.fromkeys(expected, 0) | found
+
+
+def _dropped(daemon: Readings) -> Samples:
+    counts = sorted(_with_prefix(daemon, "dropped-", DROPPED).items())
+    other = sum(count for _, count in counts[MAX_LABEL_VALUES:])
+    return {**dict(counts[:MAX_LABEL_VALUES]), "other": other or None}
+
+
+def _sorted_handshake_ages(view: MeshView) -> list[float]:
+    return sorted(peer.age for peer in view.handshakes.values() if peer.age is not None)
+
+
+def _peers_by_handshake(view: MeshView) -> Samples:
+    ages = _sorted_handshake_ages(view)
+    recent = sum(age <= RECENT_HANDSHAKE for age in ages)
+    return {"recent": recent, "old": len(ages) - recent, "never": len(view.handshakes) - len(ages)}
+
+
+def _handshake_ages(view: MeshView) -> Samples:
+    ages = _sorted_handshake_ages(view)
+    return {"median": ages[len(ages) // 2], "oldest": ages[-1]} if ages else None
+
+
+# fmt: off
+METRICS: Mapping[Family, Callable[[Readings], Samples]] = {
+    Family("smegmesh_build_info", "gauge", "The running version, as a label; always 1.", labels=("version",)):
+        lambda daemon: {__version__: 1},
+    Family("smegmesh_uptime_seconds", "gauge", "Time since the daemon started.", "seconds"):
+        lambda daemon: daemon.status["uptime"],
+    Family("smegmesh_resident_memory_bytes", "gauge", "Resident memory of the daemon.", "bytes"):
+        lambda daemon: daemon.process.memory,
+    Family("smegmesh_cpu_seconds_total", "counter", "CPU time that the daemon has used.", "seconds"):
+        lambda daemon: daemon.process.cpu,
+    Family("smegmesh_healthy", "gauge", "1 while `status` shows no problem, else 0."):
+        lambda daemon: daemon.status["healthy"],
+    Family("smegmesh_overloaded", "gauge", "1 while the daemon lags persistently in a mesh, else 0.", labels=_MESH):
+        lambda daemon: daemon.by_mesh(lambda view: view.is_overloaded),
+    Family("smegmesh_problems", "gauge", "Problems that `status` shows now, by code.", labels=("code",)):
+        lambda daemon: Counter(problem["code"] for problem in daemon.status["problems"]),
+    Family("smegmesh_notes", "gauge", "Notes that `status` shows now, by code.", labels=("code",)):
+        lambda daemon: Counter(note["code"] for note in daemon.status["notes"]),
+    Family("smegmesh_alarms_total", "counter", "Problems that have begun or changed, by code.", labels=("code",)):
+        lambda daemon: daemon.counters.alarms,
+    Family("smegmesh_mesh_state", "gauge", "1 for the state that a mesh of this node is in: starting, active, "
+           "restarting, paused.", labels=("mesh", "state")):
+        lambda daemon: daemon.by_mesh(lambda view: {view.state: 1}),
+    Family("smegmesh_members", "gauge", "Members by role (peer, client) and by their state as this node sees it "
+           "(alive, daemon-down, pruned, quarantined, unknown).", labels=("mesh", "role", "state")):
+        lambda daemon: daemon.by_mesh(_members),
+    Family("smegmesh_member_paths", "gauge", "Live members by their path: direct, relay, tcp, none.",
+           labels=("mesh", "path")):
+        lambda daemon: daemon.by_mesh(lambda view: PathReport(view, daemon.node).count_by_kind()),
+    Family("smegmesh_leads", "gauge", "1 if this node leads the mesh, else 0.", labels=_MESH):
+        lambda daemon: daemon.by_mesh(lambda view: view.leader == daemon.node),
+    Family("smegmesh_leader_changes_total", "counter", "How often the leader has changed.", labels=_MESH):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.events["leader"]),
+    Family("smegmesh_epoch", "gauge",
+           "The number of the leader's latest refresh.", labels=_MESH):
+        lambda daemon: daemon.by_mesh(lambda view: view.epoch),
+    Family("smegmesh_detection_latency_seconds", "histogram", "Failure detection time, from the last sign of life "
+           "of a watched member until this node pruned it.", "seconds", _MESH):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.latency),
+    Family("smegmesh_messages_total", "counter", "Messages between nodes, in and out, by kind: membership, heartbeat, "
+           "join, paths, welcome.", labels=("direction", "kind")):
+        lambda daemon: _by_channel(daemon, "messages"),
+    Family("smegmesh_message_bytes_total", "counter",
+           "The payload of the messages between nodes.", "bytes", ("direction", "kind")):
+        lambda daemon: _by_channel(daemon, "bytes"),
+    Family("smegmesh_messages_dropped_total", "counter", "Messages from other nodes that this node dropped, by reason.",
+           labels=("reason",)):
+        _dropped,
+    Family("smegmesh_connections", "gauge", "Connections between nodes: in, opened by others; out, opened by this "
+           "node.", labels=("direction",)):
+        lambda daemon: {direction: daemon.gossip.get(f"connections-{direction}") for direction in ("in", "out")},
+    Family("smegmesh_connections_cut_total", "counter", "Connections that this node closed."):
+        lambda daemon: daemon.gossip.get("connections-cut", 0),
+    Family("smegmesh_connection_handshakes_total", "counter", "Handshakes of gossip connections, by result.",
+           labels=("verdict",)):
+        lambda daemon: _with_prefix(daemon, "handshakes-", ("allow", "broken", "deny", "later")),
+    Family("smegmesh_queue_messages", "gauge", "Messages waiting in an actor's queue.", labels=("actor",)):
+        lambda daemon: {actor: queue.waiting for actor, queue in daemon.queues.items()},
+    Family("smegmesh_queue_dropped_total", "counter", "Messages that an actor's full queue refused.",
+           labels=("actor",)):
+        lambda daemon: {actor: queue.dropped for actor, queue in daemon.queues.items()},
+    Family("smegmesh_actor_up", "gauge", "1 while an actor runs, 0 while it waits for a restart.", labels=("actor",)):
+        lambda daemon: {actor["name"]: actor["state"] == "running" for actor in daemon.status["actors"]},
+    Family("smegmesh_actor_restarts_total", "counter", "How often an actor failed.", labels=("actor",)):
+        lambda daemon: {actor["name"]: actor["restarts"] for actor in daemon.status["actors"]},
+    Family("smegmesh_device_operations_total", "counter", "Changes made to the WireGuard interface, by kind.",
+           labels=("mesh", "operation")):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.operations),
+    Family("smegmesh_device_failures_total", "counter", "How often a change to the interface failed.", labels=_MESH):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.messages[m.InterfaceFailed]),
+    Family("smegmesh_wireguard_peers", "gauge", "Peers on the interface by their last handshake: recent, within three "
+           "minutes; old; never.", labels=("mesh", "handshake")):
+        lambda daemon: daemon.by_mesh(_peers_by_handshake),
+    Family("smegmesh_wireguard_handshake_age_seconds", "gauge", "Age of the last handshake, among the peers that had "
+           "one: median, oldest.", "seconds", ("mesh", "which")):
+        lambda daemon: daemon.by_mesh(_handshake_ages),
+    Family("smegmesh_wireguard_bytes_total", "counter", "Traffic through the tunnels, received and sent.", "bytes",
+           ("mesh", "direction")):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: {"received": counters.received, "sent": counters.sent}),
+    Family("smegmesh_routes", "gauge", "Routes in use through other members.", labels=_MESH):
+        lambda daemon: daemon.by_mesh(lambda view: len({route.prefix for route in view.chosen_routes})),
+    Family("smegmesh_route_changes_total", "counter", "How often the routes in use have changed.", labels=_MESH):
+        lambda daemon: daemon.counted_by_mesh(lambda counters: counters.route_changes),
+    Family("smegmesh_uplink_reached", "gauge", "1 while a target of exitProbe answers, else 0."):
+        lambda daemon: daemon.status.get("uplink", {}).get("reached"),
+    Family("smegmesh_dns_queries_total", "counter", "DNS queries received."):
+        lambda daemon: daemon.status.get("names", {}).get("queries"),
+    Family("smegmesh_dns_queries_dropped_total", "counter", "DNS queries that got no answer."):
+        lambda daemon: daemon.status.get("names", {}).get("dropped"),
+}
+# fmt: on
+FAMILIES = tuple(METRICS)
+
+
+def metrics_page(daemon: Readings) -> str:
+    """All metrics, as text for Prometheus."""
+    return "".join(exposition(family, read(daemon)) for family, read in METRICS.items())
+
+
+def table() -> str:
+    """All metrics as a Markdown table."""
+    lines = ["| Metric | Type | Labels | Meaning |", "|---|---|---|---|"]
+    for family in FAMILIES:
+        labels = ", ".join(f"`{label}`" for label in family.labels)
+        lines.append(f"| `{family.name}` | {family.kind} | {labels} | {family.meaning} |")
+    return "\n".join(lines) + "\n"

@@ -1,0 +1,179 @@
+"""The answer of `name list`, and the notes of `status` about the names that admins have given."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.wording import first_few
+from smeg.commands.names import NameList, NameRow, NameState
+from smeg.commands.values import problem_row
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.domains import closest, outermost
+from smeg.errors import Problem
+from smeg.gossip_versions import Since
+from smeg.messages import CheckResult, NamesInForce
+from smeg.model.membership.name_resolution import names_of
+from smeg.model.name_warnings import older_members
+from smeg.model.settings.dns_records import GivenName, Machine, full_name
+from smeg.names.hosts_file import may_be_written
+from smeg.names.outside import OutsideNames
+from smeg.problems.kind import USUAL
+from smeg.problems.names import (
+    NAME_GIVEN,
+    NAMES_NEED_DNS,
+    NAMES_NOT_ACCEPTED,
+    NAMES_NOT_FOUND,
+    NAMES_UNREADABLE,
+    UPSTREAM_UNKNOWN,
+)
+
+Services = Mapping[str, NamesInForce | None]
+"""The actors that make names known on this host, `hosts` and `dns`, each with its last report."""
+_FAILURES = {
+    CheckResult.WITHOUT_FILES: ("the line `hosts` in /etc/nsswitch.conf lacks `files`", "files"),
+    CheckResult.WITHOUT_DNS: ("the line `hosts` in /etc/nsswitch.conf lacks `dns`", "dns"),
+    CheckResult.NOT_ASKED: ("its resolver does not query smeg-node", USUAL),
+    CheckResult.DROPPED: ("its resolver queries smeg-node, but discards the answer", "dropped"),
+    CheckResult.NO_ANSWER: ("a lookup through its resolver got an error or no answer", "no_answer"),
+    CheckResult.NOT_FOUND: ("a lookup of a name in /etc/hosts did not give its address", "hosts"),
+}
+"""The words for each result, and the name of its remedy."""
+
+
+class NamesReport:
+    """`zone` is this host's `dnsZone`."""
+
+    def __init__(
+        self,
+        view: MeshView,
+        outside: OutsideNames,
+        zone: str,
+        services: Services,
+        is_applied: bool,
+        *,
+        lacks_upstream: bool = False,
+    ) -> None:
+        self._view = view
+        self._outside = outside
+        self._zone = f"{view.name}.{zone}"
+        self._services = services
+        self._is_applied = is_applied
+        self._lacks_upstream = lacks_upstream
+        self._given = view.facts.settings.given_names
+
+    def listed(self) -> NameList:
+        view = self._view
+        records = (member.record for member in view.table.values())
+        undecided = {label for report in self._services.values() if report is not None for label in report.undecided}
+        return {
+            "mesh": view.reference,
+            "names": [self.row(name) for name in self._given.by_key.values()],
+            "accepted": self._accepted(),
+            "applied": self._is_applied,
+            "undecided": sorted(f"{label}.{self._zone}" for label in undecided & self._given.labels.keys()),
+            "older_members": sorted(each.name for each in records if each.protocol < Since.GIVEN_NAMES),
+            "notes": list(map(problem_row, self.notes())),
+            "warnings": list(older_members(view.facts, self._given.outside)),
+        }
+
+    def notes(self) -> Iterator[Problem]:
+        view, states = self._view, {name: self._state(name) for name in self._given.by_key.values()}
+        if not view.facts.settings.merged_names.is_complete:
+            yield NAMES_UNREADABLE.problem(f"an admin of {view.name} has signed DNS records that this node cannot read")
+        if waiting := outermost(name.base for name, state in states.items() if state == "not-accepted"):
+            message = f"{view.name} has DNS records in {first_few(waiting)}, which this host has not accepted"
+            yield NAMES_NOT_ACCEPTED.problem(message, mesh=view.name, domain=waiting[0])
+        if missed := [full_name(name.key, self._zone) for name, state in states.items() if state == "needs-dns"]:
+            reason = "its hosts file gets only exact names with private addresses"
+            yield NAMES_NEED_DNS.problem(f"this host cannot resolve the names of {first_few(missed)}, because {reason}")
+        yield from self._not_found([name for name, state in states.items() if state == "not-found"])
+        if self._lacks_upstream and (accepted := self._accepted()):
+            yield UPSTREAM_UNKNOWN.problem(
+                f"public names in {first_few(accepted)} will fail once this host's resolver sends them to smeg-node, "
+                "which knows no upstream DNS server"
+            )
+        if view.own is not None and view.is_member:
+            for label in names_of(view.table[view.own]):
+                if label in self._given.labels and self._given.labels[label].target != view.own:
+                    message = f"{label}.{self._zone} does not resolve to this node, because a DNS record overrides it"
+                    yield NAME_GIVEN.problem(message)
+
+    def _accepted(self) -> list[str]:
+        return sorted(domain for domain, mesh in self._outside.accepted.items() if mesh == self._view.id)
+
+    def _not_found(self, names: list[GivenName]) -> Iterator[Problem]:
+        """One note for each kind of failure."""
+        missed: dict[CheckResult, list[str]] = {}
+        of_members = _best([_checked(report, self._zone) for report in self._services.values()])
+        if of_members in _FAILURES:
+            missed[of_members] = []
+            names = [name for name in names if name.is_outside]
+        for name in names:
+            if (result := self._result(name)) is not None:
+                missed.setdefault(result, []).append(full_name(name.key, self._zone))
+        for result, full_names in missed.items():
+            subjects = [f"the names in {self._zone}"] if result is of_members else []
+            subjects += [first_few(full_names)] if full_names else []
+            seen, remedy = _FAILURES[result]
+            yield NAMES_NOT_FOUND.problem(f"this host cannot resolve {' or '.join(subjects)}: {seen}", remedy)
+
+    def row(self, name: GivenName) -> NameRow:
+        target = name.target
+        return {
+            "name": full_name(name.key, self._zone),
+            "forwarded": name.is_forwarded,
+            "target": str(target.address) if isinstance(target, Machine) else self._view.display_name(target),
+            "node": None if isinstance(target, Machine) else node_id(target),
+            "site": target.site if isinstance(target, Machine) else name.forwarding.site or None,
+            "servers": [each.text(self._view.display_name) for each in name.servers] if name.is_forwarded else [],
+            "state": self._state(name),
+        }
+
+    def _exists(self, target: NodeKey | Machine) -> bool:
+        if isinstance(target, Machine):
+            return self._view.facts.sites.address_of(target) is not None
+        return target in self._view.table
+
+    def _state(self, name: GivenName) -> NameState:
+        if not any(self._exists(each.host) for each in name.servers):
+            return "no-target"
+        if name.is_outside and self._outside.mesh_of(name.base) != self._view.id:
+            return "not-accepted"
+        if name.is_outside and name.is_exact and self._outside.is_endpoint(name.base):
+            return "endpoint"
+        if not self._services:
+            return "not-served"
+        if "dns" not in self._services and not self._fits_file(name):
+            return "needs-dns"
+        result = self._result(name)
+        return "unchecked" if result is None else "active" if result is CheckResult.FOUND else "not-found"
+
+    def _fits_file(self, name: GivenName) -> bool:
+        address = self._view.facts.sites.address_of(name.target) if isinstance(name.target, Machine) else None
+        return name.is_exact and (address is None or may_be_written(address))
+
+    def _result(self, name: GivenName) -> CheckResult | None:
+        """None while it is unknown whether this host finds the name."""
+        results = []
+        for source, report in self._services.items():
+            if source == "dns" or self._fits_file(name):
+                is_in_force = report is not None and (self._view.id, name) in report.given
+                domain = name.base if source == "dns" and name.is_outside else self._zone
+                results.append(_checked(report, domain) if is_in_force else None)
+        return _best(results)
+
+
+def _checked(report: NamesInForce | None, name: str) -> CheckResult | None:
+    """The result for the domain of a name. A daemon that cannot check its names has to assume that they are found."""
+    if report is None:
+        return None
+    return CheckResult.FOUND if report.checks is None else report.checks.get(closest(name, report.checks) or "")
+
+
+def _best(results: list[CheckResult | None]) -> CheckResult | None:
+    """One service that works is enough, and a failure counts only if all have failed."""
+    if CheckResult.FOUND in results:
+        return CheckResult.FOUND
+    return results[0] if results and None not in results else None

@@ -1,0 +1,163 @@
+"""The problem of a node that reaches no member: what was dialled, what came of it, and the remedy for that result.
+
+A peer that others can dial at the address that they know has no such problem. The others may just be switched off.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from smeg.answers.routes.exits import names_of_used_exits
+from smeg.answers.shared.mesh_view import SHORT_ID_LENGTH, MeshView
+from smeg.answers.shared.wording import MAX_NAMED, first_few, with_and
+from smeg.config.keys import DEFAULT_WIREGUARD_PORT, WEB_PORTS
+from smeg.documents.certificates import Role
+from smeg.documents.endpoints import Endpoint, is_host_name, is_private
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Member, Record
+from smeg.errors import Problem
+from smeg.messages import DialledEndpoint, DialResult
+from smeg.model.membership.members import Members
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.ports import in_words, inviter_ports
+from smeg.problems.host import NO_DEFAULT_ROUTE
+from smeg.problems.tunnels import ALONE, NO_PEER, ONLY_CLIENTS
+from smeg.replacing import replace
+
+_REMEDIES = {
+    DialResult.SILENT: "silent",
+    DialResult.REFUSED: "refused",
+    DialResult.OTHER_NODE: "other_node",
+    DialResult.NO_HANDSHAKE: "no_handshake",
+    DialResult.NO_ANSWER: "no_answer",
+    DialResult.NAME_NOT_FOUND: "name_not_found",
+    DialResult.OTHER_NETWORK: "private",
+    DialResult.NO_ROUTE: "no_route",
+}
+_FROM_A_WRONG_ADDRESS = (DialResult.REFUSED, DialResult.OTHER_NODE, DialResult.NO_ANSWER)
+"""These results also come if a host name still leads to a former address of the peer."""
+_NOT_FROM_A_PORTAL = (DialResult.SILENT, DialResult.OTHER_NETWORK, DialResult.NO_ROUTE)
+"""Logging in to a captive portal does not change these results."""
+
+
+def cut_off(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> list[Problem]:
+    """A problem if this node reaches no member, and the members cannot come to it."""
+    table = view.members.with_hidden if view.members is not None else view.table
+    member = table.get(own)
+    if member is None:
+        return []
+    peers = [key for key in table.rings.peers if key != own]
+    is_client = member.role is Role.CLIENT or bool(member.record.client)
+    is_diallable = member.record.diallable and not is_client
+    lost = _lost_addresses(view, member) if is_diallable else []
+    others = peers if is_client else [key for key in view.table if key != own]
+    if not view.hears_nobody or not others or (is_diallable and not lost):
+        return []
+    if all(each.record.client for each in table.values()):
+        return [ONLY_CLIENTS.problem(f"all members of {view.name} are clients, so none can connect to another")]
+    moved = f"they only know this node's old address, {with_and(lost)}"
+    if not peers:
+        message = (
+            f"no member of {view.name} answers, and {moved if lost else 'this node accepts no incoming connections'}"
+        )
+        return [NO_PEER.problem(message, "moved" if lost else "not_dialled")]
+    dialled = sorted((each for each in view.dialled if each.peer in table), key=_most_telling)
+    tried = _what_was_tried(view, dialled) or first_few(map(view.display_name, peers))
+    message = f"no peer of {view.name} answers: {tried}" + (f"; {moved}" if lost else "")
+    if not dialled:
+        return [NO_PEER.problem(message)]
+    hint = _remedy(view, table, dialled)
+    if dialled[0].result not in _NOT_FROM_A_PORTAL and (exits := _blocking_exits(view, own, policy)):
+        hint = NO_PEER.hint("portal", exit=first_few(exits), then=hint)
+    return [replace(NO_PEER.problem(message), hint=hint)]
+
+
+def alone(view: MeshView) -> Problem:
+    """The note of a peer that hears nobody, although the members could come to it."""
+    message = f"no other member of {view.name} answers"
+    expected = (each for each in view.dialled if each.peer in view.table and view.table[each.peer].record.diallable)
+    dialled = sorted(expected, key=_most_telling)
+    if not dialled:
+        return ALONE.problem(message)
+    note = ALONE.problem(f"{message}: {_what_was_tried(view, dialled)}")
+    return replace(note, hint=_remedy(view, view.table, dialled))
+
+
+def with_dialled_endpoints(found: Sequence[Problem]) -> list[Problem]:
+    """`no-default-route` is shown in place of `no-peer`, so it has to say which endpoints were dialled."""
+    tried = "".join(f"; {each.message}" for each in found if each.code == NO_PEER.code)
+    return [
+        replace(each, message=each.message + tried) if each.code == NO_DEFAULT_ROUTE.code else each for each in found
+    ]
+
+
+def _lost_addresses(view: MeshView, own: Member) -> list[str]:
+    """The addresses that this node published when it last heard a member, and no longer has. IPv6 addresses often
+    change, and count only if it had no others."""
+    if view.last_contact is not None:
+        known_at = view.last_contact.endpoints
+    else:
+        known_at = view.started.known_at if view.started is not None else ()
+    known, present = {each.host for each in known_at}, {each.host for each in own.record.gossip}
+    if any(map(is_host_name, known ^ present)):
+        # The user has changed `publicEndpoint`, and the name may stand for the same address.
+        return []
+    relied_on = {host for host in known if ":" not in host} or known
+    return sorted(relied_on - present)
+
+
+def _most_telling(dialled: DialledEndpoint) -> int:
+    return list(DialResult).index(dialled.result)
+
+
+def _what_was_tried(view: MeshView, dialled: Sequence[DialledEndpoint]) -> str:
+    peers = list(dict.fromkeys(each.peer for each in dialled))
+    texts = [f"{view.display_name(peer)} {places_and_results(dialled, peer)}" for peer in peers[:MAX_NAMED]]
+    return ", ".join(texts) + (", and others" if len(peers) > MAX_NAMED else "")
+
+
+def places_and_results(dialled: Sequence[DialledEndpoint], peer: NodeKey) -> str:
+    """For example `at 203.0.113.7:51800 (refused) and at [2001:db8::7]:51800 (no route)`. Empty if the peer was not
+    dialled."""
+    return " and ".join(_place_and_result(each) for each in dialled if each.peer == peer)
+
+
+def _place_and_result(dialled: DialledEndpoint) -> str:
+    address = f"{dialled.address}, the address of " if dialled.address else ""
+    return f"at {address}{dialled.endpoint} ({dialled.result.value})"
+
+
+def _remedy(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) -> str:
+    """The remedy for the result that says most."""
+    first = dialled[0]
+    remedy, endpoint, record = _REMEDIES[first.result], first.endpoint, table[first.peer].record
+    if first.result in (DialResult.NO_ANSWER, DialResult.OTHER_NETWORK):
+        remedy, endpoint = _remedy_for_silence(record, dialled)
+    tunnel_port = record.wireguard[0].port if record.wireguard else DEFAULT_WIREGUARD_PORT
+    hint = NO_PEER.hint(
+        remedy,
+        name=record.name,
+        mesh=view.id[:SHORT_ID_LENGTH],
+        host=first.address or first.endpoint.host,
+        port=endpoint.port,
+        ports=in_words(inviter_ports(endpoint.port, tunnel_port)),
+    )
+    if first.address and is_host_name(first.endpoint.host) and first.result in _FROM_A_WRONG_ADDRESS:
+        return NO_PEER.hint("old_address", name=record.name, address=first.address, host=first.endpoint.host, then=hint)
+    return hint
+
+
+def _remedy_for_silence(peer: Record, dialled: Sequence[DialledEndpoint]) -> tuple[str, Endpoint]:
+    """The remedy, and the endpoint that it is about. A private address counts as the cause only if the peer has no
+    public address to which this host has a route."""
+    first = dialled[0].endpoint
+    without_route = {each.endpoint for each in dialled if each.result is DialResult.NO_ROUTE} - {first}
+    for endpoint in (first, *peer.gossip):
+        if not is_private(endpoint.host) and endpoint not in without_route:
+            return "no_answer_at_web_port" if endpoint.port in WEB_PORTS else "no_answer", endpoint
+    return "private", first
+
+
+def _blocking_exits(view: MeshView, own: NodeKey, policy: RoutePolicy | None) -> list[str]:
+    """The exits of this mesh without which this host has no internet."""
+    return [] if policy is None or policy.or_direct or policy.paused_until else names_of_used_exits(view, own, policy)

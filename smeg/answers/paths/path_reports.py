@@ -1,0 +1,261 @@
+"""The table of paths: for each member of a mesh the path that packets take to it, since when, why, and how good it is.
+
+`members`, `why`, `status`, the web page, the metrics and the log all show these words for the values of
+`smeg/paths/choice.py`.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+
+from smeg import messages as m
+from smeg.answers.paths.isolation import places_and_results
+from smeg.answers.paths.silent_tunnels import UNDIAGNOSED_SECONDS, finding
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.path_history import Path
+from smeg.commands.members import Condition, PathFields, PathKind
+from smeg.commands.routes import AttemptRow
+from smeg.core import Message
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.model.tracked_map import changed_keys
+from smeg.model.tunnels.interface import PeerStats
+from smeg.paths.choice import ChosenPath, Reason, Way, choose_path
+from smeg.paths.view import View
+
+KINDS: tuple[PathKind, ...] = ("direct", "relay", "tcp", "none")
+_KIND_OF: Mapping[Way, PathKind] = {
+    Way.PUBLISHED: "direct", Way.THROUGH_NAT: "direct", Way.RELAY: "relay", Way.THIRD_PEER: "relay", Way.TCP: "tcp",
+}  # fmt: skip
+STARTING_FOR = 10
+"""Seconds after a start in which a missing handshake is no sign of a fault. Other hosts may be booting, too."""
+
+
+class PathReport:
+    """The paths to the members of one mesh."""
+
+    def __init__(self, view: MeshView, own: NodeKey, now: float = 0.0, wall: int = 0) -> None:
+        """`now` is in monotonic seconds, `wall` in seconds since 1970."""
+        self._view = view
+        self._own = own
+        self._now = now
+        self._wall = wall
+        self._mesh = View(view.id, own, view.table, view.pruned, (), 0, 0, 0, states=view.path_states, down=view.down)
+
+    def all(self) -> dict[NodeKey, Path]:
+        """The paths to all other members."""
+        return {key: self.path(key) for key in self._view.table.table if key != self._own}
+
+    def updated(self) -> dict[NodeKey, Path]:
+        """Like `all`, for the history. A change that concerns only some clients leaves the other paths as they are."""
+        history, mesh, endpoints = self._view.history, self._mesh, _reached_endpoints(self._view.handshakes)
+        last, history.inputs = history.inputs, (mesh, endpoints)
+        if (
+            last is None
+            or last[0].members is not mesh.members
+            or (last[0].pruned, last[0].down) != (mesh.pruned, mesh.down)
+        ):
+            return self.all()
+        moved = (mesh.members.with_wireguard(key) for key, _ in last[1].items() ^ endpoints.items())
+        changed = changed_keys(last[0].states, mesh.states) | {member.key for member in moved if member is not None}
+        if any(map(mesh.members.rings.is_peer, changed)):
+            return self.all()
+        return {**history.paths, **{key: self.path(key) for key in changed if key in history.paths}}
+
+    def chosen(self, member: NodeKey) -> ChosenPath:
+        view, mesh = self._view, self._mesh
+        if self._own not in view.table or member not in view.table:
+            return ChosenPath(Way.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY)
+        planned = view.plan.peers.get(view.table[member].certified.wireguard) if view.plan is not None else None
+        return choose_path(member, mesh, mesh.hops, planned.endpoint if planned else None, self._endpoint)
+
+    def path(self, member: NodeKey) -> Path:
+        if member == self._own:
+            return Path("self", member)
+        chosen = self.chosen(member)
+        return Path(_KIND_OF[chosen.way] if chosen.works else "none", chosen.next_hop)
+
+    def condition(self, member: NodeKey) -> Condition:
+        """The state of a member, but `unreachable` if it is alive and there is no path to it."""
+        state = self._view.state_of(member)
+        # A node that is no member itself has no paths at all, and a problem that says so.
+        is_cut_off = state == "alive" and self._own in self._view.table and self.path(member).kind == "none"
+        return "unreachable" if is_cut_off else state
+
+    def silent_member(self, member: NodeKey) -> NodeKey:
+        """The end of the tunnel in which the packets for a member are lost: its relay, or else the member itself."""
+        chosen = self.chosen(member)
+        return chosen.next_hop if chosen.reason is Reason.NEXT_HOP_SILENT and chosen.next_hop is not None else member
+
+    def reason(self, member: NodeKey) -> str:
+        """Why the path to a member is not direct. Empty if it is."""
+        view, chosen = self._view, self.chosen(member)
+        next_hop = chosen.next_hop or member
+        match chosen.reason if member != self._own else None:
+            case None:
+                return ""
+            case Reason.OWN_IS_CLIENT:
+                return f"this node is a client{self._failed_attempt(member)}"
+            case Reason.MEMBER_IS_CLIENT:
+                return f"it is a client{self._failed_attempt(member)}"
+            case Reason.NO_DIRECT_ANSWER:
+                return f"WireGuard gets no direct answer from it{finding(view, member)}"
+            case Reason.UDP_TOO_NARROW:
+                return "the path MTU for UDP is too small"
+            case Reason.NO_ANSWER_BY_UDP:
+                return f"UDP packets got no answer{finding(view, member)}"
+            case Reason.NEXT_HOP_SILENT:
+                return self._why_silent(next_hop)
+            case Reason.SILENT_THROUGH_RELAY:
+                name, relay = view.display_name(member), view.display_name(next_hop)
+                return f"WireGuard gets no answer from {name} through its relay {relay}{finding(view, member)}"
+            case Reason.DEAD:
+                return pruned_reason(view, member)
+            case Reason.NO_RELAY:
+                return no_relay_reason(view) if member in view.table else "it gets no traffic"
+
+    def describe(self, member: NodeKey) -> str:
+        """The path to a member and the reason for it, for the log."""
+        path = self.path(member)
+        reason = self.reason(member)
+        text: str = path.kind
+        if path.kind == "relay" and path.next_hop is not None:
+            text += f" {self._view.display_name(path.next_hop)}"
+        return f"{text}: {reason}" if reason else text
+
+    def fields(self, member: NodeKey) -> PathFields:
+        """The path to a member, its age and the reason for it, and its quality while it is in use."""
+        path, view = self.path(member), self._view
+        reason = self.reason(member)
+        fields: PathFields = {"path": path.kind, "tried": []}
+        if path.kind == "relay" and path.next_hop is not None:
+            fields["relay"] = view.display_name(path.next_hop)
+        if reason:
+            fields["reason"] = reason
+        silence = (
+            self._mesh.state_of(path.next_hop).silence if path.kind == "none" and path.next_hop is not None else None
+        )
+        if silence is not None:
+            fields["silent"] = round(self._now - silence.since, 1)
+            fields["tried"] = [str(endpoint) for endpoint in silence.tried]
+        elif member in view.history.changed_at:
+            fields["path_age"] = max(0, self._wall - view.history.changed_at[member])
+        quality = view.path_quality.get(member)
+        if quality is not None and path.kind != "none":
+            fields["round_trip_ms"] = round(1000 * quality.round_trip, 2)
+            fields["loss"] = round(quality.lost, 3)
+            fields["packet_size"] = quality.size
+        if path.kind in ("direct", "tcp") or (path.kind == "relay" and self._has_tunnel(member)):
+            self._add_preshared(member, fields)
+        return fields
+
+    def _add_preshared(self, member: NodeKey, fields: PathFields) -> None:
+        """Add whether the tunnel with a member has a preshared key, and its age or the reason why there is none."""
+        keys = self._view.preshared
+        key = keys.tunnels.get(member)
+        if key is None or key.no_key_reason is not None:
+            reason = key.no_key_reason if key is not None else keys.no_key_reason
+            fields["preshared_key"] = "none"
+            if reason is not None:
+                fields["preshared_key_reason"] = reason.value
+            return
+        fields["preshared_key"] = "used" if key.used else "agreed"
+        if key.since is not None:
+            fields["preshared_key_age"] = round(max(0.0, self._now - key.since))
+
+    def count_by_kind(self) -> dict[str, int]:
+        """The number of living members for each kind of path."""
+        found = Counter(path.kind for key, path in self.all().items() if key not in self._view.pruned)
+        return {kind: found[kind] for kind in KINDS}
+
+    def _has_tunnel(self, member: NodeKey) -> bool:
+        """Whether this node has a tunnel with the member itself, directly or through a relay."""
+        return self._mesh.hops.via(member) == member
+
+    def _endpoint(self, member: NodeKey) -> Endpoint | None:
+        """The endpoint at which WireGuard has reached a member."""
+        handshake = self._view.handshakes.get(self._view.table[member].certified.wireguard)
+        return handshake.endpoint if handshake is not None and handshake.age is not None else None
+
+    def _why_silent(self, key: NodeKey) -> str:
+        """Why a tunnel does not answer."""
+        view, name = self._view, self._view.display_name(key)
+        state = view.state_of(key)
+        if state == "daemon-down":
+            return f"neither smeg-node on {name} nor its tunnel answers"
+        if state == "unknown":
+            return f"{name} has not answered since this node started, nor has any other member"
+        if view.loaded_at is not None and 0 <= self._wall - view.loaded_at < STARTING_FOR and not self._endpoint(key):
+            return f"this node has just started, and waits for the first handshake with {name}"
+        return _silence_reason(view, key, self._now)
+
+    def _failed_attempt(self, member: NodeKey) -> str:
+        history = self._view.history
+        since, tried = history.changed_at.get(member, 0), history.wireguard.get(member, {}).values()
+        return ", and an attempt at a direct tunnel failed" if any(attempt.at >= since for attempt in tried) else ""
+
+    def endpoints(self, key: NodeKey) -> list[AttemptRow]:
+        """The endpoints of a member, with the result of the last attempt at each: by WireGuard, and by gossip."""
+        view, member = self._view, self._view.table[key]
+        rows: list[AttemptRow] = []
+
+        def add(endpoint: Endpoint, protocol: str, result: str, age: float | None) -> None:
+            rows.append({"endpoint": str(endpoint), "by": protocol, "result": result, "age": age})
+
+        used = self._endpoint(key) if key not in view.silent_tunnels else None
+        if used is not None and self.chosen(key).way is not Way.TCP:
+            add(used, "wireguard", "answered", view.handshakes[member.certified.wireguard].age)
+        failed = view.history.wireguard.get(key, {})
+        for endpoint, attempt in failed.items():
+            if endpoint != used:
+                add(endpoint, "wireguard", attempt.result, max(0, self._wall - attempt.at))
+        for endpoint in member.record.wireguard:
+            if endpoint != used and endpoint not in failed:
+                add(endpoint, "wireguard", "not tried", None)
+        for endpoint, attempt in view.history.gossip.get(member.certified.curve, {}).items():
+            add(endpoint, "gossip", attempt.result, max(0, self._wall - attempt.at))
+        return rows
+
+
+def affects_paths(message: Message, view: MeshView) -> bool:
+    """Whether this message may change the path to a member. `view` is the mesh before the message."""
+    if isinstance(message, m.PeerStatsRead):
+        return _reached_endpoints(message.stats) != _reached_endpoints(view.handshakes)
+    if isinstance(message, m.LivenessChanged):
+        # The tunnel of a member that returns may work already, so that no other message follows.
+        return not view.pruned <= message.pruned
+    return isinstance(message, m.PathStates)
+
+
+def _reached_endpoints(handshakes: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint | None]:
+    """The endpoint at which WireGuard has reached each peer."""
+    return {key: handshake.endpoint for key, handshake in handshakes.items() if handshake.age is not None}
+
+
+def pruned_reason(view: MeshView, key: NodeKey) -> str:
+    if tried := places_and_results(view.dialled, key):
+        return f"{view.display_name(key)} does not answer {tried}"
+    return f"{view.display_name(key)} does not answer: is smeg-node running there, and the host connected?"
+
+
+def _silence_reason(view: MeshView, key: NodeKey, now: float) -> str:
+    name = view.display_name(key)
+    if not gossip_failed_too(view, key):
+        return f"WireGuard gets no answer from {name}{finding(view, key)}"
+    seen = f"neither WireGuard nor gossip got an answer from {name}"
+    # Otherwise the member may be gone and not yet pruned, or this host may be offline.
+    is_alive = not view.hears_nobody and view.history.seconds_unchanged(key, now) >= UNDIAGNOSED_SECONDS
+    return f"{seen}, but it is alive: does a firewall separate the two hosts?" if is_alive else seen
+
+
+def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:
+    """Whether gossip has also failed at all endpoints of the member since its tunnel stopped answering."""
+    member, since = view.table[key], view.history.changed_at.get(key, 0)
+    failed = view.history.gossip.get(member.certified.curve, {})
+    endpoints = member.record.gossip
+    return bool(endpoints) and all(endpoint in failed and failed[endpoint].at >= since for endpoint in endpoints)
+
+
+def no_relay_reason(view: MeshView) -> str:
+    return f"this node is a client, and no peer of {view.name} is reachable as a relay"

@@ -1,0 +1,140 @@
+"""The answer of `plan`: how an interface is configured, and what would change, now or if some nodes were gone."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from smeg import messages as m
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.commands.routes import InterfacePlan, OperationRow
+from smeg.documents.addresses import overlay_prefix
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey, wireguard_text
+from smeg.documents.records import Member
+from smeg.errors import LocalError
+from smeg.interface.desired_state import desired_state
+from smeg.interface.plan import difference
+from smeg.model.addressing.ipv4 import plain
+from smeg.model.tunnels.interface import (
+    AddAddress,
+    AddRoute,
+    InterfaceState,
+    Operation,
+    RemoveAddress,
+    RemovePeer,
+    RemoveRoute,
+    SetInterface,
+    SetPeer,
+)
+from smeg.paths.view import View
+from smeg.replacing import replace
+
+
+def describe(view: MeshView, operations: list[OperationRow]) -> InterfacePlan:
+    """The interface as `wg showconf` shows it, with the names of the members. Raises `LocalError`."""
+    plan, names, routes = applied_plan(view), _names(view), view.routes
+    described: InterfacePlan = {
+        "mesh": view.reference,
+        "interface": view.interface,
+        "public_key": wireguard_text(plan.public_key),
+        "listen_port": plan.listen_port,
+        "mtu": plan.mtu,
+        "addresses": [str(address) for address in plan.addresses],
+        "routes": [str(route) for route in (*plan.routes, *plan.unmarked_routes)],
+        "own_routes": [str(route) for route in plan.own_routes],
+        "peers": [
+            {
+                "name": names.get(key, ""),
+                "public_key": wireguard_text(key),
+                "endpoint": str(peer.endpoint) if peer.endpoint is not None else None,
+                "allowed_ips": [str(plain(prefix)) for prefix in peer.allowed_ips],
+                "keepalive": peer.keepalive,
+            }
+            for key, peer in sorted(plan.peers.items(), key=lambda item: (names.get(item[0], ""), item[0]))
+        ],
+        "changes": operations,
+    }
+    if routes is not None and routes.address is not None:
+        described["ipv4"] = str(routes.address.network)
+    return described
+
+
+def changes(
+    view: MeshView, own: NodeKey, routes: m.RoutesChanged | None, without: frozenset[NodeKey], keepalive: int
+) -> list[OperationRow]:
+    """The operations that these routes would cause on the interface, if the nodes in `without` were gone. Raises
+    `LocalError`."""
+    applied = applied_plan(view)
+    inputs = View(view.id, own, view.table, view.pruned | without, (), applied.listen_port, applied.mtu, keepalive)
+    inputs = replace(inputs, rekeyed=_rekeyed(view, own, applied))
+    if routes is not None:
+        inputs = replace(inputs, routes=routes.routes, own_routes=routes.own_routes)
+
+    def present_endpoint(member: Member) -> Endpoint | None:
+        """The endpoint that the interface has for a member, or else its first one. Names are not resolved here."""
+        peer = applied.peers.get(member.certified.wireguard)
+        return peer.endpoint if peer is not None else next(iter(member.direct_endpoints), None)
+
+    desired = desired_state(inputs, lambda members: [present_endpoint(member) for member in members])
+    if desired is None:
+        return []
+    endpoints = {key: peer.endpoint for key, peer in desired.peers.items() if peer.endpoint}
+    names = _names(view)
+    return [_operation_row(operation, applied, names) for operation in difference(applied, desired, endpoints)]
+
+
+def applied_plan(view: MeshView) -> InterfaceState:
+    """Raises `LocalError`."""
+    if view.plan is None:
+        raise LocalError("no-plan", f"the interface of {view.name} is not set up yet", "see `smeg-cli status`")
+    return view.plan
+
+
+def _rekeyed(view: MeshView, own: NodeKey, applied: InterfaceState) -> frozenset[NodeKey]:
+    """The members whose former keys are still in use."""
+    formers = ((key, former) for key in view.table.rekeyed if (former := view.table[key].certified.former) is not None)
+    keeps_own_key = overlay_prefix(view.id) in applied.own_routes
+    return frozenset(
+        key for key, former in formers if (keeps_own_key if key == own else former.wireguard in applied.peers)
+    )
+
+
+def _names(view: MeshView) -> dict[bytes, str]:
+    """The name of the member for each WireGuard key."""
+    members = view.table.values()
+    formers = ((member, member.certified.former) for member in members)
+    return {
+        **{former.wireguard: f"{member.record.name} (former key)" for member, former in formers if former is not None},
+        **{member.certified.wireguard: member.record.name for member in members},
+    }
+
+
+def _operation_row(operation: Operation, applied: InterfaceState, names: Mapping[bytes, str]) -> OperationRow:
+    """One operation: its kind, its subject, and the prefixes that are gained and lost."""
+    match operation:
+        case SetInterface(listen_port, mtu):
+            return _change("set-interface", f"port {listen_port}, MTU {mtu}")
+        case AddAddress(address):
+            return _change("add-address", "", gains=[str(address)])
+        case RemoveAddress(address):
+            return _change("remove-address", "", loses=[str(address)])
+        case AddRoute(prefix, table):
+            return _change("add-route", table.value, gains=[str(prefix)])
+        case RemoveRoute(prefix, table):
+            return _change("remove-route", table.value, loses=[str(prefix)])
+        case RemovePeer(key):
+            gone = [str(plain(prefix)) for prefix in applied.peers[key].allowed_ips] if key in applied.peers else []
+            return _change("remove-peer", names.get(key) or wireguard_text(key), loses=gone)
+        case SetPeer(peer):
+            before = applied.peers.get(peer.public_key)
+            had = set(before.allowed_ips) if before is not None else set()
+            gains = [str(plain(prefix)) for prefix in peer.allowed_ips if prefix not in had]
+            loses = [str(plain(prefix)) for prefix in sorted(had - set(peer.allowed_ips))]
+            kind = "add-peer" if before is None else "set-peer"
+            return _change(kind, names.get(peer.public_key) or wireguard_text(peer.public_key), gains, loses)
+
+
+def _change(
+    operation: str, subject: str, gains: list[str] | None = None, loses: list[str] | None = None
+) -> OperationRow:
+    return {"operation": operation, "subject": subject, "gains": gains or [], "loses": loses or []}

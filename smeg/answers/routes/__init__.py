@@ -1,0 +1,1 @@
+"""The answers of `routes`, `exits` and `shares`."""

@@ -1,0 +1,110 @@
+"""The answer of `exits`: the members that offer to be an exit, and what this node does with them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+
+from smeg.answers.routes.withheld_offers import withheld_in
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.commands.exits import ExitList, ExitRow, WithheldExit
+from smeg.commands.node import ExitStatus
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.model.addressing import ipv4
+from smeg.model.routes.advertised_routes import may_advertise
+from smeg.model.routes.exit_chains import ExitChain, chain_of
+from smeg.model.routes.load_balancing import DEFAULT, is_part_of_default
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.routing.advertisement_labels import advertised
+
+Chains = Mapping[NodeKey, ExitChain]
+
+
+def exits(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> ExitList:
+    chains = {view.id: _chains(view) for view in views}
+    return {
+        "uses": policy.uses_exit,
+        "uses_exits": sorted({each for view in views for each in _used_here(view, chains[view.id], own, policy)}),
+        "paused_until": policy.paused_until or None,
+        "or_direct": policy.or_direct,
+        "local_names": policy.local_names,
+        "offers": policy.is_exit,
+        "exits": [row for view in views for row in _exits(view, chains[view.id], own, _routed_to(view))],
+        "withheld": [row for view in views for row in _withheld(view, chains[view.id], own)],
+        "meshes": [{**view.reference, "may_offer": own in view.table and _may_be_exit(view, own)} for view in views],
+    }
+
+
+def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> ExitStatus | None:
+    """None if this node is not set to use an exit."""
+    if not policy.uses_exit and not policy.paused_until:
+        return None
+    used = {view.display_name(each) for view in views for each in _routed_to(view)}
+    return {
+        "chosen": sorted({name for view in views for name in names_of_used_exits(view, own, policy)}),
+        "used": sorted(used),
+        "paused_until": policy.paused_until or None,
+    }
+
+
+def names_of_used_exits(view: MeshView, own: NodeKey, policy: RoutePolicy) -> list[str]:
+    """The exits of a mesh that this node is set to use, whether they are alive or not."""
+    chains = _chains(view)
+    names = {node_id(key): view.display_name(key) for key in chains}
+    return [names.get(each, each) for each in _used_here(view, chains, own, policy)]
+
+
+def _chains(view: MeshView) -> Chains:
+    """The chain of each member that is set to be an exit."""
+    annexes = view.facts.annexes
+    keys = {each.node for each in withheld_in(view) if each.prefix == DEFAULT}
+    keys |= {key for key in annexes.keys() & view.table.keys() if offers_exit(view, key)}
+    return {key: chain_of(annexes[key]) for key in sorted(keys)}
+
+
+def _routed_to(view: MeshView) -> set[NodeKey]:
+    """The exits that get the default route, or a part of it."""
+    return {route.via for route in view.chosen_routes if is_part_of_default(route.prefix)}
+
+
+def _exits(view: MeshView, chains: Chains, own: NodeKey, used: Collection[NodeKey]) -> Iterator[ExitRow]:
+    for key in chains:
+        if key != own and offers_exit(view, key):
+            has_ipv4 = ipv4.LABEL in view.facts.annexes[key]
+            yield {**view.advertiser(key, own), "used": key in used, "ipv4": has_ipv4, "uses": _used_by(key, chains)}
+
+
+def _withheld(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[WithheldExit]:
+    for each in withheld_in(view):
+        if each.prefix == DEFAULT and not each.is_last_resort:
+            yield {**view.advertiser(each.node, own), "reason": each.reason, "uses": _used_by(each.node, chains)}
+
+
+def _used_by(key: NodeKey, chains: Chains) -> list[str]:
+    chain, user = chains[key], node_id(key)
+    if chain.named or not chain.is_open:
+        return list(chain.named)
+    return [node_id(other) for other, each in chains.items() if each.may_be_used_by(user, uses_any=True)]
+
+
+def _used_here(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePolicy) -> list[str]:
+    settings = policy.of(view.id, view.name)
+    if not (policy.uses_exit and settings.accept_defaults):
+        return []
+    if settings.exit:
+        named = [node_id(key) for key in chains if settings.accepts_exit(node_id(key), view.record_name(key))]
+        return named or [settings.exit]
+    return [
+        node_id(key)
+        for key, chain in chains.items()
+        if key != own and (not policy.is_exit or chain.may_be_used_by(node_id(own), uses_any=True))
+    ]
+
+
+def offers_exit(view: MeshView, key: NodeKey) -> bool:
+    """`key` is a member that has annexes."""
+    return _may_be_exit(view, key) and DEFAULT in advertised(view.facts.annexes[key])
+
+
+def _may_be_exit(view: MeshView, key: NodeKey) -> bool:
+    return may_advertise(view.table[key].certified.grant, DEFAULT)

@@ -1,0 +1,137 @@
+"""The answer of `routes`: the routes that members advertise, the ones that are in use, and why those were chosen.
+
+It is a pure function of the newest snapshots and of a `forecast`. The forecast gives the reasons. If it differs from
+the configuration of the interface, the interface counts. The field `path` lists the meshes that a route crosses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from ipaddress import IPv6Network
+
+from msgspec import Struct, field
+
+from smeg.answers.routes.forecast import Forecast
+from smeg.answers.shared.mesh_view import SHORT_ID_LENGTH, MeshView
+from smeg.commands.routes import OfferRow, RouteList, RouteRow
+from smeg.documents.addresses import node_id, overlay_prefix
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Route
+from smeg.model.routes.advertised_routes import Hop
+from smeg.routing.path_vector import CandidateRoute
+
+Views = Mapping[str, MeshView]
+
+
+class RouteReports(Struct, frozen=True):
+    own: NodeKey
+    views: Views
+    """By mesh id."""
+    forecast: Forecast
+    wall: int
+    """In seconds since 1970."""
+    _routes_by_prefix: dict[str, dict[IPv6Network, list[Route]]] = field(default_factory=dict)
+    """The routes that lead to each advertised prefix, by mesh id and prefix."""
+
+    def routes(self, only: MeshView | None) -> RouteList:
+        """A row for each route that members advertise, and for each prefix that this node advertises itself."""
+        views = [only] if only is not None else list(self.views.values())
+        rows = [self._own_mesh_row(view) for view in views]
+        for prefix in self.forecast.table.path_vector.prefixes():
+            candidates = self.ranked(prefix)
+            rows += [
+                self._candidate_row(prefix, candidate, candidates)
+                for candidate in candidates
+                if only is None or candidate.mesh == only.id
+            ]
+        advertisements = [
+            row for view in views if view.advertisements is not None for row in self._advertisement_rows(view)
+        ]
+        return {"routes": rows, "offers": advertisements}
+
+    def _own_mesh_row(self, view: MeshView) -> RouteRow:
+        return {
+            "mesh": view.name,
+            "prefix": str(overlay_prefix(view.id)),
+            "via": None,
+            "node": None,
+            "path": [view.name],
+            "bridges": [],
+            "state": "chosen",
+            "parts": [str(overlay_prefix(view.id))],
+            "rule": "this node is in the mesh",
+        }
+
+    def _candidate_row(
+        self, prefix: IPv6Network, candidate: CandidateRoute, candidates: list[CandidateRoute]
+    ) -> RouteRow:
+        view = self.views[candidate.mesh]
+        parts = [route.prefix for route in self._chosen(view, prefix) if route.via == candidate.via]
+        state, rule = self.state_and_rule(candidate, candidates, bool(parts))
+        return {
+            "mesh": view.name,
+            "prefix": str(prefix),
+            "via": view.display_name(candidate.via),
+            "node": node_id(candidate.via),
+            "path": [view.name, *(self.mesh_name(hop) for hop in reversed(candidate.route.hops) if hop.mesh)],
+            "bridges": [self.bridge_name(view, hop) for hop in reversed(candidate.route.hops)],
+            "state": state,
+            "parts": [str(part) for part in parts],
+            "rule": rule,
+        }
+
+    def state_and_rule(
+        self, candidate: CandidateRoute, candidates: list[CandidateRoute], is_used: bool
+    ) -> tuple[str, str]:
+        """The state of one of the routes to a prefix, and the reason for it in words."""
+        shortest = min(len(other.route.hops) for other in candidates)
+        length = len(candidate.route.hops)
+        equal = [other for other in candidates if len(other.route.hops) == shortest]
+        if length > shortest:
+            return "longer", f"crosses {_meshes(length)}; the shortest route crosses {_meshes(shortest)}"
+        if len(equal) == 1:
+            several = f"the shortest of {len(candidates)} routes, across {_meshes(shortest)}"
+            reason = several if len(candidates) > 1 else "the only route"
+            return ("chosen" if is_used else "waiting"), reason
+        method = "rendezvous hashing spreads the nodes" if candidate.is_exit else "hashing spreads the addresses"
+        return ("chosen" if is_used else "standby"), f"one of {len(equal)} equally short routes; {method} over them"
+
+    def _advertisement_rows(self, view: MeshView) -> Iterable[OfferRow]:
+        assert view.advertisements is not None
+        for prefix, advertisement in sorted(view.advertisements.advertisements.items()):
+            meshes = [self.mesh_name(hop) for hop in reversed(advertisement.routes[0].hops) if hop.mesh]
+            behind = f"behind {advertisement.routes[0].hops[0].name}" if not advertisement.overlay else ""
+            yield {"mesh": view.name, "prefix": str(prefix), "path": meshes, "behind": behind}
+
+    def ranked(self, prefix: IPv6Network) -> list[CandidateRoute]:
+        """All routes to a prefix, the shorter ones first, then by mesh and member."""
+        found = self.forecast.table.path_vector.candidates(prefix)
+        return sorted(found, key=lambda candidate: (len(candidate.route.hops), candidate.mesh, candidate.via))
+
+    def _chosen(self, view: MeshView, prefix: IPv6Network) -> list[Route]:
+        """The routes of a mesh that lead to a prefix, or to parts of it."""
+        if view.id not in self._routes_by_prefix:
+            self._routes_by_prefix[view.id] = self._by_prefix(view.chosen_routes)
+        return self._routes_by_prefix[view.id].get(prefix, [])
+
+    def _by_prefix(self, routes: Iterable[Route]) -> dict[IPv6Network, list[Route]]:
+        """The routes, each under the longest advertised prefix that contains it."""
+        advertised = set(self.forecast.table.path_vector.prefixes())
+        lengths = sorted({prefix.prefixlen for prefix in advertised}, reverse=True)
+        found: dict[IPv6Network, list[Route]] = {}
+        for route in routes:
+            wider = (route.prefix.supernet(new_prefix=length) for length in lengths if length <= route.prefix.prefixlen)
+            longest = next((prefix for prefix in wider if prefix in advertised), route.prefix)
+            found.setdefault(longest, []).append(route)
+        return found
+
+    def mesh_name(self, hop: Hop) -> str:
+        view = self.views.get(hop.mesh)
+        return view.name if view is not None else hop.mesh_name or hop.mesh[:SHORT_ID_LENGTH]
+
+    def bridge_name(self, view: MeshView, hop: Hop) -> str:
+        return view.display_name(hop.node) if hop.node in view.table else hop.name or view.display_name(hop.node)
+
+
+def _meshes(hops: int) -> str:
+    return "one mesh" if hops == 1 else f"{hops} meshes"

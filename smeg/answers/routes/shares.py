@@ -1,0 +1,92 @@
+"""The answer of `shares`: the networks behind members that this node can reach."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from ipaddress import IPv4Network, IPv6Network
+
+from smeg.answers.routes.withheld_offers import withheld_in
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.commands.shares import MeshOfShare, ShareList, ShareRow, WithheldShare
+from smeg.documents.addresses import overlay_prefix
+from smeg.documents.keys import NodeKey
+from smeg.model.addressing import ipv4
+from smeg.model.routes.advertised_routes import may_advertise
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.local_shares import read_network
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.shares import may_ask_for_ipv4
+from smeg.routing.advertisement_labels import networks_behind
+
+
+def shares_answer(
+    views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, networks: Collection[str] | None
+) -> ShareList:
+    """Raises `LocalError` if one of `networks` is invalid."""
+    wanted = [read_network(each) for each in networks or ()]
+    meshes: list[MeshOfShare] = [
+        {
+            **view.reference,
+            "prefix": str(overlay_prefix(view.id)),
+            "ipv4_network": str(view.facts.network),
+            "may_share": _may_share(view, own, wanted),
+            "exported": not wanted or policy.of(view.id, view.name).exports.passes(wanted[0]),
+            "ipv4_for_all": view.facts.settings.ipv4.for_all or policy.ipv4_for_all,
+            "may_ask_for_ipv4": own in view.table and may_ask_for_ipv4(view.table[own].certified.grant),
+        }
+        for view in views
+    ]
+    rows = [row for view in views for row in _rows(view, own, policy)]
+    withheld: list[WithheldShare] = [
+        {"network": str(ipv4.plain(each.prefix)), **view.advertiser(each.node, own), "reason": each.reason}
+        for view in views
+        for each in withheld_in(view)
+        if each.prefix != DEFAULT
+    ]
+    return {"shares": rows, "withheld": withheld, "meshes": meshes}
+
+
+def _may_share(view: MeshView, own: NodeKey, networks: Collection[IPv4Network | IPv6Network]) -> bool:
+    if own not in view.table or not networks:
+        return False
+    grant = view.table[own].certified.grant
+    return all(may_advertise(grant, ipv4.read(str(network))) for network in networks)
+
+
+def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRow]:
+    """Of an IPv6 network, only its own member knows whether it goes both ways."""
+    imports = policy.of(view.id, view.name).imports
+    annexes, routes = view.facts.annexes, view.routes
+    used = {(ipv4.plain(route.prefix), route.via) for route in routes.ipv4} if routes is not None else set()
+    used |= {(route.prefix, route.via) for route in view.chosen_routes}
+    for key in sorted(annexes.keys() & view.table.keys()):
+        member = view.advertiser(key, own)
+        for share in view.facts.shares.get(key, ()):
+            part = view.facts.ranges.get(share)
+            yield {
+                "network": str(share.network),
+                **member,
+                "range": str(part or ""),
+                "site": share.site,
+                "translated": share.translated,
+                "used": (share.network, key) in used or (part, key) in used,
+                "both_ways": share.both_ways,
+                "declined": key != own and not imports.passes(share.network),
+            }
+        for prefix in ipv6_shares(view, key):
+            yield {
+                "network": str(prefix),
+                **member,
+                "range": "",
+                "site": "",
+                "translated": False,
+                "used": (prefix, key) in used,
+                "both_ways": key == own and prefix in policy.both_ways,
+                "declined": key != own and not imports.passes(prefix),
+            }
+
+
+def ipv6_shares(view: MeshView, key: NodeKey) -> list[IPv6Network]:
+    """The IPv6 networks that a member shares, as far as its certificate allows them. The member has annexes."""
+    grant = view.table[key].certified.grant
+    return [prefix for prefix in networks_behind(key, view.facts.annexes[key]) if may_advertise(grant, prefix)]

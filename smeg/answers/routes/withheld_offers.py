@@ -1,0 +1,98 @@
+"""Tells the users of an exit or a shared network why its member does not offer it at the moment."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from ipaddress import IPv6Address, IPv6Network
+
+from msgspec import Struct
+
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.wording import MAX_NAMED, first_few
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.model.addressing.ipv4 import plain
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.routes.withheld_offers import withheld_offers
+from smeg.problems.exits import EXIT_AVOIDED, EXIT_GONE
+from smeg.problems.kind import USUAL
+from smeg.problems.routes import OFFER_WITHHELD
+from smeg.replacing import replace
+from smeg.routing.advertisement_labels import advertised
+
+MAX_NOTES = 8
+
+
+class WithheldOffer(Struct, frozen=True):
+    node: NodeKey
+    prefix: IPv6Network
+    """A mapped prefix for an IPv4 network, and `DEFAULT` for the exit."""
+    reason: str
+    is_last_resort: bool = False
+    """Whether this is an impaired exit, which is still advertised."""
+
+
+def withheld_in(view: MeshView) -> list[WithheldOffer]:
+    """The offers that members withhold, those of this node included. A dead member's reasons are outdated."""
+    return [
+        WithheldOffer(node, prefix, reason, prefix == DEFAULT and DEFAULT in advertised(view.facts.annexes[node]))
+        for node, offers in withheld_offers(view.table, view.facts.annexes).items()
+        for prefix, reason in offers.items()
+        if node not in view.pruned
+    ]
+
+
+def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[Problem]:
+    """A note for each member and reason, about the offers that this node would use or make."""
+    notes = []
+    for view in views:
+        groups: dict[tuple[NodeKey, str], list[str]] = {}
+        for each in _of_concern(view, own, policy):
+            if not each.is_last_resort:
+                what = "exit node service" if each.prefix == DEFAULT else str(plain(each.prefix))
+                groups.setdefault((each.node, each.reason), []).append(what)
+            elif each.node != own:
+                name = view.display_name(each.node)
+                notes.append(EXIT_AVOIDED.problem(f"the exit node {name} is avoided: {each.reason}", name=name))
+        for (node, reason), offers in groups.items():
+            name = "this node" if node == own else view.display_name(node)
+            message = f"{name} does not offer {first_few(offers)} in {view.name} at the moment: {reason}"
+            notes.append(OFFER_WITHHELD.problem(message, "own" if node == own else USUAL, name=name))
+    return notes[:MAX_NOTES]
+
+
+def with_reasons(problem: Problem, views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> Problem:
+    """If the problem is that there is no exit, add the reasons of the exits that have withdrawn."""
+    if problem.code != EXIT_GONE.code:
+        return problem
+    reasons = {
+        f"; {view.display_name(each.node)} has withdrawn: {each.reason}"
+        for view in views
+        for each in _of_concern(view, own, policy)
+        if each.prefix == DEFAULT and each.node != own
+    }
+    return replace(problem, message=problem.message + "".join(sorted(reasons)[:MAX_NAMED]))
+
+
+def why_withheld(views: Collection[MeshView], to: IPv6Address) -> str:
+    """Why the network with this address is not offered; empty if none is withheld. An IPv4 address is mapped."""
+    found = (
+        f"{view.display_name(each.node)} does not offer {plain(each.prefix)} at the moment: {each.reason}"
+        for view in views
+        for each in withheld_in(view)
+        if each.prefix != DEFAULT and to in each.prefix
+    )
+    return next(found, "")
+
+
+def _of_concern(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[WithheldOffer]:
+    settings = policy.of(view.id, view.name)
+    for each in withheld_in(view):
+        if each.prefix == DEFAULT:
+            is_wanted = policy.uses_exit and settings.accepts_exit(node_id(each.node), view.record_name(each.node))
+        else:
+            is_wanted = settings.imports.passes(plain(each.prefix))
+        if is_wanted or each.node == own:
+            yield each

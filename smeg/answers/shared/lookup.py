@@ -1,0 +1,150 @@
+"""Finds what a typed name leads to: a member, a device, or the target of a name that an admin has given.
+
+The order is that of DNS: an id, a given name, a member, a device, and last a wildcard or a forwarded domain. A name
+outside the zone of its mesh has an address only if this host has accepted the domain.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address, ip_address
+
+from msgspec import Struct
+
+from smeg.answers.shared.mesh_view import MeshView, find_memberships
+from smeg.commands.values import ID_SHOWN
+from smeg.dns_labels import label_or_text
+from smeg.documents.addresses import node_id
+from smeg.documents.keys import NodeKey
+from smeg.errors import LocalError
+from smeg.membership.device_names import find_device
+from smeg.model.settings.dns_records import GivenName, Machine, full_name, key_of
+from smeg.names.outside import OutsideNames
+
+Views = Mapping[str, MeshView]
+
+
+class Host(Struct, frozen=True):
+    """A member or a device."""
+
+    view: MeshView
+    address: IPv6Address
+
+
+class Given(Struct, frozen=True):
+    view: MeshView
+    name: GivenName
+
+
+class Lookup(Struct, frozen=True):
+    views: Views
+    outside: OutsideNames
+    zone: str
+    wall: int
+    """In seconds since 1970."""
+
+    def given(self, text: str) -> Given | None:
+        """The given name that a text means. None if it means something else, or nothing. Raises `LocalError`."""
+        matches = [each for each in self._matches(text) if not self._is_overridden(each, text)]
+        accepted = [each for each in matches if self._is_accepted(each)]
+        if len(accepted) > 1:
+            names = " or ".join(sorted(map(self._full_name, accepted)))
+            raise LocalError("ambiguous-node", f"{text!r} could be {names}", "type the whole name")
+        return next(iter(accepted or matches), None)
+
+    def without_given_name(self, text: str) -> str:
+        """For a given name, the address or the full name of its target. Otherwise the text. Raises `LocalError`."""
+        given = self.given(text)
+        if given is None:
+            return text
+        target = self.target(given)
+        if isinstance(target, IPv4Address):
+            return str(target)
+        return f"{node_id(target)}.{given.view.name}.{self.zone}"
+
+    def target(self, given: Given) -> NodeKey | IPv4Address:
+        """The member, or the address at which this host reaches the machine. Raises `LocalError` if there is none."""
+        view, target, name = given.view, given.name.target, self._full_name(given)
+        if given.name.is_forwarded:
+            message = f"only the DNS server of {name} knows the addresses in that domain"
+            raise LocalError("unknown-node", message, "look the name up with `getent hosts NAME`, and use the address")
+        if not self._is_accepted(given):
+            message = f"{name} is a name of {view.name} in a domain that this host has not accepted"
+            raise LocalError("unknown-node", message, f"run `sudo smeg-cli name accept {view.name} {given.name.base}`")
+        if not isinstance(target, Machine):
+            if target in view.table:
+                return target
+            message = f"{name} points to a node that is no longer a member"
+        else:
+            own_shares = view.facts.shares.get(view.own, ()) if view.own is not None else ()
+            is_here = any(each.site == target.site and target.address in each.network for each in own_shares)
+            if address := target.address if is_here else view.facts.sites.address_of(target):
+                return address
+            message = f"{name} points to {target.address} at {target.site}, which no member shares now"
+        raise LocalError("unknown-node", message, "`smeg-cli name list` shows the names")
+
+    def host(self, text: str) -> Host:
+        """The member or device with this name, id or address. Raises `LocalError`."""
+        try:
+            address = ip_address(text)
+        except ValueError:
+            return find_host(self.views, text, self.wall)
+        for view in self.views.values():
+            facts = view.facts.at(self.wall)
+            members = ((member.address, facts.shown_ipv4(key)) for key, member in view.table.items())
+            for ipv6, ipv4 in (*members, *((each, facts.device_ipv4.get(each)) for each in facts.devices)):
+                if address in (ipv6, ipv4):
+                    return Host(view, ipv6)
+        hint = f"`smeg-cli why {address}` shows where its packets go"
+        raise LocalError("unknown-node", f"no member or device has the address {address}", hint)
+
+    def _matches(self, text: str) -> Iterator[Given]:
+        for view in self.views.values():
+            with suppress(ValueError):
+                key = key_of(text, (view.name, view.id), self.zone)
+                if (name := view.facts.settings.given_names.covering(key)) is not None:
+                    yield Given(view, name)
+
+    def _is_accepted(self, given: Given) -> bool:
+        return not given.name.is_outside or self.outside.mesh_of(given.name.base) == given.view.id
+
+    def _is_overridden(self, given: Given, text: str) -> bool:
+        """Whether the text means a member or a device instead. The admins of one mesh cannot take a name away from the
+        members of another mesh."""
+        key = given.name.key
+        if len(key) >= ID_SHOWN and any(node_id(each).startswith(key) for each in given.view.table):
+            return True
+        comes_first = given.name.is_exact and self._is_accepted(given)
+        rivals = {mesh: view for mesh, view in self.views.items() if not (comes_first and view is given.view)}
+        try:
+            host = find_host(rivals, text, self.wall)
+        except LocalError as error:
+            return error.problem.code == "ambiguous-node"
+        member = host.view.table.at(host.address)
+        # A short text may be the beginning of an id by chance.
+        return member is None or not node_id(member).startswith(text)
+
+    def _full_name(self, given: Given) -> str:
+        return full_name(given.name.key, f"{given.view.name}.{self.zone}")
+
+
+def find_host(views: Views, text: str, wall: int) -> Host:
+    """The device or member with this name or id, in the first mesh by name that has it. Raises `LocalError`."""
+    views, name = _split_zone(views, text)
+    for view in sorted(views.values(), key=lambda view: view.name):
+        if (address := find_device(view.facts.at(wall).devices, view.table, name)) is not None:
+            return Host(view, address)
+    view, key = min(find_memberships(views, name), key=lambda membership: membership[0].name)
+    return Host(view, view.table[key].address)
+
+
+def _split_zone(views: Views, text: str) -> tuple[Views, str]:
+    """The meshes in which to look for a name, and the name without its zone. A name from DNS or /etc/hosts, such as
+    web.home.smeg, names its mesh."""
+    labels = text.rstrip(".").split(".")
+    for end, mesh in enumerate(map(label_or_text, labels[1:-1]), 1):
+        found = {view.id: view for view in views.values() if mesh in (view.name, view.id)}
+        if found:
+            return found, ".".join(labels[:end])
+    return views, text

@@ -1,0 +1,375 @@
+"""The state of one mesh, from the newest snapshot of each of its actors. Answers are made from it.
+
+To show a new snapshot, give it a field and a case in `MeshView.update`, and add Control to its receivers in
+`actors/runtimes/wiring.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import TypeVar
+
+from msgspec import Struct, field
+
+from smeg import messages as m
+from smeg.answers.shared.path_history import PathHistory
+from smeg.answers.shared.wording import naming_admins
+from smeg.commands.exits import Advertiser
+from smeg.commands.members import MemberState
+from smeg.commands.values import MeshName, NodeName
+from smeg.core import Message
+from smeg.dns_labels import label_or_text
+from smeg.documents.addresses import node_id
+from smeg.documents.endpoints import Endpoint
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import PREFIX_BYTES, Member, Route
+from smeg.errors import LocalError, Problem
+from smeg.membership.admins import is_founder
+from smeg.membership.name_conflicts import name_keepers
+from smeg.model.former_members import FormerMembers
+from smeg.model.membership.members import Members
+from smeg.model.membership.name_resolution import (
+    Named,
+    Naming,
+    ambiguous,
+    describe_member,
+    named_members,
+    names_of,
+    unknown_node,
+)
+from smeg.model.mesh_facts import MeshFacts
+from smeg.model.settings.rules_value import summary
+from smeg.model.tunnels.interface import InterfaceState, PeerStats, Quality
+from smeg.model.tunnels.path_state import PathState
+from smeg.names.index import MeshNames
+from smeg.paths.relays import Relays
+from smeg.replacing import replace
+
+V = TypeVar("V")
+SHORT_ID_LENGTH = 12
+"""Characters of an id that are shown if there is no name."""
+
+
+class MeshView(Struct):
+    id: str
+    name: str
+    phase: str = "starting"
+    """`joining`, `starting`, `restarting` or `paused`, and `started` once the Mesh actor has reported its start."""
+    own: NodeKey | None = None
+    """This node, once the members are known."""
+    is_member: bool = False
+    """Whether this node is among the members. Otherwise the WireGuard device actor has nothing to set up."""
+    interface_reported: bool = False
+    """Whether the WireGuard device actor has set up the interface since its start, or has failed to."""
+    has_contact: bool = True
+    """False from a start until another member is heard. Until then nothing is known about the others."""
+    loaded_at: int | None = None
+    """When the other members were read from the disk, in seconds since 1970. None if the mesh was created or joined."""
+    interface: str = ""
+    backend: str = ""
+    address: str = ""
+    epoch: int = 0
+    started: m.MeshStarted | None = None
+    members: m.MembersChanged | None = None
+    admin_count: int = 1
+    liveness: m.LivenessChanged | None = None
+    dead_since: Mapping[NodeKey, int] = field(default_factory=dict)
+    """Since when each pruned member is dead, in seconds since 1970."""
+    witnessed_deaths: frozenset[bytes] = frozenset()
+    """See `DeathsDated.witnessed`."""
+    snapshot: m.FactsChanged | None = None
+    """The message that has brought the facts and `members`."""
+    admitted: m.OwnCertificates | None = None
+    digest: bytes = b""
+    """The digest of the replica."""
+    agreed: m.ReplicasCompared | None = None
+    """The watched members whose replicas are equal to this node's, and the others."""
+    advertisements: m.AdvertisementsChanged | None = None
+    routes: m.RoutesChanged | None = None
+    plan: InterfaceState | None = None
+    """The configuration that the interface has."""
+    busy_port: int = 0
+    """The UDP port of the mesh, if another program uses it. Otherwise 0."""
+    handshakes: dict[bytes, PeerStats] = field(default_factory=dict)
+    """The last handshake, the endpoint and the traffic of each tunnel, by the WireGuard key of its other end."""
+    path_states: Mapping[NodeKey, PathState] = field(default_factory=dict)
+    """Members at rest are missing."""
+    role_reason: str = ""
+    """The reason for this node's role, if its record does not contain it."""
+    history: PathHistory = field(default_factory=PathHistory)
+    gone: FormerMembers = field(default_factory=FormerMembers)
+    preshared: m.PresharedKeys = field(default_factory=lambda: m.PresharedKeys(""))
+    found_at: Mapping[bytes, Endpoint] = field(default_factory=dict)
+    """The endpoints at which short codes of members were answered, by CURVE key."""
+    path_quality: Mapping[NodeKey, Quality] = field(default_factory=dict)
+    """The quality of the paths to members with which this host exchanges packets."""
+    hears_nobody: bool = False
+    dialled: tuple[m.DialledEndpoint, ...] = ()
+    """The results of dialling peers while this node hears nobody."""
+    last_contact: m.FirstContact | None = None
+    wireguard_version: str = ""
+    is_overloaded: bool = False
+    labels: MeshNames = field(default_factory=MeshNames)
+    """`DnsNames` updates this index when an answer needs it."""
+
+    def update(self, message: Message, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
+        """Store a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970, `now` in monotonic
+        seconds."""
+        self.history.update(message, wall, now)
+        match message:
+            case m.MeshAnnounced():
+                self.phase = message.state
+                self.interface_reported = False
+                # A node that joins is talking to a member.
+                self.has_contact = message.state not in ("starting", "restarting")
+            case m.FirstContact():
+                self.has_contact, self.last_contact = True, message
+            case m.PeersDialled():
+                self.dialled = message.endpoints
+            case m.HearingChanged():
+                self.hears_nobody = message.hears_nobody
+            case m.OverloadChanged():
+                self.is_overloaded = message.is_overloaded
+            case m.MeshStarted():
+                self.started = message
+                self.phase = "started"
+                self.address = message.address
+                self.interface = message.interface
+            case m.MembersChanged():
+                self.gone.remember(self.table, message.gone)
+                self.members = message
+                self._note_loaded(node, wall)
+                self.own = node
+                own = message.members.get(node)
+                self.is_member = own is not None
+                self.address = str(own.address) if own is not None else self.address
+            case m.LivenessChanged():
+                self.liveness = message
+            case m.DeathsDated():
+                self.dead_since, self.witnessed_deaths = message.since, message.witnessed
+            case m.FactsChanged():
+                self.snapshot = message
+                self.admin_count = len({admin.key for admin in message.authority.admins})
+            case m.OwnCertificates():
+                self.admitted = message
+            case m.AdvertisementsChanged():
+                self.advertisements = message
+            case m.RoutesChanged():
+                self.routes = message
+            case m.RoleReason():
+                self.role_reason = message.why
+            case m.DigestChanged():
+                self.digest = message.root
+            case m.ReplicasCompared():
+                self.agreed = message
+            case m.EpochSeen():
+                self.epoch = message.epoch
+            case m.InterfaceReady():
+                self.interface = message.interface
+                self.backend = message.backend
+                self.wireguard_version = message.program_version
+                self.busy_port = message.occupied_port
+            case m.InterfaceApplied():
+                self.plan = message.plan
+                self.interface_reported = True
+            case m.InterfaceFailed():
+                self.interface_reported = True
+            case m.PeerStatsRead():
+                self.handshakes = dict(message.stats)
+            case m.PathStates():
+                self.path_states = message.states
+            case m.PresharedKeys():
+                self.preshared = message
+            case m.MembersFoundAt():
+                self.found_at = message.endpoints
+            case m.PathsMeasured():
+                self.path_quality = message.paths
+
+    def _note_loaded(self, node: NodeKey, wall: int) -> None:
+        if len(self.table) == 1 and node in self.table:
+            # There is nobody to hear, and this node can learn of a newcomer only by contact.
+            self.has_contact = True
+        elif self.table and not self.has_contact and self.loaded_at is None:
+            self.loaded_at = wall
+
+    @property
+    def state(self) -> str:
+        """`joining`, `starting`, `restarting`, `paused` or `active`."""
+        if self.phase != "started":
+            return self.phase
+        return "starting" if self.awaits_snapshots else "active"
+
+    @property
+    def is_loading(self) -> bool:
+        """Whether the members are not known yet, because the daemon has just started."""
+        return self.phase != "paused" and (self.members is None or (self.started is None and not self.table))
+
+    @property
+    def awaits_snapshots(self) -> bool:
+        """Whether the mesh has started, but its other actors have not reported the members and the interface yet."""
+        return self.phase == "started" and (self.members is None or (self.is_member and not self.interface_reported))
+
+    @property
+    def table(self) -> Members:
+        """The members. Empty while they are not known."""
+        return self.members.members if self.members is not None else Members()
+
+    @property
+    def facts(self) -> MeshFacts:
+        return self.snapshot.facts if self.snapshot is not None else MeshFacts.without_documents(self.id)
+
+    @property
+    def rules_trial_until(self) -> int:
+        """When the rules on trial end, in seconds since 1970. 0 if there are none."""
+        rules = self.facts.settings.rules.setting
+        return summary(rules).until if rules is not None else 0
+
+    @property
+    def silent_tunnels(self) -> dict[NodeKey, m.Silence]:
+        """Members whose tunnels do not answer without a relay."""
+        return {key: state.silence for key, state in self.path_states.items() if state.silence is not None}
+
+    @property
+    def pruned(self) -> frozenset[NodeKey]:
+        """Includes the hidden members, which are not in `table`."""
+        return self.liveness.pruned if self.liveness is not None else frozenset()
+
+    @property
+    def shown_pruned(self) -> list[NodeKey]:
+        return [key for key in self.pruned if key in self.table]
+
+    @property
+    def down(self) -> frozenset[NodeKey]:
+        """The members whose hosts answer, but whose daemons do not."""
+        return self.liveness.down if self.liveness is not None else frozenset()
+
+    @property
+    def relays(self) -> Relays:
+        """The relays of the clients, as the interface uses them."""
+        return Relays(self.table, self.pruned, self.down)
+
+    def state_of(self, key: NodeKey) -> MemberState:
+        """The state of a member: `alive`, `unknown`, `daemon-down` or `pruned`."""
+        if key in self.pruned:
+            return "pruned"
+        if key in self.down:
+            return "daemon-down"
+        return "alive" if self.has_contact or key == self.own else "unknown"
+
+    def last_seen(self, key: NodeKey) -> int | None:
+        """When a pruned member was last seen alive, in seconds since 1970. None if this node does not know."""
+        return self.dead_since.get(key) if key in self.pruned and key[:PREFIX_BYTES] in self.witnessed_deaths else None
+
+    @property
+    def alive_count(self) -> int:
+        """The number of members in the state `alive`."""
+        return len(self.table) - len(self.shown_pruned) - len(self.down) if self.has_contact else int(self.is_member)
+
+    def member_states(self) -> Iterator[tuple[Member, MemberState]]:
+        """Each member with its state, including the quarantined ones."""
+        for member in self.table.values():
+            yield member, self.state_of(member.key)
+        for member in self.quarantined:
+            yield member, "quarantined"
+
+    @property
+    def quarantined(self) -> Collection[Member]:
+        return self.members.quarantined.values() if self.members is not None else ()
+
+    @property
+    def leader(self) -> NodeKey | None:
+        return self.liveness.leader if self.liveness is not None else None
+
+    @property
+    def listen_port(self) -> int | None:
+        """The UDP port of the interface. None until it is set up."""
+        return self.plan.listen_port if self.plan is not None else None
+
+    @property
+    def chosen_routes(self) -> tuple[Route, ...]:
+        return self.routes.routes if self.routes is not None else ()
+
+    @property
+    def reference(self) -> MeshName:
+        """The fields by which an answer refers to this mesh."""
+        return {"name": self.name, "id": self.id}
+
+    def node_reference(self, key: NodeKey) -> NodeName:
+        """The fields by which an answer refers to a node."""
+        return {"node": node_id(key), "name": self.display_name(key)}
+
+    def advertiser(self, key: NodeKey, own: NodeKey) -> Advertiser:
+        """The fields about a member that is an exit or shares a network. If only its daemon is down, it still forwards
+        packets, so it counts as alive."""
+        state = "self" if key == own else self.state_of(key)
+        return {**self.node_reference(key), "mesh": self.name, "state": "alive" if state == "daemon-down" else state}
+
+    def record_name(self, key: NodeKey) -> str:
+        """The name that a member has given itself. Empty if it is no member."""
+        return self.table[key].record.name if key in self.table else ""
+
+    @property
+    def admin_names(self) -> list[str]:
+        """The admins that are alive, or all admins if none is."""
+        keys: set[NodeKey] = set()
+        for admin in self.snapshot.authority.admins if self.snapshot is not None else ():
+            if admin.key in self.table:
+                keys.add(NodeKey(admin.key))
+            elif len(founders := [key for key, each in self.table.items() if is_founder(each.certified, admin)]) == 1:
+                keys.update(founders)
+        return sorted(map(self.display_name, keys - self.pruned - self.down or keys))
+
+    def naming_admins(self, problem: Problem) -> Problem:
+        """A problem in this mesh, with a hint that says which admin it means."""
+        if "an admin" not in problem.hint:
+            return problem
+        return replace(problem, hint=naming_admins(problem.hint, self.admin_names))
+
+    def display_name(self, key: NodeKey) -> str:
+        """The name of a member. For other nodes, the beginning of the id."""
+        member = self.table.get(key)
+        return member.record.name if member is not None else node_id(key)[:SHORT_ID_LENGTH]
+
+
+def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
+    """Find a mesh by its name, its id or a unique beginning of either. Raises `LocalError`."""
+    text = label_or_text(text)
+    exact = Naming((Named(mesh, mesh, (name,)) for mesh, name in names.items()), SHORT_ID_LENGTH).meanings(text)
+    found = exact or [mesh for mesh, name in names.items() if text and (mesh.startswith(text) or name.startswith(text))]
+    if not found:
+        known = ", ".join(sorted(names.values()))
+        how_to_join = "create one with `smeg-cli new-mesh NAME`, or join one with `smeg-cli up CODE`"
+        hint = f"this node is in {known}" if known else how_to_join
+        raise LocalError("unknown-mesh", f"this node is not in a mesh called {text!r}", hint)
+    if len(found) > 1:
+        candidates = ", ".join(f"{names[mesh]} ({mesh[:SHORT_ID_LENGTH]})" for mesh in sorted(found))
+        same_name = len({names[mesh] for mesh in found}) == 1
+        hint = (
+            f"give the id instead, such as {min(found)[:SHORT_ID_LENGTH]}"
+            if same_name
+            else "type the whole name, or the id"
+        )
+        raise LocalError("ambiguous-mesh", f"{text!r} could be any of {candidates}", hint)
+    return values[found[0]]
+
+
+def find_memberships(views: Mapping[str, MeshView], text: str) -> list[tuple[MeshView, NodeKey]]:
+    """Find a node by its name, its id or a unique beginning of the id. Returns it with each mesh that it is a member
+    of. If several nodes have the name, the living one that had it first counts, as in DNS. Raises `LocalError`."""
+    everybody = {key: member for view in views.values() for key, member in view.table.items()}
+    dead = {key for view in views.values() for key in view.pruned}
+    gone = {key for view in views.values() for key in view.gone.nodes()} - everybody.keys()
+    former = (Named(key, node_id(key), rank=1) for key in gone)
+    found = Naming((*named_members(everybody), *former)).meanings(text)
+    matches = {key: everybody[key] for key in found if key in everybody}
+    if not matches:
+        no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
+        names = [name for member in everybody.values() for name in names_of(member)]
+        names += [device.name for view in views.values() for _, device in view.facts.devices.values()]
+        unknown = unknown_node(text, names=names) if everybody else unknown_node(text, no_mesh)
+        raise next(filter(None, (view.gone.explain(text, view.name) for view in views.values())), unknown)
+    living = {key: member for key, member in matches.items() if key not in dead}
+    key, *others = first = name_keepers(everybody, living or matches)
+    if others:
+        raise ambiguous(text, [describe_member(matches[each], each in dead) for each in first])
+    return [(view, key) for view in views.values() if key in view.table]

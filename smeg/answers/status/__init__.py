@@ -1,0 +1,1 @@
+"""The problems and notes of `status`, and the answer of `converge`."""

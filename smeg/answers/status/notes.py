@@ -1,0 +1,221 @@
+"""The notes of `status` and `doctor`: facts that the owner of a node should know, but that leave it healthy."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+
+from smeg import __version__
+from smeg.answers.paths.path_reports import PathReport
+from smeg.answers.paths.silent_tunnels import best_diagnosed, is_confirmed, is_silent_by_gossip, with_finding
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.wording import first_few, with_and
+from smeg.clock import utc_time
+from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.membership.name_conflicts import name_keepers
+from smeg.messages import KeysOnlyHere
+from smeg.messages.paths import NoKeyReason
+from smeg.model.membership.members import keeps_the_past
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.model.versions import is_older
+from smeg.paths.choice import Reason
+from smeg.problems.daemon import OVERLOADED
+from smeg.problems.exits import EXIT_IPV6_ONLY, EXIT_PAUSED
+from smeg.problems.interfaces import PORT_TAKEN
+from smeg.problems.members import ADMIN_KEY_ONLY_HERE, OLDER_VERSION, PAST_IS_KEPT, RULES_ON_TRIAL
+from smeg.problems.names import NAME_SHARED
+from smeg.problems.tunnels import NO_ML_KEM, NOT_REACHED, RELAYS_CAN_READ, SMALL_PACKETS, UDP_BLOCKED
+
+
+def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, policy: RoutePolicy) -> list[Problem]:
+    """`keys` are the keys that exist in no backup."""
+    notes = [*_keys_without_backup(views, keys), *_ipv6_only_exits(views, policy), *_paused_exit(policy)]
+    if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views):
+        notes.append(_NO_ML_KEM)
+    if any(view.is_overloaded for view in views):
+        notes.append(OVERLOADED.problem("smeg-node is lagging, so it detects changes late"))
+    for view in views:
+        notes += _relays_can_read(view)
+        notes += _port_busy(view)
+        notes += shared_name(view, node)
+        notes += _rules_on_trial(view)
+        notes += _past_is_kept(view)
+        notes += _older_versions(view)
+    return notes
+
+
+def unreached_members(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
+    """A note about living members that packets do not reach: clients, and peers behind relays. A peer whose own tunnel
+    is silent is a problem instead (`path_problems`)."""
+    silent = view.silent_tunnels.keys()
+    behind_relays = {key for key, state in view.path_states.items() if state.is_silent_through_relay}
+    if view.hears_nobody or not (silent | behind_relays) - view.pruned:
+        return []
+    paths, is_peer = PathReport(view, node, now), view.table.rings.is_peer
+    unreached = [
+        key
+        for key, path in paths.all().items()
+        if key in behind_relays or (path.next_hop in silent and not is_peer(key))
+        if paths.condition(key) == "unreachable" and is_confirmed(view, key, now, paths.silent_member(key))
+        if not is_silent_by_gossip(view, key)
+    ]
+    if not unreached:
+        return []
+    alive = "they are alive" if len(unreached) > 1 else "it is alive"
+    message = f"packets do not reach {_names(view, unreached)} in {view.name}, although {alive}"
+    return [with_finding(NOT_REACHED, message, view, best_diagnosed(view, unreached))]
+
+
+def by_tcp(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
+    """Notes if packets go over TCP because UDP is blocked, or lets only small packets through."""
+    paths = PathReport(view, node)
+    reasons = {
+        key: paths.chosen(key).reason
+        for key, state in view.path_states.items()
+        if state.tcp and (state.agreement.is_udp_too_narrow or is_confirmed(view, key, now, key))
+    }
+    found = []
+    narrow = [key for key in reasons if reasons[key] is Reason.UDP_TOO_NARROW]
+    measured = [key for key in narrow if view.path_states[key].agreement.is_udp_too_narrow]
+    if small := _names(view, measured):
+        message = f"the path MTU for UDP between this host and {small} is too small; using TCP, which is slower"
+        found.append(SMALL_PACKETS.problem(message))
+    if tested := _names(view, [key for key in narrow if key not in measured]):
+        message = (
+            f"large UDP packets from WireGuard's port get no answer from {tested}, although a small packet from "
+            "another port did; using TCP, which is slower"
+        )
+        found.append(SMALL_PACKETS.problem(message, "other_port"))
+    if blocked := [key for key in reasons if reasons[key] is Reason.NO_ANSWER_BY_UDP]:
+        names = _names(view, blocked)
+        message = f"UDP packets got no answer between this host and {names}; using TCP, which is slower"
+        if begun := [key for key in blocked if view.path_states[key].own_tcp]:
+            found.append(with_finding(UDP_BLOCKED, message, view, best_diagnosed(view, begun)))
+        else:
+            found.append(UDP_BLOCKED.problem(message, "served", name=min(map(view.display_name, blocked))))
+    return found
+
+
+def _rules_on_trial(view: MeshView) -> list[Problem]:
+    if not (seconds := view.rules_trial_until):
+        return []
+    until = utc_time(seconds)
+    message = (
+        f"the access rules of {view.name} are on trial: "
+        f"unless confirmed, they roll back at {until:%Y-%m-%d %H:%M:%S} UTC"
+    )
+    return [RULES_ON_TRIAL.problem(message)]
+
+
+def _keys_without_backup(views: Collection[MeshView], keys: KeysOnlyHere) -> Iterator[Problem]:
+    if only_admin := sorted(view.name for view in views if view.id in keys.meshes and view.admin_count < 2):
+        yield _key_without_backup("admin", only_admin, "invite or evict members")
+    if only_root := sorted(view.name for view in views if view.id in keys.roots and view.admin_count > 1):
+        yield _key_without_backup("root", only_root, "add admins")
+
+
+def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterator[Problem]:
+    """Notes if this node uses an exit or is one, and IPv4 does not go through it."""
+    if policy.ipv4:
+        return
+    for view in views:
+        if any(route.prefix == DEFAULT for route in view.chosen_routes):
+            yield _ipv4_direct(view)
+    if policy.is_exit:
+        yield _IPV6_EXIT
+
+
+def _paused_exit(policy: RoutePolicy) -> Iterator[Problem]:
+    if policy.paused_until:
+        until = utc_time(policy.paused_until)
+        message = (
+            f"the exit node is paused: internet traffic leaves this host directly until {until:%Y-%m-%d %H:%M:%S} UTC"
+        )
+        yield EXIT_PAUSED.problem(message)
+
+
+def _key_without_backup(kind: str, meshes: Sequence[str], purpose: str) -> Problem:
+    several = len(meshes) > 1
+    keys = f"the {kind} keys of {with_and(meshes)} exist" if several else f"the {kind} key of {meshes[0]} exists"
+    message = f"{keys} only on this machine; if {'they are' if several else 'it is'} lost, nobody can {purpose}"
+    return ADMIN_KEY_ONLY_HERE.problem(message)
+
+
+def _ipv4_direct(view: MeshView) -> Problem:
+    message = f"only IPv6 goes through the exit node of {view.name}; IPv4 still leaves this host directly"
+    return EXIT_IPV6_ONLY.problem(message)
+
+
+def shared_name(view: MeshView, node: NodeKey) -> list[Problem]:
+    """A note if another living member has the same name as this node."""
+    own, table = view.table.get(node), view.table.table
+    name = own.record.name if own is not None else None
+    namesakes = [key for key, member in table.items() if member.record.name == name and key not in view.pruned]
+    if not set(namesakes) - {node}:
+        return []
+    first = name_keepers(table, namesakes)
+    if first == [node]:
+        outcome = "the name resolves to this node, which had it first"
+    elif node in first:
+        outcome = "the name may resolve to either"
+    else:
+        outcome = "the name resolves to that one, which had it first"
+    message = f"another member of {view.name} is called {name}, too, and {outcome}"
+    return [NAME_SHARED.problem(message)]
+
+
+def _past_is_kept(view: MeshView) -> list[Problem]:
+    """A note if the documents of ephemeral members pile up because of an older release."""
+    members = view.members.with_hidden if view.members is not None else view.table
+    credentials = view.snapshot.authority.credentials.values() if view.snapshot is not None else ()
+    if not members.with_older_release or not any(each.grant.ephemeral for each in credentials):
+        return []
+    older = first_few(member.record.name for member in members.values() if keeps_the_past(member))
+    message = f"{view.name} cannot garbage-collect its former ephemeral members, because of an older version on {older}"
+    return [PAST_IS_KEPT.problem(message)]
+
+
+def _older_versions(view: MeshView) -> list[Problem]:
+    """A note about living members that run an older version than this node."""
+    older = [key for key, member in view.table.table.items() if is_older(member.record) and key not in view.pruned]
+    if not older:
+        return []
+    run = "run" if len(older) > 1 else "runs"
+    message = f"{_names(view, older)} in {view.name} {run} an older version of smegmesh than {__version__}"
+    return [OLDER_VERSION.problem(message)]
+
+
+def _relays_can_read(view: MeshView) -> list[Problem]:
+    """A note if relays decrypt the packets of some members."""
+    table = view.table
+    readable = view.relays.decrypted_members() if table.rings.clients else frozenset[NodeKey]()
+    if not readable:
+        return []
+    older = [key for key in readable if key in table.decrypting_relays]
+    if len(older) == len(readable):
+        message = f"relays in {view.name} can read what is sent to and from {_names(view, older)}"
+        return [RELAYS_CAN_READ.problem(message)]
+    unable = [key for key in table.rings.peers if key in table.decrypting_relays and key not in view.pruned]
+    message = f"relays in {view.name} can read the packets of clients, because of {_names(view, unable)}"
+    return [RELAYS_CAN_READ.problem(message, "relay")]
+
+
+def _names(view: MeshView, keys: Iterable[NodeKey]) -> str:
+    return first_few(map(view.display_name, keys))
+
+
+def _port_busy(view: MeshView) -> list[Problem]:
+    port = view.listen_port
+    if not view.busy_port or port is None:
+        return []
+    message = f"another process uses UDP port {view.busy_port}, so {view.name} uses port {port}"
+    return [PORT_TAKEN.problem(message, port=port)]
+
+
+_NO_ML_KEM = NO_ML_KEM.problem(
+    "the Python package cryptography has no ML-KEM here, so tunnels have no post-quantum preshared keys"
+)
+_IPV6_EXIT = EXIT_IPV6_ONLY.problem(
+    "this exit node carries only IPv6; the IPv4 traffic of members still leaves their own hosts directly", "on_exit"
+)

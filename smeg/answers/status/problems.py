@@ -1,0 +1,99 @@
+"""The problems that make `status` unhealthy.
+
+Each actor reports all problems that it has now, and the journal makes events of the differences. The functions at the
+end find further problems in the state of a mesh.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from smeg import messages as m
+from smeg.answers.paths.isolation import cut_off
+from smeg.answers.paths.path_reports import PathReport, gossip_failed_too
+from smeg.answers.paths.silent_tunnels import best_diagnosed, is_confirmed, with_finding
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.wording import first_few
+from smeg.documents.keys import NodeKey
+from smeg.errors import Problem
+from smeg.model.aliases import alias_holder, may_share_alias
+from smeg.model.routes.route_policy import RoutePolicy
+from smeg.problems.names import ALIAS_SHARED, ALIAS_TAKEN, NAME_TAKEN
+from smeg.problems.tunnels import UNREACHABLE
+
+UNREACHABLE_AFTER = 10.0
+"""Seconds without an answer after which a member is a problem. Until then, another endpoint or a relay may work."""
+
+
+class Problems:
+    def __init__(self) -> None:
+        self._reported: dict[tuple[str, str], Sequence[Problem]] = {}
+        """The problems by mesh id and kind of actor. The mesh is empty for problems of the daemon."""
+
+    def of(self, meshes: Collection[str]) -> list[Problem]:
+        """The problems of the daemon and of these meshes."""
+        return [each for (mesh, _), found in self._reported.items() if not mesh or mesh in meshes for each in found]
+
+    def update(self, report: m.ProblemsChanged) -> tuple[list[Problem], list[Problem]]:
+        """Returns the problems that have begun, and those that are solved."""
+        before, found = self._reported.get((report.mesh, report.source), ()), report.problems
+        self._reported[report.mesh, report.source] = found
+        # A problem whose message has changed, for example in a number, is not solved.
+        codes = {problem.code for problem in found}
+        return [each for each in found if each not in before], [each for each in before if each.code not in codes]
+
+    def forget_mesh(self, mesh: str) -> None:
+        self._reported = {key: found for key, found in self._reported.items() if key[0] != mesh}
+
+    def forget_actor(self, kind: str) -> None:
+        """Forget the problems of an actor that the daemon no longer has."""
+        self._reported = {key: found for key, found in self._reported.items() if key[1] != kind}
+
+
+def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
+    """Problems if this node's name or alias is another member's alias. A note if they may share it."""
+    member = view.table.get(own)
+    if member is None:
+        return []
+    problems = []
+    for kind, label in (("alias", member.record.profile.alias), ("name", member.record.name)):
+        claimants = [key for key, each in view.table.items() if label and each.record.profile.alias == label]
+        holder = alias_holder(view.table, claimants, view.pruned) if claimants else own
+        sharing = {key for key in claimants if may_share_alias(member.certified, view.table[key].certified)}
+        if own in sharing and holder in sharing:
+            if sharing - view.pruned - {own}:
+                leads = "this node" if holder == own else "another of them"
+                message = f"in {view.name}, several members of one token have the alias {label}; it resolves to {leads}"
+                problems.append(ALIAS_SHARED.problem(message))
+        elif holder != own:
+            message = (
+                f"in {view.name}, the {kind} of this node ({label}) is also the alias of {view.display_name(holder)}"
+            )
+            problems.append((ALIAS_TAKEN if kind == "alias" else NAME_TAKEN).problem(message, mesh=view.name))
+    return problems
+
+
+def path_problems(view: MeshView, own: NodeKey, now: float, policy: RoutePolicy | None = None) -> list[Problem]:
+    return cut_off(view, own, policy) or _unreachable_peers(view, own, now)
+
+
+def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
+    """One problem for all living peers that packets do not reach. A stopped daemon removes its tunnels, so a peer whose
+    daemon is down does not count."""
+    running = (key for key in view.silent_tunnels if key in view.table and key not in view.down)
+    silent = list(filter(view.table.rings.is_peer, running))
+    if not silent or view.hears_nobody:
+        return []
+    paths = PathReport(view, own, now)
+    # The silence of a peer's own tunnel does not count while a relay is used.
+    lost_for = {key: paths.fields(key).get("silent", 0.0) for key in silent}
+    lasting = (key for key in silent if lost_for[key] >= UNREACHABLE_AFTER)
+    peers = [key for key in lasting if is_confirmed(view, key, now, paths.silent_member(key))]
+    if not peers:
+        return []
+    names, seconds = first_few(map(view.display_name, peers)), max(lost_for[key] for key in peers)
+    if all(gossip_failed_too(view, key) for key in peers):
+        message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s"
+        return [UNREACHABLE.problem(message, "no_gossip")]
+    message = f"WireGuard has had no answer from {names} for {seconds:.0f} s"
+    return [with_finding(UNREACHABLE, message, view, best_diagnosed(view, peers))]

@@ -1,0 +1,65 @@
+"""Says why this node has no route through a mesh to an address."""
+
+from __future__ import annotations
+
+from ipaddress import IPv4Address, IPv4Network
+
+from smeg.answers.paths.path_reports import pruned_reason
+from smeg.answers.routes.route_reports import RouteReports
+from smeg.answers.routes.withheld_offers import why_withheld
+from smeg.answers.shared.wording import MAX_NAMED
+from smeg.answers.why.subnet_routers import Sharer, sharers_of
+from smeg.host.layout import NOT_INTERNET
+from smeg.model.addressing.ipv4 import mapped
+from smeg.model.host_setup.kernel_routing import Address
+from smeg.model.routes.load_balancing import DEFAULT
+from smeg.routing.advertisement_labels import advertised
+
+
+def is_on_internet(address: Address) -> bool:
+    """Whether packets for this address would take an exit."""
+    return not any(address in each for each in NOT_INTERNET)
+
+
+def why_unrouted(routes: RouteReports, to: Address) -> str:
+    views = routes.views.values()
+    if reason := why_withheld(views, mapped(IPv4Network(to)).network_address if isinstance(to, IPv4Address) else to):
+        return reason
+    if sharers := sharers_of(views, to):
+        return f"{sharers[0].name} {sharers[0].offer(to)}, but {_why_unused(routes, sharers[0], to)}"
+    if reason := _why_no_exit(routes, to):
+        return reason
+    if isinstance(to, IPv4Address):
+        if view := next((view for view in views if to in view.facts.network), None):
+            return f"nobody in {view.name} has the address {to}"
+        return f"no member shares a subnet that contains {to}; see `smeg-cli shares`"
+    if containing := [prefix for prefix in routes.forecast.table.path_vector.prefixes() if to in prefix]:
+        return f"{containing[-1]} is advertised, but there is no usable route to it now"
+    return f"no member of this node's meshes advertises a prefix that contains {to}"
+
+
+def _why_unused(routes: RouteReports, sharer: Sharer, to: Address) -> str:
+    view = sharer.view
+    if sharer.is_dead:
+        return pruned_reason(view, sharer.node)
+    if not routes.forecast.policy.of(view.id, view.name).imports.passes(sharer.prefix_with(to)):
+        return "importRoutes of this node declines it"
+    return "there is no usable route to it now"
+
+
+def _why_no_exit(routes: RouteReports, to: Address) -> str:
+    """Empty if the address is not on the internet, or if this node neither uses nor knows an exit."""
+    if not is_on_internet(to):
+        return ""
+    exits = [
+        (view, key)
+        for view in routes.views.values()
+        for key, annexes in view.facts.annexes.items()
+        if key != routes.own and key in view.table and DEFAULT in advertised(annexes)
+    ]
+    if routes.forecast.policy.uses_exit:
+        dead = [f"; {pruned_reason(view, key)}" for view, key in exits if key in view.pruned]
+        return f"this node is set to use an exit node, but has none for IPv{to.version} now{''.join(dead[:MAX_NAMED])}"
+    if exits:
+        return f"nobody advertises {to}, and this node does not use an exit node; run `smeg-cli exit use` to use one"
+    return ""

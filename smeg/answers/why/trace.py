@@ -1,0 +1,301 @@
+"""The answer of `why`: each step of a packet from this node to a destination, with the reason for it.
+
+Within a mesh, the steps follow the path to a member (`smeg/answers/paths/path_reports.py`). Beyond it they follow a route
+(`smeg/answers/routes/route_reports.py`). This is the plan, which `smeg/edges/host_setup/trace_check.py` compares with the kernel's answer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv4Network, IPv6Address
+
+from smeg.answers.paths.path_reports import PathReport, no_relay_reason, pruned_reason
+from smeg.answers.routes.route_reports import RouteReports
+from smeg.answers.routes.withheld_offers import MAX_NOTES
+from smeg.answers.shared.lookup import find_host
+from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.why.no_route import is_on_internet, why_unrouted
+from smeg.answers.why.subnet_routers import range_notes, sharers_of
+from smeg.commands.routes import Step, Trace
+from smeg.documents.addresses import host_prefix, overlay_prefix
+from smeg.documents.certificates import Role
+from smeg.documents.keys import NodeKey
+from smeg.documents.records import Route
+from smeg.model.addressing.ipv4 import EVERYTHING, plain
+from smeg.model.host_setup.kernel_routing import Address, Network
+from smeg.model.routes.load_balancing import DEFAULT, part_of
+from smeg.routing.path_vector import CandidateRoute
+
+
+class Tracer:
+    def __init__(self, routes: RouteReports, now: float = 0.0) -> None:
+        """`now` is in monotonic seconds."""
+        self._routes = routes
+        self._own = routes.own
+        self._views = routes.views
+        self._wall = routes.wall
+        self._now = now
+
+    def why(self, text: str) -> Trace:
+        """For a member, the answer also has the quality of the path and the endpoints that were tried. Raises
+        `LocalError` if the text is no destination."""
+        if (address := _ipv4_address(text)) is not None:
+            return self._with_ranges(self._why_ipv4(address), address)
+        to, name = self._destination(text)
+        answer = self._why_ipv6(to, name)
+        if ":" not in text:
+            answer["addresses"] += map(str, self._ipv4_beside(to))
+        for view in self._views.values():
+            key = view.table.at_current_or_former(to)
+            if key is not None and key != self._own:
+                paths = PathReport(view, self._own, self._now, self._wall)
+                return {**answer, **paths.fields(key), "endpoints": paths.endpoints(key)}
+        return answer
+
+    def _why_ipv6(self, to: IPv6Address, name: str) -> Trace:
+        answer = _trace(str(to), name)
+        view = next((view for view in self._views.values() if to in overlay_prefix(view.id)), None)
+        try:
+            if view is not None:
+                answer["steps"] = self._steps_within(view, to)
+            else:
+                answer["steps"] = self._steps_beyond(to)
+            self._check_first_hop(answer["steps"], to)
+        except _Unreached as error:
+            return {**answer, "reached": False, "problem": str(error)}
+        return answer
+
+    def _ipv4_addresses(self, view: MeshView) -> dict[IPv6Address, IPv4Address]:
+        """The IPv4 addresses of this node and of the devices, by their IPv6 addresses."""
+        found = dict(view.facts.at(self._wall).device_ipv4)
+        if view.routes is not None and view.routes.address is not None and self._own in view.table:
+            found[view.table[self._own].address] = view.routes.address.ip
+        return found
+
+    def _ipv4_beside(self, to: IPv6Address) -> list[IPv4Address]:
+        """The IPv4 address of the member or device with this IPv6 address, if this node has IPv4 in that mesh."""
+        for view in self._views.values():
+            if to in overlay_prefix(view.id) and view.routes is not None and view.routes.address is not None:
+                key = view.table.at_current_or_former(to)
+                prefix = view.routes.ipv4_addresses.get(key) if key is not None else None
+                found = prefix.network_address.ipv4_mapped if prefix else self._ipv4_addresses(view).get(to)
+                return [found] if found is not None else []
+        return []
+
+    def _why_ipv4(self, to: IPv4Address) -> Trace:
+        """The steps to a member or a device, to a machine in a shared network, or through an exit."""
+        for view in self._views.values():
+            for owner, address in self._ipv4_addresses(view).items():
+                if address == to:
+                    return self._why_ipv6(owner, self._name_at(owner))
+        routes = [
+            (-network.prefixlen, view.id, network, route.via)
+            for view in self._views.values()
+            for route in (view.routes.all_ipv4() if view.routes is not None else ())
+            if isinstance(network := plain(route.prefix), IPv4Network) and to in network
+            if route.via in view.table and (network.prefixlen or is_on_internet(to))
+        ]
+        if steps := self._steps_to_own_share(to, [network for _, _, network, _ in routes]):
+            return {**_trace(str(to), ""), "steps": steps}
+        if not routes:
+            return {**_trace(str(to), ""), "reached": False, "problem": why_unrouted(self._routes, to)}
+        _, mesh, network, via = min(routes)
+        view = self._views[mesh]
+        member = view.table[via].address
+        found = self._why_ipv6(member, self._name_at(member))
+        sharer = next((each for each in sharers_of([view], to) if each.node == via), None)
+        if sharer is not None and sharer.prefix_with(to) == network:
+            offer = sharer.offer(to)
+        elif not network.prefixlen:
+            offer = "is this node's exit node"
+        else:
+            return found
+        if found["reached"]:
+            found["steps"].append(_step("", view.display_name(via), str(to), f"{view.display_name(via)} {offer}"))
+        return found
+
+    def _with_ranges(self, answer: Trace, to: IPv4Address) -> Trace:
+        others = (each for each in sharers_of(self._views.values(), to) if each.node != self._own)
+        is_in_mesh = any(to in view.facts.network for view in self._views.values())
+        notes = [] if is_in_mesh else range_notes(others, to)[:MAX_NOTES]
+        return {**answer, "destination": str(to), "addresses": [str(to)], "notes": notes}
+
+    def _steps_to_own_share(self, to: Address, routed: Iterable[Network]) -> list[Step]:
+        """One step if this node shares a network with this address, and none of the `routed` networks is narrower."""
+        longest = max((each.prefixlen for each in routed), default=0)
+        for each in sharers_of(self._views.values(), to):
+            if each.node == self._own and each.prefix_with(to).prefixlen >= longest:
+                return [_step("", "here", str(to), f"this node {each.offer(to)}")]
+        return []
+
+    def _check_first_hop(self, steps: list[Step], to: IPv6Address) -> None:
+        """Raise `_Unreached` if the first tunnel on the path does not answer."""
+        for view in self._views.values():
+            owner = self._tunnel_owner(view, to) if steps and view.name == steps[0]["mesh"] else None
+            if owner is None:
+                continue
+            paths = PathReport(view, self._own)
+            path = paths.path(owner)
+            if path.kind == "none":
+                raise _Unreached(paths.reason(owner))
+
+    def _destination(self, text: str) -> tuple[IPv6Address, str]:
+        """The address that a text stands for, and the name of its owner if that is known."""
+        with suppress(ValueError):
+            to = IPv6Address(text)
+            return to, self._name_at(to)
+        to = find_host(self._views, text, self._wall).address
+        return to, self._name_at(to)
+
+    def _name_at(self, to: IPv6Address) -> str:
+        for view in self._views.values():
+            key = view.table.at_current_or_former(to)
+            if key is not None:
+                return f"{view.display_name(key)} in {view.name}"
+        for view in self._views.values():
+            if (device := view.facts.at(self._wall).devices.get(to)) is not None:
+                peer, client = device
+                return f"{client.name} of {view.display_name(peer)} in {view.name}"
+        return ""
+
+    def _steps_within(self, view: MeshView, to: IPv6Address) -> list[Step]:
+        """The steps to an address inside one of this node's meshes."""
+        key = view.table.at_current_or_former(to)
+        if key is None:
+            return self._steps_to_static_client(view, to)
+        if key == self._own:
+            return []
+        if key in view.pruned:
+            raise _Unreached(pruned_reason(view, key))
+        return self._steps_to_member(view, to, key, f"{view.display_name(key)} has the address {to}")
+
+    def _steps_to_static_client(self, view: MeshView, to: IPv6Address) -> list[Step]:
+        """The steps to a static client, through the peer that serves it."""
+        first_peer, client = view.facts.at(self._wall).devices.get(to, (self._own, None))
+        if client is not None and client.details is not None and client.details.disabled:
+            raise _Unreached(f"the device {client.name} is disabled on {view.display_name(first_peer)}")
+        prefix = host_prefix(to)
+        peers = view.plan.peers.values() if view.plan is not None else ()
+        if any([each for each in peer.allowed_ips if not each.subnet_of(EVERYTHING)] == [prefix] for peer in peers):
+            return [_step(view.name, "here", str(to), "the device with this address connects to this node")]
+        via = next((route.via for route in view.chosen_routes if route.prefix == prefix), None)
+        if via is None:
+            raise _Unreached(f"nobody in {view.name} has the address {to}")
+        name = view.display_name(via)
+        if via in view.pruned:
+            raise _Unreached(f"the device with this address connects to {name}, which does not answer")
+        steps = self._steps_to_member(view, to, via, f"the device with the address {to} connects to {name}")
+        return [*steps, _step(view.name, name, str(to), f"its tunnel leads to {name}")]
+
+    def _steps_to_member(self, view: MeshView, to: IPv6Address, key: NodeKey, rule: str) -> list[Step]:
+        """The steps to a member: one if there is a tunnel to it, more if other peers relay."""
+        if key not in view.table:
+            # The routes are reported a moment after the members.
+            raise _Unreached(f"the route leads to {view.display_name(key)}, which is no longer a member")
+        owner, own = self._tunnel_owner(view, to), view.table.get(self._own)
+        first = PathReport(view, self._own).chosen(owner).next_hop if owner is not None else None
+        if first is None and view.plan is not None and own is not None and own.role is Role.CLIENT:
+            raise _Unreached(no_relay_reason(view))
+        if first is None or first == key:
+            return [_step(view.name, "here", view.display_name(key), rule)]
+        reason = f"there is no direct tunnel to {view.display_name(key)}, so {view.display_name(first)} relays"
+        steps = [_step(view.name, "here", view.display_name(first), reason)]
+        at = first
+        member = view.table[key]
+        relays = view.relays.of(member) if member.role is Role.CLIENT else None
+        if relays is not None and not relays.carries_packets_of(first):
+            reason = f"{view.display_name(key)} is a client, and {view.display_name(relays.relay)} is its relay"
+            steps.append(_step(view.name, view.display_name(at), view.display_name(relays.relay), reason))
+            at = relays.relay
+        return [*steps, _step(view.name, view.display_name(at), view.display_name(key), rule)]
+
+    def _tunnel_owner(self, view: MeshView, to: IPv6Address) -> NodeKey | None:
+        """The member whose tunnel gets the packets for an address. None while there is no interface."""
+        if view.plan is None:
+            return None
+        allowed = ((prefix.prefixlen, key) for key, peer in view.plan.peers.items() for prefix in peer.allowed_ips
+                   if to in prefix)  # fmt: skip
+        longest = max(allowed, default=None)
+        if longest is None:
+            return None
+        return next((key for key, member in view.table.items() if member.certified.wireguard == longest[1]), None)
+
+    def _steps_beyond(self, to: IPv6Address) -> list[Step]:
+        """The steps to an address in another mesh, or behind a member."""
+        routes = [
+            (route.prefix.prefixlen, view.id, route)
+            for view in self._views.values()
+            for route in view.chosen_routes
+            if to in route.prefix
+        ]
+        if steps := self._steps_to_own_share(to, [route.prefix for _, _, route in routes]):
+            return steps
+        if not routes:
+            raise _Unreached(why_unrouted(self._routes, to))
+        _, mesh, route = max(routes, key=lambda found: (found[0], found[1]))
+        view = self._views[mesh]
+        candidate, candidates = self._candidate_of(view, route, to)
+        if candidate is None:
+            rule = f"{route.prefix} is reached through {view.display_name(route.via)}"
+            return self._steps_to_member(view, to, route.via, rule)
+        _, rule = self._routes.state_and_rule(candidate, candidates, is_used=True)
+        rule = f"{route.prefix} is the most specific route to {to}: {rule}"
+        steps = self._steps_to_member(view, to, route.via, rule)
+        *before, last = candidate.route.hops
+        at, mesh_name = self._routes.bridge_name(view, last), self._routes.mesh_name(last)
+        for hop in reversed(before):
+            following = self._routes.bridge_name(view, hop)
+            steps.append(_step(mesh_name, at, following, f"{at} has signed and advertised this route"))
+            at, mesh_name = following, self._routes.mesh_name(hop)
+        origin = candidate.route.hops[0]
+        if origin.mesh:
+            steps.append(_step(mesh_name, at, str(to), f"{at} is in the same mesh as this address"))
+        else:
+            steps.append(_step("", at, str(to), f"the destination is behind {at}"))
+        return steps
+
+    def _candidate_of(
+        self, view: MeshView, route: Route, to: IPv6Address
+    ) -> tuple[CandidateRoute | None, list[CandidateRoute]]:
+        """The advertised route that a chosen one follows, and all advertised routes to the same prefix."""
+        for prefix in sorted(self._routes.forecast.table.path_vector.prefixes(), key=lambda prefix: -prefix.prefixlen):
+            if prefix == DEFAULT or route.prefix.subnet_of(prefix):
+                candidates = self._routes.ranked(prefix)
+                same_next_hop = [
+                    candidate for candidate in candidates if candidate.mesh == view.id and candidate.via == route.via
+                ]
+                for candidate in sorted(same_next_hop, key=lambda candidate: len(candidate.route.hops)):
+                    if candidate.is_exit or not candidate.route.hops[0].mesh or candidate.mask >> part_of(to) & 1:
+                        return candidate, candidates
+        return None, []
+
+
+def _ipv4_address(text: str) -> IPv4Address | None:
+    try:
+        return IPv4Address(text)
+    except ValueError:
+        return None
+
+
+class _Unreached(Exception):
+    """Raised with the reason why a packet does not arrive, in words."""
+
+
+def _step(mesh: str, at: str, to: str, rule: str) -> Step:
+    return {"mesh": mesh, "from": at, "to": to, "rule": rule}
+
+
+def _trace(destination: str, name: str) -> Trace:
+    """The answer before any step is known."""
+    return Trace(
+        destination=destination,
+        name=name,
+        reached=True,
+        steps=[],
+        problem="",
+        tried=[],
+        endpoints=[],
+        addresses=[destination],
+        notes=[],
+    )
