@@ -17,6 +17,6 @@ A heartbeat arrives in a running daemon:
 In the simulator, `runtimes/virtual.py` does the same on one thread, in virtual time.
 """
 
-from smeg import moved
+from smeg.compat import import_hook
 
-moved.install()
+import_hook.install()

@@ -7,6 +7,6 @@ out its timeline on a stage: `simulated`, or `real` with `--world real`. It prin
 `demo.py` is `make demo`. `docs/internals/scenarios.md` explains scripts and the simulator.
 """
 
-from smeg import moved
+from smeg.compat import import_hook
 
-moved.install()
+import_hook.install()

@@ -4,8 +4,8 @@ This package has the logic and, in `edges`, the code that touches the outside wo
 `docs/architecture.md` follows one message through all of it, and shows the folders as layers.
 """
 
-from smeg import moved
+from smeg.compat import import_hook
 
 __version__ = "1.6.0"
 
-moved.install()
+import_hook.install()

@@ -47,8 +47,8 @@ class Since:
     DIAL_BACKS: Final = 2
     """Older members are not asked to dial this node: `smeg/local/own/reachability.py`."""
     ROLES_AND_OBSERVERS: Final = 2
-    """While a member is older, the roles in the certificates count for everybody (`smeg/model/membership/members.py`), and all
-    observers of a member get and judge its heartbeats (`with_release_1` in `smeg/liveness/`)."""
+    """While a member is older, the roles in the certificates count for everybody (`smeg/model/membership/members.py`),
+    and all observers of a member get and judge its heartbeats (`with_release_1` in `smeg/liveness/`)."""
     TCP: Final = 3
     """Older members are sent no packets of WireGuard over TCP: `smeg/paths/agreements/tcp_fallback.py`."""
     EVICTION_ANSWERS: Final = 4
@@ -74,7 +74,8 @@ class Since:
     RULES: Final = 6
     """Older members are listed as not enforcing the rules: `smeg/answers/access/rules.py`."""
     IPV4: Final = 6
-    """Older members have no IPv4 address, so they have no say in who keeps one: `smeg/model/addressing/seniority.py`."""
+    """Older members have no IPv4 address, so they have no say in who keeps one:
+    `smeg/model/addressing/seniority.py`."""
     PINGS: Final = 6
     """A dial-back to an older member includes no ping through the mesh: `smeg/local/own/dial_backs.py`."""
 
@@ -119,10 +120,11 @@ class Since:
     """Older members are not asked to pass greetings between two daemons with one key: `smeg/local/own/witnesses.py`. An
     older daemon answers no greeting, so only its documents show that it is a twin: `smeg/local/publishing.py`."""
     GIVEN_NAMES: Final = 8
-    """Older members pass on the names that admins give, but do not use them. `smeg/answers/names/dns_records.py` says so."""
+    """Older members pass on the names that admins give, but do not use them. `smeg/answers/names/dns_records.py` says
+    so."""
 
     # Release 6 speaks version 9.
 
     FORWARDINGS: Final = 9
     """Older members ask only the first server of a forwarded domain, at port 53, and ignore the site of a server that
-    is a member. `smeg/model/name_warnings.py` says so."""
+    is a member. `smeg/names/record_warnings.py` says so."""

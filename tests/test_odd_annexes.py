@@ -11,10 +11,10 @@ import orjson
 import pytest
 
 from smeg.documents.annex_readers import READERS
-from smeg.foreign_json import MAX_DEPTH, parse_json
 from smeg.model.settings.tag_merging import write_tags
 from smeg.model.settings.tags import of_member
 from smeg.rules.signed_rules import unpack
+from smeg.untrusted_json import MAX_DEPTH, parse_json
 from tests.helpers.odd_annexes import RULES, MeshWithLiar, odd_bodies
 from tests.helpers.odd_values import DEEP, variants
 

@@ -6,6 +6,7 @@ import pytest
 
 from actors.node.mesh_entry import MeshEntry
 from smeg import messages as m
+from smeg.control_protocol import Command
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret
 from smeg.local.codes.short_codes import ActiveCode, Code
@@ -14,7 +15,6 @@ from smeg.model.membership.key_rotation import KeptKey, PlannedKey
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import InterfaceSpec
 from smeg.paths.agreements.preshared_pairs import KeyRequest, Pair
-from smeg.requests import Command
 
 TEXT = "amber-fox"
 KEY = Secret(TEXT.encode())

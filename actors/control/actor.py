@@ -5,8 +5,8 @@ A command that only shows something is answered here, from the newest snapshots 
 `Request` with a ticket, and the `Reply` with that ticket goes back to the client. Only `exit-check` goes to
 `exit_check.py` instead.
 
-This actor also writes the events of `smeg/answers/events/journal.py` to the log, and each change that a command makes. It
-feeds the watchdog of the service manager, unless an actor is stuck (`stuck_actors.py`).
+This actor also writes the events of `smeg/answers/events/journal.py` to the log, and each change that a command makes.
+It feeds the watchdog of the service manager, unless an actor is stuck (`stuck_actors.py`).
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ from smeg.commands.exits import EXIT_CHECK
 from smeg.commands.node import METRICS, MetricsText, Rights
 from smeg.commands.routes import WHY
 from smeg.config.configuration import Config
+from smeg.control_protocol import Command
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import node_key
@@ -48,7 +49,6 @@ from smeg.problems.catalogue import is_problem
 from smeg.problems.daemon import ACTOR_STUCK
 from smeg.problems.kind import USUAL
 from smeg.replacing import replace
-from smeg.requests import Command
 from smeg.schedule import Schedule
 
 REQUEST_TIMEOUT = 60.0

@@ -18,7 +18,6 @@ from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from smeg import messages as m
-from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.core import Message
 from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_refused, is_resolved
 from smeg.edges.dns.nameservers import Server, program_resolvers
@@ -32,6 +31,7 @@ from smeg.names.dns_messages import Responder, repeated, with_recursion_availabl
 from smeg.names.forwarding import ToOffice, ToResolvers, ToUpstream
 from smeg.names.resolver_silence import ResolverSilence
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE, CONTAINERS_NO_RESOLVER
+from smeg.rate_limits import TokenBucket, TokenBuckets
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 2.0

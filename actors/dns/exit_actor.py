@@ -25,7 +25,6 @@ from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from smeg import messages as m
-from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.core import Message
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.endpoints import Endpoint
@@ -50,6 +49,7 @@ from smeg.names.resolver_silence import ResolverSilence
 from smeg.names.zone import Zone
 from smeg.problems.exits import EXIT_DNS_UNUSABLE, EXIT_NO_RESOLVER
 from smeg.problems.names import DEVICE_DNS_UNUSABLE
+from smeg.rate_limits import TokenBucket, TokenBuckets
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

@@ -28,7 +28,6 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key, x25519_public
 from smeg.edges.gossip.connections import SLACK_SECONDS
-from smeg.edges.gossip.datagrams import TunnelSockets
 from smeg.edges.gossip.dial_back import DialBacks
 from smeg.edges.gossip.events import (
     AddressReported,
@@ -45,10 +44,11 @@ from smeg.edges.gossip.events import (
 from smeg.edges.gossip.key_queries import KeyQueries
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
+from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
 from smeg.edges.system.timer import suspended_seconds
 from smeg.edges.underlay.resolver import Resolver
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.liveness.line_times import LineTimes
+from smeg.liveness.member_rtts import LineTimes
 from smeg.liveness.watched_links import Outcome, WatchedLinks
 from smeg.local.own.interruptions import Interruptions
 from smeg.local.settings import Keys

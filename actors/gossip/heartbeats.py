@@ -6,7 +6,6 @@ from contextlib import suppress
 from functools import partial
 
 from smeg import messages as m
-from smeg.allowance import TokenBucket
 from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.beat_datagrams import BeatDatagrams, Way
 from smeg.edges.gossip.dial_back import Resolve
@@ -14,6 +13,7 @@ from smeg.edges.gossip.sealed_beats import name_of
 from smeg.edges.gossip.transport import Transport
 from smeg.errors import RemoteError
 from smeg.membership.switchboard import ConnectionTarget, Switchboard
+from smeg.rate_limits import TokenBucket
 from smeg.wire import PayloadKind, unpack
 
 HEARTBEAT = m.Channel.HEARTBEAT

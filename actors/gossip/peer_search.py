@@ -1,7 +1,8 @@
 """The part of the Gossip actor that dials some peers again and again while this node hears no member of a mesh.
 
-It reports the last result at each endpoint, from which `smeg/answers/paths/isolation.py` takes the cause and the remedy. The
-results begin with the search, and are forgotten when this host has slept or moved. Times are monotonic seconds.
+It reports the last result at each endpoint, from which `smeg/answers/paths/isolation.py` takes the cause and the
+remedy. The results begin with the search, and are forgotten when this host has slept or moved. Times are monotonic
+seconds.
 """
 
 from __future__ import annotations

@@ -16,13 +16,13 @@ from actors.runtimes.runtime import Runtime
 from smeg.backoff import Backoff
 from smeg.config.configuration import Config
 from smeg.config.variables import TOKEN_VARIABLE
-from smeg.decoding import decode
 from smeg.documents.pasted_tokens import without_comments
 from smeg.documents.tokens import Token, read_token
 from smeg.edges.as_root.host_files import token_text
 from smeg.errors import LocalError, Problem
 from smeg.problems.members import NOT_JOINED, STAYS_OUT
 from smeg.schedule import Schedule
+from smeg.text_decoding import decode
 
 READ_INTERVAL_SECONDS = 1.0
 MEMBER_READ_INTERVAL_SECONDS = 60.0

@@ -36,7 +36,8 @@ class MeshPhase(Enum):
     LOADING = auto()
     """The Store reads it from disk."""
     PAUSING = auto()
-    """This daemon gives way to another with its keys (`duplicate_identity.py`). The interface and the actors are ending."""
+    """This daemon gives way to another with its keys (`duplicate_identity.py`). The interface and the actors are
+    ending."""
     PAUSED_LOADING = auto()
     PAUSED_UNREADABLE = auto()
     PAUSED = auto()

@@ -1,8 +1,8 @@
 """Changes the configuration while the daemon runs. This is a part of `Node`.
 
 1. `reload` reads the file again (`config_file.py`). A file with a mistake changes nothing, and `status` shows the
-   mistake until the next attempt. The same holds if the code for a new setting cannot be loaded (`optional_actors.py`). The
-   commands of `overrides.py` change the configuration without its file.
+   mistake until the next attempt. The same holds if the code for a new setting cannot be loaded (`optional_actors.py`).
+   The commands of `overrides.py` change the configuration without its file.
 2. Keys that are marked with `restart` in `smeg/config/keys.py` keep their old values.
 3. The running actors get the new values as messages. An optional actor whose values have changed is stopped instead,
    and `Node` starts a new one.
@@ -18,6 +18,7 @@ from actors.node.supervision import NodeProblems, Supervisor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.runtime import Runtime
 from smeg import messages as m
+from smeg.argument_limits import LONGEST_PAUSE
 from smeg.commands.catalogue import find
 from smeg.commands.names import ChangedDomain
 from smeg.commands.node import Reloaded
@@ -28,7 +29,6 @@ from smeg.core import Message
 from smeg.edges.as_root.host_files import save_domains, saved_domains
 from smeg.edges.disk.exit_switch import write_switch
 from smeg.errors import LocalError, Problem
-from smeg.limits import LONGEST_PAUSE
 from smeg.model.per_mesh_config import without_mesh
 from smeg.model.routes.exit_choice import ExitSwitch
 from smeg.problems.daemon import RELOAD_FAILED

@@ -14,8 +14,8 @@ from typing import Any
 import zmq
 
 from scenarios.real.reactor import Reactor
+from smeg.control_protocol import Command, decode_reply, encode_request
 from smeg.errors import Problem, RemoteError
-from smeg.requests import Command, decode_reply, encode_request
 
 Answer = Mapping[str, Any] | Problem
 Answered = Callable[[Answer], None]

@@ -22,9 +22,9 @@ from scenarios.script.tables import ABOUT_EVENT, ABOUT_EVENTUALLY, DURATION, SIZ
 from scenarios.script.values import LABEL, Kind, Seconds, Sides, nearest_name
 from smeg.config.yaml_nodes import line_of, shape, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_as_meant
-from smeg.decoding import decode
 from smeg.errors import LocalError
 from smeg.replacing import replace
+from smeg.text_decoding import decode
 
 MAX_TEXT = 64 * 1024
 """Characters of a script."""

@@ -11,8 +11,8 @@ from typing import Annotated, Any, Literal, get_args, get_origin, get_type_hints
 
 from scenarios.script.model import REST, Begins, GroupSize
 from scenarios.script.values import KINDS, Count, Kind, Seconds, count, one_of, share
-from smeg.decoding import encoding_problem
 from smeg.replacing import replace
+from smeg.text_decoding import encoding_problem
 
 TOP = ("name", "about", "nodes", "hosts", "meshes", "bridges", "settings", "timeline", "expect", "lasts")
 ABOUT_EVENT = ("at", "after", "wait", "as")

@@ -16,7 +16,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.liveness.line_times import LineTimes
+from smeg.liveness.member_rtts import LineTimes
 from smeg.local.own.interruptions import Interruptions
 from smeg.membership.switchboard import Switchboard
 from smeg.model.tunnels.round_trip import RoundTrip

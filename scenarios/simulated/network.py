@@ -26,7 +26,7 @@ from scenarios.simulated.tcp_lines import TcpLines
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.sealed_beats import KEY, NUMBER, name_of, seal
 from smeg.liveness.beat import BEAT_BYTES
-from smeg.liveness.line_times import SLOW
+from smeg.liveness.member_rtts import SLOW
 from smeg.messages import Channel
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.replacing import replace

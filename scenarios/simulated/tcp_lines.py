@@ -1,5 +1,5 @@
-"""Carries WireGuard's packets over simulated gossip connections, like `smeg.edges.gossip.datagrams`, but without
-sockets.
+"""Carries WireGuard's packets over simulated gossip connections, like `smeg.edges.gossip.wireguard_over_tcp`, but
+without sockets.
 
 On each host, a port of 127.0.0.1 stands for each member whose packets take this path.
 """

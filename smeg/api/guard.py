@@ -22,13 +22,13 @@ from functools import lru_cache
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from smeg.allowance import TokenBucket
 from smeg.api.daemon import status_of
 from smeg.api.mesh_access import SIGN_IN, MeshAccess
 from smeg.api.responses import error_response
 from smeg.api.serving import AUTHENTICATED, MAX_CONNECTIONS
 from smeg.documents.keys import Secret
 from smeg.errors import Problem, SmegError
+from smeg.rate_limits import TokenBucket
 from smeg.replacing import replace
 
 MAX_BODY = 512 * 1024

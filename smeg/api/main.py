@@ -14,6 +14,7 @@ import click
 from smeg import __version__
 from smeg.commands.web import API_PORT
 from smeg.config.values import private_address
+from smeg.default_paths import default_folders
 from smeg.documents.keys import Secret
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.serving.control_client import default_socket
@@ -22,7 +23,6 @@ from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
 from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError, Problem, SmegError
-from smeg.folders import default_folders
 
 PORT = API_PORT
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import click
 
+from smeg.argument_limits import LIFETIME
 from smeg.cli.parameters import NODE, Duration, mesh_argument
 from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.short_prefixes import confirmed_node
 from smeg.cli.tables import Cell, local_time, name_and_id, short_id, show_rows
 from smeg.commands.admins import ADMIN_ADD, ADMIN_LIST, ADMIN_REMOVE, AdminList, AdminRow
-from smeg.limits import LIFETIME
 
 
 @click.group()

@@ -19,7 +19,6 @@ from smeg.cli.parameters import FILE, config_option
 from smeg.cli.program import report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN
-from smeg.decoding import decode
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import restore_archive
 from smeg.edges.disk.copied_state import set_aside
@@ -34,6 +33,7 @@ from smeg.edges.system.listeners import listener_at
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError
 from smeg.steps.configuring import configured
+from smeg.text_decoding import decode
 
 _MAX_PASSPHRASE_BYTES = 4096
 _MAX_ATTEMPTS = 3

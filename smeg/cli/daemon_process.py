@@ -10,11 +10,11 @@ from smeg.cli.configuring import check_startable
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.commands.declaration import Ask
 from smeg.commands.node import STATUS
+from smeg.default_paths import control_socket, default_folders
 from smeg.edges.system.service import Service
 from smeg.edges.system.service import service as service_manager
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
-from smeg.folders import control_socket, default_folders
 from smeg.steps.polling import poll_for
 
 NOT_AT_BOOT = "smeg-node will not start at boot on this machine: run this command again after every boot"

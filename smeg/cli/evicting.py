@@ -11,6 +11,7 @@ from typing import Literal
 
 import click
 
+from smeg.argument_limits import LIFETIME
 from smeg.cli.losses import warn_of_losses, yes_option
 from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, Duration, MeshArgument, mesh_argument, only_mesh
 from smeg.cli.program import UNHEALTHY, report, with_settings
@@ -19,7 +20,6 @@ from smeg.cli.short_prefixes import confirmed_node
 from smeg.cli.tables import name_and_id, names_of, short_id
 from smeg.commands.members import EVICT, EVICTED, FORGET, ChoosingDead, Evicted, EvictionProgress, Forgotten
 from smeg.commands.values import NodeName, ProblemRow
-from smeg.limits import LIFETIME
 from smeg.steps.polling import poll_until
 
 APPLY_TIMEOUT_SECONDS = 30.0

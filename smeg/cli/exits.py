@@ -6,13 +6,13 @@ from pathlib import Path
 
 import click
 
+from smeg.argument_limits import LONGEST_PAUSE
 from smeg.cli.parameters import NODE, Duration
 from smeg.cli.program import UNHEALTHY, report, report_error, shared_options, show_done, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
 from smeg.cli.tables import EVERYDAY_STATES, local_time, show_table
 from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, Advertiser, ExitList
 from smeg.errors import LocalError, Problem
-from smeg.limits import LONGEST_PAUSE
 from smeg.notation import duration_text
 from smeg.steps.exits import CHECK_FOR, UsedExits, offer_exit, pause_exit, use_exit
 

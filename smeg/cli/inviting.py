@@ -12,6 +12,7 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
+from smeg.argument_limits import LIFETIME
 from smeg.cli.network_parameters import prefix, tag
 from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, output_option
 from smeg.cli.program import report, show_done, with_settings
@@ -29,7 +30,6 @@ from smeg.commands.invitations import (
 from smeg.commands.members import RoleName
 from smeg.edges.system.argument_types import Whole
 from smeg.edges.system.user_files import PRIVATE, new_file
-from smeg.limits import LIFETIME
 from smeg.notation import duration_text
 from smeg.steps.inviting import CODE_SECONDS, new_code, new_token_with_id, private_address_note, tokens_of
 

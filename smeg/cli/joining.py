@@ -23,18 +23,18 @@ from smeg.cli.parameters import FileOrText
 from smeg.cli.program import report, with_settings
 from smeg.cli.same_name import check_same_name
 from smeg.cli.settings import CliSettings
-from smeg.clock import TOLERATED_SKEW, how_to_set, skew_text
+from smeg.clock_check import TOLERATED_SKEW, how_to_set, skew_text
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MemberRow
 from smeg.commands.meshes import JOIN_MESH, OtherTags
 from smeg.config.foreign_files import foreign_file
-from smeg.decoding import decode
 from smeg.documents.pasted_tokens import bare_token, token_length
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
 from smeg.local.codes.short_codes import Code, is_code, parse_code
 from smeg.steps.granting import typed_name, with_admins
 from smeg.steps.joining import MAX_TOKEN
+from smeg.text_decoding import decode
 
 MAX_PASTED = 4 * MAX_TOKEN
 """The most bytes that are read. A token may be in UTF-16, and have other text around it."""

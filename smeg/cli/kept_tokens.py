@@ -19,9 +19,9 @@ import orjson
 from smeg.cli.program import report
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import JoiningMesh
+from smeg.default_paths import default_folders
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, beside, private_folder, write_file
 from smeg.errors import LocalError
-from smeg.folders import default_folders
 from smeg.local.codes.short_codes import Code
 from smeg.steps.inviting import CODE_TOKEN_SECONDS
 from smeg.steps.joining import join_arguments

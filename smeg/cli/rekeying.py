@@ -6,6 +6,7 @@ import time
 
 import click
 
+from smeg.argument_limits import MAX_OVERLAP
 from smeg.cli.connectivity import MAX_PINGED, ping_all
 from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, show_done, with_settings
@@ -14,7 +15,6 @@ from smeg.cli.tables import local_time
 from smeg.commands.members import MEMBERS, ROTATE_KEY, Rotated
 from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.errors import LocalError
-from smeg.limits import MAX_OVERLAP
 from smeg.steps.polling import poll_until
 
 _TIMEOUT = 60.0

@@ -35,12 +35,12 @@ from smeg.commands.rules import (
     LostRules,
     RulesInForce,
 )
-from smeg.decoding import UNDECODED
 from smeg.edges.system.user_files import read_text
 from smeg.errors import LocalError
 from smeg.steps.errors import problem_fields
 from smeg.steps.granting import not_an_admin
 from smeg.steps.inviting import may_be_admin
+from smeg.text_decoding import UNDECODED
 
 _EXAMPLE = """\
 # Access rules (ACL). Whatever no rule allows is denied; replies always pass.

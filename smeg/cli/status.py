@@ -1,6 +1,7 @@
 """`smeg-cli status`, `metrics` and `reload`: the commands that are about the daemon as a whole.
 
-The daemon finds the problems and notes of `status` in `smeg/answers/status/problems.py` and `smeg/answers/status/notes.py`.
+The daemon finds the problems and notes of `status` in `smeg/answers/status/problems.py` and
+`smeg/answers/status/notes.py`.
 """
 
 from __future__ import annotations

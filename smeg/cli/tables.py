@@ -22,8 +22,8 @@ from smeg.cli.sudo import with_sudo_in_text
 from smeg.cli.wrapping import width_on_terminal, wrapped
 from smeg.commands.declaration import R
 from smeg.commands.values import ID_SHOWN
-from smeg.decoding import without_shaping
 from smeg.dns_labels import readable
+from smeg.text_decoding import without_shaping
 
 _GAP = 2
 """Blanks between two columns."""

@@ -20,12 +20,12 @@ from smeg.cli.settings import CliSettings
 from smeg.cli.tables import local_time, show_table
 from smeg.commands.meshes import CONVERGE
 from smeg.commands.web import API_PORT, EndedSignIns, RemovedSignIns, SignInRow, WebLink, WebState
+from smeg.default_paths import default_folders
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.serving.api_client import ApiClient
 from smeg.edges.system.argument_types import Whole
 from smeg.edges.system.service import API_TOKEN_FILE, api_service
 from smeg.errors import LocalError
-from smeg.folders import default_folders
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 _TIMEOUT_SECONDS = 30.0

@@ -2,11 +2,11 @@
 
 from typing import Annotated, NotRequired, TypedDict
 
+from smeg.argument_limits import LIFETIME
 from smeg.commands.declaration import Command, Http
 from smeg.commands.invitations import Prefixes, Tags
 from smeg.commands.members import MemberRights, RoleName
 from smeg.commands.values import Changed, InMesh, NodeName, NodeText, Value
-from smeg.limits import LIFETIME
 
 
 class AdminRow(NodeName):

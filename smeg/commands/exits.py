@@ -2,9 +2,9 @@
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
+from smeg.argument_limits import LONGEST_PAUSE
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, MeshName, NodeName, Nothing, ProblemRow, Value
-from smeg.limits import LONGEST_PAUSE
 
 OFFER_SECONDS = 45.0
 """How long an offer may take. The first one may have to reload firewalld."""

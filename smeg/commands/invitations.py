@@ -2,10 +2,10 @@
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
+from smeg.argument_limits import LIFETIME, MAX_USES
 from smeg.commands.declaration import Command, Http
 from smeg.commands.members import MemberRights, RoleName
 from smeg.commands.values import Changed, InMesh, Value
-from smeg.limits import LIFETIME, MAX_USES
 
 TOKEN_HOURS = 24
 """How long a token is valid by default."""

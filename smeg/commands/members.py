@@ -2,9 +2,9 @@
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
+from smeg.argument_limits import LIFETIME, MAX_OVERLAP
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, DnsName, InMesh, MeshName, NodeName, NodeText, ProblemRow, Value
-from smeg.limits import LIFETIME, MAX_OVERLAP
 
 MemberState = Literal["alive", "daemon-down", "pruned", "quarantined", "unknown"]
 Condition = Literal[MemberState, "unreachable"]

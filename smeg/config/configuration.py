@@ -19,9 +19,9 @@ from smeg.config.keys import KEYS, FileConfig
 from smeg.config.offers import ANY_EXIT, NO_EXIT
 from smeg.config.reading import read
 from smeg.config.values import PublicEndpoint
+from smeg.default_paths import control_socket, default_folders
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError
-from smeg.folders import control_socket, default_folders
 from smeg.model.host_setup.hooks import Hook, HookPolicy, Hooks
 from smeg.model.per_mesh_config import of_mesh
 from smeg.model.routes.exit_choice import WHICHEVER, ExitSwitch

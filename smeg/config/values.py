@@ -16,12 +16,12 @@ from typing import TypeVar
 from unicodedata import normalize
 
 from smeg import dns_labels, notation
-from smeg.decoding import one_line_problem
+from smeg.default_paths import control_socket
 from smeg.domains import outside_domain
-from smeg.folders import control_socket
 from smeg.model.host_setup.hooks import Command, command
 from smeg.model.routes.route_policy import PrefixRule
 from smeg.notation import short_repr
+from smeg.text_decoding import one_line_problem
 
 _Number = TypeVar("_Number", int, float)
 MAX_SOCKET_PATH = 107

@@ -18,11 +18,11 @@ from smeg.config.declaration import Key
 from smeg.config.keys import KEYS, MESHES
 from smeg.config.reading import read
 from smeg.config.values import hook
-from smeg.decoding import one_line_problem
 from smeg.documents.keys import Secret
 from smeg.documents.pasted_tokens import HEAD
 from smeg.errors import LocalError
 from smeg.replacing import replace
+from smeg.text_decoding import one_line_problem
 
 TOKEN_VARIABLE = "SMEG_TOKEN"
 """Contains a token. It has no key, because the file is not kept secret."""

@@ -9,8 +9,8 @@ import yaml
 from yaml.nodes import Node, ScalarNode, SequenceNode
 
 from smeg.config.yaml_causes import BREAK, cause
-from smeg.decoding import UNDECODED, encoding_problem, with_straight_quotes
 from smeg.notation import short_repr
+from smeg.text_decoding import UNDECODED, encoding_problem, with_straight_quotes
 
 ONE_A_LINE = "one `key: value` per line"
 _MAX_DEPTH = 100
@@ -23,7 +23,7 @@ _SCALARS = frozenset(
 
 
 class _Loader(yaml.SafeLoader):
-    """Accepts bytes that could not be decoded, in the form that `smeg.decoding.decode` gives them. Most are in
+    """Accepts bytes that could not be decoded, in the form that `smeg.text_decoding.decode` gives them. Most are in
     comments."""
 
     def check_printable(self, data: str) -> None:

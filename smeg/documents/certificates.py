@@ -14,12 +14,12 @@ from ipaddress import IPv6Network
 
 from msgspec import Struct
 
+from smeg.argument_limits import MAX_USES
 from smeg.documents.addresses import mesh_id
 from smeg.documents.exchange_proofs import PROOF_BYTES, proves_keys
 from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, from_base64, node_key
 from smeg.documents.signing import Document, Fields, Kind, encode, seal
 from smeg.errors import RemoteError
-from smeg.limits import MAX_USES
 
 MAX_SERIAL = 2**53 - 1
 MAX_TIME = 2**40

@@ -10,7 +10,7 @@ from base64 import urlsafe_b64decode
 from itertools import accumulate
 from math import ceil
 
-from smeg.decoding import with_straight_quotes
+from smeg.text_decoding import with_straight_quotes
 
 HEAD = "smeg1."
 SEPARATOR = " "

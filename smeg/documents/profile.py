@@ -16,9 +16,9 @@ import orjson
 from msgspec import Struct
 
 from smeg.commands import members
-from smeg.decoding import is_visible, one_line_problem, without_shaping
 from smeg.dns_labels import LABEL_RULE, did_you_mean
 from smeg.replacing import replace
+from smeg.text_decoding import is_visible, one_line_problem, without_shaping
 
 MAX_DESCRIPTION_BYTES = 256
 MAX_SERVICES = 16

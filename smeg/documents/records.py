@@ -90,7 +90,7 @@ class Record(Struct, frozen=True):
     tally: bytes = b""
     """The uses of ephemeral invitations, packed: see `tallies.py`. Only a few peers have one."""
     version: str = ""
-    """The version of smegmesh. Empty in records of releases 1 to 3: see `smeg/model/versions.py`."""
+    """The version of smegmesh. Empty in records of releases 1 to 3: see `smeg/answers/shared/versions.py`."""
     diallable: bool = True
     """False if the node stays a peer although the others cannot dial it. It has no effect on the choice of relays,
     because older releases ignore it and have to derive the same relays."""

@@ -30,7 +30,6 @@ from msgspec import Struct
 
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey, Secret
-from smeg.documents.lineage import Lineage, read_lineage
 from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_PARTS, PREFIX_BYTES, CertifiedNode
 from smeg.documents.remove_keys import (
     cancellation_key,
@@ -43,6 +42,7 @@ from smeg.documents.remove_keys import (
 )
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.documents.token_facts import PERIOD_SECONDS, TokenFacts, read_token_facts
+from smeg.documents.version_vectors import Lineage, read_lineage
 from smeg.errors import RemoteError
 
 MAX_SETTING = 120

@@ -1,5 +1,5 @@
-"""Settings that admins sign for the whole mesh, such as its rules. `smeg.model.settings.merged_state` says which version
-counts.
+"""Settings that admins sign for the whole mesh, such as its rules. `smeg.model.settings.merged_state` says which
+version counts.
 
 A long setting has several parts, which count only together. While the parts of a new version arrive, the version before
 is still complete. An empty value stands for no setting.
@@ -12,12 +12,12 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from smeg.documents.keys import Secret, node_key
-from smeg.documents.lineage import Lineage, lineage_as_json
 from smeg.documents.records import MAX_PARTS
 from smeg.documents.remove_keys import lasting_key, setting_key
 from smeg.documents.removes import AdminDocument, SettingPart, admin_fields
 from smeg.documents.signing import Document, Kind, encode, seal
 from smeg.documents.token_facts import TokenFacts, token_fields
+from smeg.documents.version_vectors import Lineage, lineage_as_json
 
 PART = 5400
 """Bytes of a value that fit into one document."""

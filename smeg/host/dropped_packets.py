@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from smeg.errors import Problem
 from smeg.host.nft_text import MESHES, Chains, only
-from smeg.model.own_pings import IDENTIFIER
+from smeg.host.own_pings import IDENTIFIER
 from smeg.problems.host import FORWARDING_DROPPED, MEMBERS_DROPPED, OWN_TRAFFIC_DROPPED
 from smeg.problems.kind import USUAL, ProblemKind
 

@@ -21,8 +21,8 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from math import ceil
 
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, base_chain, chain, collapsed
+from smeg.host.own_pings import IDENTIFIER, SELF_TEST
 from smeg.model.host_setup.host_plan import Filter
-from smeg.model.own_pings import IDENTIFIER, SELF_TEST
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from smeg.replacing import replace
 from smeg.rules.access import Sources, Target

@@ -14,9 +14,9 @@ from collections.abc import Callable, Mapping
 from math import inf
 
 from smeg import messages as m
-from smeg.allowance import TokenBuckets
 from smeg.interface.interface import Interface
 from smeg.model.tunnels.interface import PeerStats, has_session
+from smeg.rate_limits import TokenBuckets
 
 HANDSHAKE_SECONDS = 3.0
 """For so long after the first packet of a handshake, WireGuard is polled often to see its end."""

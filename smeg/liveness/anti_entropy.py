@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Container
 
 from smeg import messages as m
-from smeg.allowance import TokenBuckets
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import Beat
@@ -19,6 +18,7 @@ from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.work_budget import Cost
 from smeg.model.timeouts import repair_delay
+from smeg.rate_limits import TokenBuckets
 
 EMPTY_ROOT = bytes(8)
 """The digest of an empty replica."""

@@ -31,7 +31,7 @@ from smeg.liveness.epochs import Epochs
 from smeg.liveness.failure_detector import FailureDetector
 from smeg.liveness.hiding import ASKED_MEMBERS, Hiding
 from smeg.liveness.isolation import SILENT_AFTER, Isolation
-from smeg.liveness.lateness import Lateness
+from smeg.liveness.lag import Lateness
 from smeg.liveness.leader import Leadership
 from smeg.liveness.local_health import LocalHealth
 from smeg.liveness.member_states import MemberStates

@@ -25,7 +25,7 @@ from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.host_probes import HostProbes
-from smeg.liveness.lateness import LATE, Lateness
+from smeg.liveness.lag import LATE, Lateness
 from smeg.liveness.member_states import MemberState, MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients

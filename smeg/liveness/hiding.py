@@ -15,7 +15,6 @@ import struct
 from collections.abc import Iterable, Mapping
 from random import Random
 
-from smeg.allowance import TokenBuckets
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES
@@ -25,6 +24,7 @@ from smeg.liveness.member_states import MemberStates
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import Refresh
 from smeg.model.membership.rings import NOBODY
+from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks, pack
 

@@ -12,10 +12,10 @@ from __future__ import annotations
 import struct
 from collections.abc import Iterable, Iterator
 
-from smeg.allowance import TokenBucket
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.model.membership.members import Ranks
+from smeg.rate_limits import TokenBucket
 from smeg.wire import PayloadKind, expect, pack
 
 SILENT_EPOCHS = 3

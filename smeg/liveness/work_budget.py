@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from enum import IntEnum
 
-from smeg.allowance import TokenBucket
-from smeg.liveness.lateness import Lateness
+from smeg.liveness.lag import Lateness
+from smeg.rate_limits import TokenBucket
 
 UNITS_A_SECOND = 4000.0
 BURST = 2000.0

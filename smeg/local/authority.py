@@ -12,7 +12,8 @@ from collections.abc import Callable, Collection
 from ipaddress import IPv4Network
 
 from smeg import messages as m
-from smeg.clock import check_clock
+from smeg.argument_limits import LIFETIME
+from smeg.clock_check import check_clock
 from smeg.commands.invitations import TOKEN_HOURS, Inviting
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.config.values import public_endpoint
@@ -37,7 +38,6 @@ from smeg.documents.signing import MAX_PREFIXES
 from smeg.documents.tokens import MAX_PLACES, MESH_NAME, Contact, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
-from smeg.limits import LIFETIME
 from smeg.model.addressing import ipv4
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from smeg.local.admin.confirming import Confirming
+from smeg.local.admin.dns_records import NameGiver
 from smeg.local.admin.evicting_devices import LastingDeviceEvictions
 from smeg.local.admin.forgetting import Returning
-from smeg.local.admin.giving_names import NameGiver
 from smeg.local.admin.granting import Granting
 from smeg.local.admin.history_lists import HistoryLists
 from smeg.local.admin.invitations import TokenExpiry

@@ -1,4 +1,4 @@
-"""Marks the function or the method that carries out a command in a mesh. `requests.py` calls it.
+"""Marks the function or the method that carries out a command in a mesh. `smeg/control_protocol.py` calls it.
 
 Both get the checked arguments, and return a `Change` with the answer, or raise `LocalError`.
 """

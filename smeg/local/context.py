@@ -52,7 +52,7 @@ class MeshContext:
         self.as_spare: tuple[StaticClient, ...] = ()
         """The devices of other peers for which this node is the spare. `devices/served_devices.py` sets it."""
         self.waiting_requests: deque[m.Request] = deque()
-        """The commands that wait for their turn (`requests.py`)."""
+        """The commands that wait for their turn (`smeg/control_protocol.py`)."""
 
     def is_change_on_its_way(self, now: float) -> bool:
         """Whether the directory is about to show a change of this node that commands have to see."""

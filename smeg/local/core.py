@@ -11,7 +11,7 @@ from math import inf
 from random import Random
 
 from smeg import messages as m
-from smeg.clock import plausible_time
+from smeg.clock_check import plausible_time
 from smeg.core import Message
 from smeg.documents.keys import Entropy, node_key
 from smeg.documents.records import RECORD_TERM_SECONDS, CertifiedNode

@@ -24,9 +24,9 @@ from smeg.documents.removes import AdminDocument
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, Tally, uses_by_invite
 from smeg.documents.tokens import Contact
 from smeg.membership.admins import is_founder
+from smeg.membership.former_members import FormerMembers
 from smeg.membership.presence import is_time_limited
 from smeg.membership.retired_tokens import RetiredTokens
-from smeg.model.former_members import FormerMembers
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.merged_state import Standing

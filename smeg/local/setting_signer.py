@@ -11,10 +11,10 @@ from collections.abc import Callable, Mapping
 from msgspec import Struct
 
 from smeg.documents.keys import node_key
-from smeg.documents.lineage import Lineage, Original
 from smeg.documents.remove_keys import lasting_key, setting_key
 from smeg.documents.signed_settings import PART, seal_setting
 from smeg.documents.token_facts import TokenFacts
+from smeg.documents.version_vectors import Lineage, Original
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
 from smeg.model.settings.merged_state import Standing

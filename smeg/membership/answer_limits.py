@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from smeg.allowance import TokenBucket, TokenBuckets
+from smeg.rate_limits import TokenBucket, TokenBuckets
 
 ANSWER_RATE = 64 * 1024.0
 """Bytes a second that one node may get in answer to its repairs, or to its introductions."""

@@ -11,7 +11,7 @@ from statistics import median_high, median_low
 
 from msgspec import Struct
 
-from smeg.clock import TOLERATED_SKEW, skew_text
+from smeg.clock_check import TOLERATED_SKEW, skew_text
 from smeg.documents.certificates import MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem, RemoteError

@@ -28,7 +28,6 @@ from functools import partial
 from random import Random
 
 from smeg import messages as m
-from smeg.allowance import TokenBuckets
 from smeg.commands.meshes import ACCEPT_LOSS
 from smeg.core import Message
 from smeg.documents.keys import NodeKey, Secret
@@ -58,6 +57,7 @@ from smeg.membership.recovery import Recovery
 from smeg.membership.repair_rounds import RepairRounds
 from smeg.membership.rumours import ClientRumours, Rumours, goes_to_peers
 from smeg.membership.upkeep import Upkeep
+from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule, Scheduled
 from smeg.wire import PayloadKind, expect, pack, unpack
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from math import inf
 
-from smeg.allowance import TokenBucket
 from smeg.membership.ledger_changes import LedgerChanges
+from smeg.rate_limits import TokenBucket
 from smeg.schedule import Schedule
 
 SINGLE_JOINS = 4.0

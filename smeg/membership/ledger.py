@@ -22,7 +22,6 @@ from typing import TypeVar
 from immutables import Map
 from msgspec import Struct, field
 
-from smeg.allowance import TokenBuckets
 from smeg.documents.admin_documents import is_valid_admin_change
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import (
@@ -47,6 +46,7 @@ from smeg.membership.repair import Repair
 from smeg.membership.replica import Outcome, Replica
 from smeg.membership.roster import Roster
 from smeg.problems.members import DOUBLE_COUNTER
+from smeg.rate_limits import TokenBuckets
 
 RECORDS_RATE = 2.0
 """Records a second that are accepted from one author. An honest author writes at most one."""

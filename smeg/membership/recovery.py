@@ -1,7 +1,7 @@
 """Notices that the database has lost documents, and decides when they are back.
 
-The manifest (`smeg/model/storage/manifest.py`) lists the documents of admins that restrict something. A loss is over when both
-of these hold, or when the user accepts it:
+The manifest (`smeg/model/storage/manifest.py`) lists the documents of admins that restrict something. A loss is over
+when both of these hold, or when the user accepts it:
 
 1. Every document of the manifest is present, or a later one under its key. This needs nobody's word, so it also holds
    against members that are out of date, or that have lost their databases and cannot say so, as releases 1 to 6.
@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from smeg import messages as m
-from smeg.clock import check_clock
+from smeg.clock_check import check_clock
 from smeg.commands.meshes import AcceptedLoss
 from smeg.core import Message
 from smeg.documents.keys import NodeKey

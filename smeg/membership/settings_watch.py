@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 
 from msgspec import Struct
 
-from smeg.clock import TOLERATED_SKEW
+from smeg.clock_check import TOLERATED_SKEW
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminDocument
 from smeg.membership.clocks import Clocks

@@ -32,9 +32,9 @@ from dns.rdtypes.IN.A import A
 from dns.rdtypes.IN.AAAA import AAAA
 from dns.rdtypes.IN.SRV import SRV
 
-from smeg.allowance import TokenBucket
 from smeg.names.zone import Data, LookupResult, ServiceLocation, Target, Texts, Zone
 from smeg.names.zone_meshes import Name
+from smeg.rate_limits import TokenBucket
 
 CONTACT: Name = ("nobody", "invalid")
 """The contact address of the zone, in its SOA record."""

@@ -5,7 +5,7 @@ Four kinds of labels lead to a member, in this order:
 - Its id. It follows from the node's key, so no other node can have it.
 - A name that an admin has given. If its target is no member, the label leads to no other member or static client.
 - Its alias. If several members claim an alias, it belongs to the one with the lowest key, dead or alive. So the death
-  of a member does not free its alias. `smeg/model/aliases.py` has the exception for ephemeral members.
+  of a member does not free its alias. `smeg/names/aliases.py` has the exception for ephemeral members.
 - Its name, which can be chosen freely. It leads to the live member that had it first, unless it is also an alias.
 
 A label leads to a static client only if it leads to no member.
@@ -24,9 +24,9 @@ from smeg.documents.profile import LABEL, Service
 from smeg.documents.records import Member
 from smeg.membership.device_names import DeviceIndex
 from smeg.membership.name_conflicts import name_keepers
-from smeg.model.aliases import alias_holder
 from smeg.model.membership.members import Members
 from smeg.model.settings.dns_records import GivenName, Machine
+from smeg.names.aliases import alias_holder
 
 MAX_MEMBERS = 16
 """Members in an answer, if several share a name. The members with the lowest keys are taken."""

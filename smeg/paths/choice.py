@@ -11,8 +11,8 @@
 | both ends have agreed on a direct path | `THROUGH_NAT` | an endpoint from the agreement |
 | otherwise | `PUBLISHED` | an endpoint from the member's record |
 
-`member_endpoints.py` says whose turn it is among several endpoints. `smeg/model/tunnels/path_state.py` has the state from which
-the rest follows: handshakes, probes and agreements change only that state.
+`member_endpoints.py` says whose turn it is among several endpoints. `smeg/model/tunnels/path_state.py` has the state
+from which the rest follows: handshakes, probes and agreements change only that state.
 
 WireGuard answers to where the last packet came from. So if it was observed at another endpoint than it was given, the
 observed endpoint decides the way.

@@ -19,9 +19,9 @@ from math import inf
 
 from msgspec import Struct
 
-from smeg.allowance import TokenBuckets
 from smeg.documents.endpoints import Endpoint
 from smeg.model.tunnels.interface import INITIATION_BYTES, SESSION_LIFETIME, PeerStats
+from smeg.rate_limits import TokenBuckets
 from smeg.relaying.local_addresses import ROUTED
 
 INITIATION, RESPONSE, COOKIE, DATA = (bytes((kind, 0, 0, 0)) for kind in (1, 2, 3, 4))

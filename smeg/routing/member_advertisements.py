@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterable, Mapping
 from ipaddress import IPv6Network
 from weakref import WeakValueDictionary
 
-from smeg.allowance import TokenBucket
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Grant
@@ -23,6 +22,7 @@ from smeg.errors import Problem, RemoteError
 from smeg.model.routes.advertised_routes import Advertisement, check_allowed, check_signed
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.routes import ROUTE_REFUSED
+from smeg.rate_limits import TokenBucket
 from smeg.routing.advertisement_labels import advertised_prefix, certificates, is_certificate, read_advertisement
 from smeg.routing.foreign_members import ForeignMembers
 

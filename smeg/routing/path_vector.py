@@ -2,8 +2,9 @@
 
 A bridge advertises into each mesh the prefixes of its other meshes, each with the meshes that the route crosses. A
 route that crosses one of this node's own meshes is a loop, and is ignored. The shortest route is used. Between equally
-short ones, `_split_load` chooses for each part of the prefix, by the costs of `smeg.model.routes.load_balancing`. But if several
-members have the prefix behind them, and no other node depends on the choice, all of these routes are returned.
+short ones, `_split_load` chooses for each part of the prefix, by the costs of `smeg.model.routes.load_balancing`. But
+if several members have the prefix behind them, and no other node depends on the choice, all of these routes are
+returned.
 
 Packets never loop, not even while a change spreads, as long as that takes less than `HOLD`. Each node
 has a *distance* to a prefix: the number of meshes that its route crosses. A node that sends to another node is always

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 
 from smeg.config.yaml_causes import BREAK
-from smeg.decoding import character_name
+from smeg.text_decoding import character_name
 
 NO_EXCEPTIONS = "rules have no exceptions: list only what is allowed"
 _SIGN_OF_NEGATION = r"^[!^~-]|[\s,;][!^~]"

@@ -1,4 +1,5 @@
-"""Finds the ids that belong to the names in new rules. `smeg/model/membership/name_resolution.py` says what a name means.
+"""Finds the ids that belong to the names in new rules. `smeg/model/membership/name_resolution.py` says what a name
+means.
 
 No member can make a file invalid by the names that it takes: a group goes before a member of the same name, and a name
 that has become ambiguous stays with the node for which the present rules were signed.

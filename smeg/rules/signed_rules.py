@@ -22,7 +22,6 @@ from smeg.config.yaml_causes import BREAK
 from smeg.dns_labels import label_or_text, readable
 from smeg.documents.signed_settings import LONGEST, Setting
 from smeg.errors import LocalError
-from smeg.foreign_json import parse_json
 from smeg.model.settings.rules_value import end_of_trial
 from smeg.public_addresses import has_public
 from smeg.replacing import replace
@@ -33,6 +32,7 @@ from smeg.rules.hints import misleading_characters
 from smeg.rules.name_lookup import MAX_GUESSES, NameLookup, Remarks
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.reading import MAX_TEXT, VERSION, Rules, read
+from smeg.untrusted_json import parse_json
 
 _MAX_UNPACKED_BYTES = 8 * MAX_TEXT
 _RESERVE = 256

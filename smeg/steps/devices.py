@@ -37,11 +37,11 @@ from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret,
 from smeg.domains import USUAL_ZONE, without_zone
 from smeg.errors import LocalError, SmegError
 from smeg.interface.wg_quick import DeviceFile, static_client
-from smeg.model.devices.file_names import SPARE_SUFFIX, file_name
 from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import device_key, proof
 from smeg.model.routes.load_balancing import part_of
 from smeg.steps.configuring import configured
+from smeg.steps.device_file_names import SPARE_SUFFIX, file_name
 from smeg.steps.device_plan import FilePlan, plan_files
 from smeg.steps.device_remarks import endpoint_warnings, notes, other_warnings
 

@@ -42,8 +42,8 @@ def _by_default_route(network: Network, routes: Collection[ListedRoute]) -> Iter
 
 
 def _same_network(network: Network, site: str, rows: Collection[ShareRow], is_elsewhere: bool) -> Iterator[Problem]:
-    """The plain addresses of an IPv4 network lead to the site whose name comes first (`smeg/model/routes/shares.py`). Members
-    at one site replace each other, and so do all that share an IPv6 network."""
+    """The plain addresses of an IPv4 network lead to the site whose name comes first (`smeg/model/routes/shares.py`).
+    Members at one site replace each other, and so do all that share an IPv6 network."""
     same = [row for row in rows if ip_network(row["network"]) == network]
     if not same:
         return

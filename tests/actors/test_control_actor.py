@@ -19,6 +19,7 @@ from actors.runtimes.virtual import VirtualRuntime
 from actors.runtimes.wiring import Directory
 from smeg import messages as m
 from smeg.config.configuration import defaults
+from smeg.control_protocol import Command, decode_reply, encode_request
 from smeg.core import Message
 from smeg.edges.system.sockets import discard_waiting
 from smeg.errors import Problem
@@ -27,7 +28,6 @@ from smeg.local.settings import Keys
 from smeg.model.membership.members import Members
 from smeg.paths.view import View
 from smeg.replacing import replace
-from smeg.requests import Command, decode_reply, encode_request
 from tests.helpers.builders import MadeMesh, NodeLedger
 
 HOME = MadeMesh("home")

@@ -5,8 +5,8 @@ import pytest
 from smeg.dns_labels import label
 from smeg.edges.device_host import search_domains
 from smeg.errors import LocalError
-from smeg.model.devices.file_names import SPARE_SUFFIX, file_name, is_accepted
 from smeg.model.devices.files import MAX_NETWORKS, FileOptions
+from smeg.steps.device_file_names import SPARE_SUFFIX, file_name, is_accepted
 from smeg.steps.device_plan import plan_files
 from smeg.steps.device_remarks import endpoint_warnings, notes, other_warnings
 

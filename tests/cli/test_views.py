@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from smeg.cli import members, meshes, routes, status
 from smeg.cli.tables import clean
-from smeg.decoding import without_shaping
+from smeg.text_decoding import without_shaping
 from tests.cli.commands import LONG, MADE, MEMBER, ROUTE, STATUS, WHY, on_terminal, process, run
 from tests.helpers.canned_daemon import CannedDaemon
 

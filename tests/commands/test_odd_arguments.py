@@ -13,8 +13,8 @@ import zmq
 
 from smeg.commands.catalogue import COMMANDS, find
 from smeg.commands.checking import fields_of
+from smeg.control_protocol import decode_reply
 from smeg.errors import Problem
-from smeg.requests import decode_reply
 from tests.commands.sample_requests import requests
 from tests.helpers.loopback import TRACEBACK, Daemon, daemon_factory, form_mesh
 from tests.helpers.nodes import GENEROUS, wait_for

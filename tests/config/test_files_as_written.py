@@ -6,8 +6,8 @@ from __future__ import annotations
 import pytest
 
 from smeg.config.configuration import parse
-from smeg.decoding import decode
 from smeg.errors import LocalError
+from smeg.text_decoding import decode
 
 NBSP, ZERO_WIDTH = "\u00a0", "\u200b"
 SAME = {

@@ -17,10 +17,10 @@ import orjson
 import pytest
 import zmq
 
+from smeg.control_protocol import MAX_REPLY, MAX_REQUEST, Command
 from smeg.edges.serving.control import ControlServer
 from smeg.edges.serving.control_client import MAX_PATH, call
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.requests import MAX_REPLY, MAX_REQUEST, Command
 from tests.edges.control_servers import LONG, daemon
 from tests.helpers.canned_daemon import canned_daemon
 

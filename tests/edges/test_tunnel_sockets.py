@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing
 
 import pytest
 
-from smeg.edges.gossip.datagrams import TunnelSockets
+from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
 from smeg.messages import TcpTunnels
 from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.relaying.table import DATA, INITIATION

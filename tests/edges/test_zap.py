@@ -13,12 +13,12 @@ import zmq
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.documents.keys import Secret, new_secret, x25519_public
 from smeg.edges.gossip import frames
 from smeg.edges.gossip.routers import ZAP_DOMAIN, Limits, make_server
 from smeg.edges.gossip.zap import VERSION, AccessPolicy, Decide, ZapHandler, ZapStatus, answer
 from smeg.errors import RemoteError
+from smeg.rate_limits import TokenBucket, TokenBuckets
 from tests.helpers.nodes import GENEROUS
 
 KEY = bytes(range(32))

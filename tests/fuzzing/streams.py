@@ -13,8 +13,8 @@ import dns.message
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.dns.dns_forwarder import DnsForwarder, is_refused, is_resolved
 from smeg.edges.gossip.beat_datagrams import MAX_ATTEMPTS, OFFER_MAX_WAIT, BeatDatagrams
-from smeg.edges.gossip.datagrams import TunnelSockets
 from smeg.edges.gossip.sealed_beats import KEY, NUMBER, seal
+from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
 from smeg.edges.serving.dns_server import MAX_QUERY_BYTES, DnsServer
 from smeg.errors import RemoteError
 from smeg.liveness.beat import Beat

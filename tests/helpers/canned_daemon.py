@@ -8,9 +8,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from smeg.control_protocol import Command
 from smeg.edges.serving.control import ControlServer
 from smeg.errors import Problem
-from smeg.requests import Command
 
 Answer = Mapping[str, Any] | Problem | None
 """With None, the request gets no answer."""

@@ -22,6 +22,7 @@ from smeg import messages as m
 from smeg.answers.metrics.families import Process
 from smeg.answers.queries import QUERIES, Query
 from smeg.commands.checking import checked
+from smeg.control_protocol import encode_reply
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import seal_annex
@@ -33,7 +34,7 @@ from smeg.documents.signing import parse
 from smeg.errors import LocalError
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.local.admin import renewing
-from smeg.model import restored
+from smeg.local.own import restore_annex
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices import details as device_details
 from smeg.model.devices import evictions as device_evictions
@@ -46,7 +47,6 @@ from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, 
 from smeg.model.settings import enforced_rules
 from smeg.names.zone import Zone
 from smeg.replacing import replace
-from smeg.requests import encode_reply
 from smeg.routing import advertisement_labels
 from smeg.wire import PayloadKind, pack
 from tests.helpers.builders import secret
@@ -182,7 +182,7 @@ class MeshWithLiar(World):
             ipv4.LABEL: ipv4.body(7),
             key_rotation.LABEL: key_rotation.KeyRequest(x25519_public(new_key), proof, 51820, 60).body(),
             renewing.LABEL: pack(PayloadKind.DOCUMENTS, [self._admin.raw]),
-            restored.LABEL: restored.body(WALL_START),
+            restore_annex.LABEL: restore_annex.body(WALL_START),
             seniority.LABEL: seniority.body({seniority.number_claim(7): 60}),
             shares.LABEL: shares.body([share]),
             withheld_offers.LABEL: withheld_offers.body({IPv6Network("2001:db8::/48"): "it has no route"}),

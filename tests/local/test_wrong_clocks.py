@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from smeg.clock import how_to_set, skew_text
+from smeg.clock_check import how_to_set, skew_text
 from smeg.errors import LocalError
 from tests.local.worlds import DAY, UntracedWorld, codes, started_world
 

@@ -10,13 +10,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.allowance import TokenBuckets
 from smeg.documents.annexes import MAX_AHEAD, Annex, seal_annex
 from smeg.documents.records import OwnRecord, Record
 from smeg.documents.signing import Document, read
 from smeg.membership import replica as replica_module
 from smeg.membership.ledger import ANNEX_BYTES_RATE, ANNEXES_BURST
 from smeg.membership.replica import Outcome, Replica
+from smeg.rate_limits import TokenBuckets
 from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
 from tests.membership.replicas import Statement, contents, fill, merged, replica_of
 

@@ -8,9 +8,9 @@ from ipaddress import IPv4Address, IPv4Network
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.lineage import Lineage
 from smeg.documents.records import OwnRecord
 from smeg.documents.signed_settings import seal_setting
+from smeg.documents.version_vectors import Lineage
 from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.membership.members import Members
 from smeg.model.routes import shares

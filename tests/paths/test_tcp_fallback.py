@@ -13,7 +13,7 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.edges.gossip.datagrams import SERVED_FOR
+from smeg.edges.gossip.wireguard_over_tcp import SERVED_FOR
 from smeg.interface.handshakes import HIGHER_KEY_WAIT
 from smeg.model.tunnels.interface import PeerStats, Quality
 from smeg.model.tunnels.path_state import LOCALHOST, Agreement

@@ -21,10 +21,10 @@ from scenarios.searching import soaking
 from smeg.answers.metrics.families import FAMILIES
 from smeg.api.app import make_app
 from smeg.api.daemon import Daemon
+from smeg.compat.import_hook import PRESENT_NAMES
 from smeg.config.configuration import defaults, parse
 from smeg.config.keys import KEYS
 from smeg.config.variables import with_variables
-from smeg.moved import PRESENT_NAMES
 from tests.released.describing import commands, modules, of_token, plain
 from tests.released.kept import RELEASES, each, newest_first, since
 

@@ -8,6 +8,7 @@ from operator import or_
 
 from smeg.answers.access.connection_check import Question, hosts_called
 from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.versions import is_before
 from smeg.answers.shared.wording import naming_admins
 from smeg.commands.rules import Allowed, CheckedRules, EnforcingMember, LostRules, RulesInForce, RulesMistake
 from smeg.documents.addresses import node_id
@@ -17,7 +18,6 @@ from smeg.gossip_versions import Since
 from smeg.membership.admins import is_founder
 from smeg.model.settings.enforced_rules import read_body
 from smeg.model.settings.merged_state import Rival
-from smeg.model.versions import is_before
 from smeg.rules.access import Access, indexes
 from smeg.rules.based_on import objection_to_base
 from smeg.rules.differences import differences

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 
 from smeg.answers.doctor.findings import DaemonFacts, Facts, Finding, State
 from smeg.answers.doctor.port_check import check_ports, own_ports
-from smeg.clock import NTP_ADVICE
+from smeg.clock_check import NTP_ADVICE
 from smeg.config.configuration import Config
 from smeg.config.keys import MAX_MTU, MIN_MTU
 from smeg.errors import Problem

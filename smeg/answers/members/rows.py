@@ -12,6 +12,7 @@ from smeg.answers.paths.path_reports import PathReport
 from smeg.answers.routes.exits import offers_exit
 from smeg.answers.routes.shares import ipv6_shares
 from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.versions import version_of
 from smeg.commands.members import DeviceRow, MemberRow, MemberState, Offers, OtherAddresses, Presence, Traffic
 from smeg.commands.meshes import MeshRow
 from smeg.commands.node import OwnOffer
@@ -31,7 +32,6 @@ from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.settings.tags import tags_of_device
 from smeg.model.tunnels.interface import PeerStats
-from smeg.model.versions import version_of
 
 _PRESENCE: Mapping[MemberState, Presence] = {"alive": "online", "daemon-down": "online", "pruned": "offline"}
 

@@ -25,8 +25,8 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, Member, Route
 from smeg.errors import LocalError, Problem
 from smeg.membership.admins import is_founder
+from smeg.membership.former_members import FormerMembers
 from smeg.membership.name_conflicts import name_keepers
-from smeg.model.former_members import FormerMembers
 from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import (
     Named,

@@ -8,8 +8,9 @@ from smeg import __version__
 from smeg.answers.paths.path_reports import PathReport
 from smeg.answers.paths.silent_tunnels import best_diagnosed, is_confirmed, is_silent_by_gossip, with_finding
 from smeg.answers.shared.mesh_view import MeshView
+from smeg.answers.shared.versions import is_older
 from smeg.answers.shared.wording import first_few, with_and
-from smeg.clock import utc_time
+from smeg.clock_check import utc_time
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.membership.name_conflicts import name_keepers
@@ -18,7 +19,6 @@ from smeg.messages.paths import NoKeyReason
 from smeg.model.membership.members import keeps_the_past
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import RoutePolicy
-from smeg.model.versions import is_older
 from smeg.paths.choice import Reason
 from smeg.problems.daemon import OVERLOADED
 from smeg.problems.exits import EXIT_IPV6_ONLY, EXIT_PAUSED

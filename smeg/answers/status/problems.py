@@ -16,8 +16,8 @@ from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.wording import first_few
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.model.aliases import alias_holder, may_share_alias
 from smeg.model.routes.route_policy import RoutePolicy
+from smeg.names.aliases import alias_holder, may_share_alias
 from smeg.problems.names import ALIAS_SHARED, ALIAS_TAKEN, NAME_TAKEN
 from smeg.problems.tunnels import UNREACHABLE
 

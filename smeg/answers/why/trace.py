@@ -1,7 +1,8 @@
 """The answer of `why`: each step of a packet from this node to a destination, with the reason for it.
 
-Within a mesh, the steps follow the path to a member (`smeg/answers/paths/path_reports.py`). Beyond it they follow a route
-(`smeg/answers/routes/route_reports.py`). This is the plan, which `smeg/edges/host_setup/trace_check.py` compares with the kernel's answer.
+Within a mesh, the steps follow the path to a member (`smeg/answers/paths/path_reports.py`). Beyond it they follow a
+route (`smeg/answers/routes/route_reports.py`). This is the plan, which `smeg/edges/host_setup/trace_check.py` compares
+with the kernel's answer.
 """
 
 from __future__ import annotations

@@ -10,10 +10,10 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from smeg.decoding import decode
 from smeg.domains import outside_domain
 from smeg.edges.disk.keyfiles import write_file
 from smeg.errors import LocalError
+from smeg.text_decoding import decode
 
 FILE = "accepted-names"
 _HEAD = "# Written by `smeg-cli name accept`: a domain, and the id of the mesh that may give names in it.\n"

@@ -8,9 +8,9 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from smeg.decoding import decode
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, sync_folder, system_calls
 from smeg.errors import LocalError
+from smeg.text_decoding import decode
 
 MAX_FILE_BYTES = 128 * 1024
 """A token may be in UTF-16, and have other text around it."""

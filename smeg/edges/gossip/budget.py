@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from smeg.allowance import TokenBuckets
 from smeg.edges.gossip.routers import Limits
 from smeg.messages import Channel
+from smeg.rate_limits import TokenBuckets
 
 _TUNNEL = Channel.TUNNEL.value
 

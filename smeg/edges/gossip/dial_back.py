@@ -23,7 +23,7 @@ from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.edges.underlay.pings import Echo
 from smeg.errors import RemoteError
-from smeg.model.own_pings import ROUTINE_TEST
+from smeg.host.own_pings import ROUTINE_TEST
 from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
 from smeg.replacing import replace
 from smeg.schedule import Schedule

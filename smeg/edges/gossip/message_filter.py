@@ -10,13 +10,13 @@ from collections.abc import Container
 
 import zmq
 
-from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.documents.keys import KEY_BYTES
 from smeg.edges.gossip.budget import Budget
 from smeg.edges.gossip.frames import FROM_STRANGER, FROM_UNKNOWN_SERVER, HELLO, HELLO_ANSWER
 from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.zap import AccessPolicy
 from smeg.errors import RemoteError
+from smeg.rate_limits import TokenBucket, TokenBuckets
 
 _OWN_ID_BYTES = 5
 

@@ -20,7 +20,6 @@ from math import inf
 import zmq
 from msgspec import Struct
 
-from smeg.allowance import TokenBucket
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.descriptors import round_trip, silence
@@ -50,6 +49,7 @@ from smeg.edges.gossip.socket_poller import SocketPoller
 from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
+from smeg.rate_limits import TokenBucket
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

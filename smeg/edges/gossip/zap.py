@@ -15,10 +15,10 @@ from enum import Enum
 
 import zmq
 
-from smeg.allowance import TokenBucket
 from smeg.documents.keys import KEY_BYTES
 from smeg.edges.gossip.routers import RouterInbox
 from smeg.edges.gossip.socket_poller import SocketPoller
+from smeg.rate_limits import TokenBucket
 
 ENDPOINT = "inproc://zeromq.zap.01"
 VERSION = b"1.0"

@@ -21,11 +21,11 @@ from xml.etree import ElementTree
 
 from msgspec import Struct
 
-from smeg.decoding import short_line
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.routers.router import Opened, OwnPort, own_address
 from smeg.edges.routers.router_http import ConnectionWithDeadline, seconds_until
 from smeg.errors import RemoteError
+from smeg.text_decoding import short_line
 
 MAX_PORTS_TRIED = 16
 """The most external ports that are tried one after another. Other hosts behind the router may use the first ones."""

@@ -33,10 +33,10 @@ from smeg.edges.routers.port_mapping import PortMappings
 from smeg.edges.serving.callers import is_in_group
 from smeg.edges.serving.code_offering import local_address
 from smeg.errors import LocalError, RemoteError
-from smeg.foreign_json import parse_json
 from smeg.local.codes.code_exchange import OPENING_BYTES, PROOF_BYTES, Inviter, read_opening
 from smeg.local.codes.short_codes import ActiveCodes
 from smeg.schedule import Schedule
+from smeg.untrusted_json import parse_json
 
 LENGTH = struct.Struct(">H")
 """The length before the encrypted token."""

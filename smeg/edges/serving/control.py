@@ -21,6 +21,13 @@ from typing import Any
 import zmq
 
 from smeg.commands.catalogue import VIEWING
+from smeg.compat.keywords import with_former_keyword
+from smeg.control_protocol import (
+    MAX_REQUEST,
+    Command,
+    decode_request,
+    encode_reply,
+)
 from smeg.edges.serving.callers import caller_of_message
 from smeg.edges.serving.control_client import call as call
 from smeg.edges.serving.control_client import socket_address
@@ -29,13 +36,6 @@ from smeg.edges.serving.control_group import (
     VIEWERS,
 )
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.former_keywords import with_former_keyword
-from smeg.requests import (
-    MAX_REQUEST,
-    Command,
-    decode_request,
-    encode_reply,
-)
 
 _LINGER = 250
 """Milliseconds that `close` may wait until answers have been delivered."""

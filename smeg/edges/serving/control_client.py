@@ -14,16 +14,16 @@ from typing import Any, cast
 import zmq
 
 from smeg.commands.declaration import Call, R
-from smeg.edges.serving.control_group import SOCKET_MODE
-from smeg.edges.system.down_marker import SOCKET, down_error, is_down
-from smeg.errors import LocalError, Problem
-from smeg.folders import control_socket, default_folders
-from smeg.requests import (
+from smeg.control_protocol import (
     MAX_REPLY,
     Command,
     decode_reply,
     encode_request,
 )
+from smeg.default_paths import control_socket, default_folders
+from smeg.edges.serving.control_group import SOCKET_MODE
+from smeg.edges.system.down_marker import SOCKET, down_error, is_down
+from smeg.errors import LocalError, Problem
 
 MAX_PATH = zmq.IPC_PATH_MAX_LEN
 """In bytes. A longer path does not fit into a socket address."""

@@ -11,13 +11,13 @@ from msgspec import Struct
 
 from smeg.config.configuration import Config, defaults, parse
 from smeg.config.variables import with_variables
-from smeg.decoding import decode
+from smeg.default_paths import config_files
 from smeg.edges.system import daemon_user, root_helper
 from smeg.edges.system.hook_run import check_trusted
 from smeg.edges.system.root_requests import ReadConfiguration
 from smeg.errors import LocalError
-from smeg.folders import config_files
 from smeg.replacing import replace
+from smeg.text_decoding import decode
 
 
 class ConfigText(Struct, frozen=True):

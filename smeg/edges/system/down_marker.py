@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from smeg.default_paths import config_files, control_socket, default_folders
 from smeg.errors import LocalError
-from smeg.folders import config_files, control_socket, default_folders
 
 CONFIG_FILES = config_files(True, {})
 SOCKET = control_socket(default_folders(True, {})[1])

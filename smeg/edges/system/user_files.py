@@ -8,8 +8,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from smeg.decoding import decode
 from smeg.errors import LocalError
+from smeg.text_decoding import decode
 
 PRIVATE = 0o600
 PUBLIC = 0o644

@@ -16,7 +16,7 @@ from contextlib import suppress
 from ipaddress import IPv6Address
 
 from smeg.edges.system.sockets import accept_only_icmp6_type, is_readable
-from smeg.model.own_pings import IDENTIFIER, SELF_TEST
+from smeg.host.own_pings import IDENTIFIER, SELF_TEST
 
 _REQUEST = 128
 _REPLY = 129

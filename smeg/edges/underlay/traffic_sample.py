@@ -16,7 +16,7 @@ from smeg.edges.system.sockets import (
     RETURN_LENGTH,
     attach_filter,
 )
-from smeg.model.own_pings import IDENTIFIER, ROUTINE_TEST
+from smeg.host.own_pings import IDENTIFIER, ROUTINE_TEST
 
 _HEADER = 40
 """Bytes of an IPv6 header. The source address is at offset 8, the destination address at 24."""

@@ -20,7 +20,7 @@ from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.underlay.addresses import source_address
 from smeg.edges.wireguard import relay_rules
-from smeg.edges.wireguard.joined_packets import joins_packets, wireguard_wants_joined
+from smeg.edges.wireguard.gro import joins_packets, wireguard_wants_joined
 from smeg.edges.wireguard.relay_rules import NOTHING, Contents, Route
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem

@@ -5,7 +5,7 @@ these to a chain, which changes addresses and ports, and sends the packet straig
 connection tracking and other packet filters of this host never see it.
 
 Many packets may arrive as one, of which the rules see only the first. If the sender has made that batch, all of it is
-for one receiver. But a network device may join any packets of one sender (`joined_packets.py`): all of one size, and
+for one receiver. But a network device may join any packets of one sender (`gro.py`): all of one size, and
 perhaps a smaller one at the end. From such a device the kernel therefore takes only
 
 - packets that are too short to hold two with data, such as the acknowledgements of TCP;

@@ -9,6 +9,7 @@ from __future__ import annotations
 from binascii import a2b_base64
 from math import inf
 
+from smeg.argument_limits import LIFETIME
 from smeg.commands.admins import (
     ADMIN_ADD,
     ADMIN_LIST,
@@ -33,7 +34,6 @@ from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
 from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange
 from smeg.errors import LocalError
-from smeg.limits import LIFETIME
 from smeg.local.admin.still_valid import MAX_STILL_VALID, documents_in_use
 from smeg.local.authority import Authority
 from smeg.local.carrying_out import carries_out

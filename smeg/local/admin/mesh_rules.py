@@ -13,7 +13,7 @@ from smeg.commands.rules import RULES_APPLY, RULES_CONFIRM, RULES_REMOVE, RULES_
 from smeg.commands.values import InMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
-from smeg.documents.lineage import Original
+from smeg.documents.version_vectors import Original
 from smeg.errors import LocalError
 from smeg.local.admin.setting_conflicts import signers
 from smeg.local.carrying_out import method_carries_out

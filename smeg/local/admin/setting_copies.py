@@ -12,7 +12,7 @@ from functools import partial
 
 from smeg.core import Message
 from smeg.documents.certificates import AdminCertificate
-from smeg.documents.lineage import ChangeId
+from smeg.documents.version_vectors import ChangeId
 from smeg.errors import Problem
 from smeg.local.admin.setting_conflicts import conflicts, mesh_and_signers
 from smeg.local.context import Behaviour, MeshContext

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 
 from smeg import messages as m
-from smeg.allowance import TokenBuckets
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
@@ -21,6 +20,7 @@ from smeg.model.devices import sightings as device_sightings
 from smeg.model.devices.sightings import MAX_TURN, NOT_SEEN, Sighting, sighting
 from smeg.model.devices.static_clients import MAX_STATIC, StaticClient, holder
 from smeg.problems.members import DEVICE_CONTESTED, TOO_MANY_STATIC
+from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule
 
 GONE_AFTER_SECONDS = 600

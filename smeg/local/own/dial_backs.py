@@ -21,7 +21,6 @@ from enum import Enum
 from ipaddress import ip_address
 
 from smeg import messages as m
-from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.commands.meshes import PortTest, PortTests
 from smeg.core import Message
 from smeg.documents.endpoints import is_private
@@ -31,6 +30,7 @@ from smeg.gossip_versions import Since
 from smeg.local.own.discovery import seen_address
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.round_trip import RoundTrip
+from smeg.rate_limits import TokenBucket, TokenBuckets
 from smeg.wire import PayloadKind, expect, pack, unpack
 
 NUMBER_BYTES = 8

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from smeg import messages as m
-from smeg.clock import utc_time
+from smeg.clock_check import utc_time
 from smeg.core import Message
 from smeg.documents.presence_reports import DAY
 from smeg.errors import LocalError, Problem

@@ -11,8 +11,8 @@ decides:
 | otherwise | client | its endpoints, for later tests, and the failed protocols |
 
 `publishing` takes the new record to all members. They accept the role in it, with one exception
-(`smeg/model/membership/members.py`): while the mesh has no other peer, or has a node of release 1, a client counts as a peer if
-its certificate allows that.
+(`smeg/model/membership/members.py`): while the mesh has no other peer, or has a node of release 1, a client counts as a
+peer if its certificate allows that.
 """
 
 from __future__ import annotations

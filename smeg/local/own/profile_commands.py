@@ -32,8 +32,8 @@ from smeg.errors import LocalError, Problem, set_by_key
 from smeg.local.carrying_out import method_carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
-from smeg.model.aliases import may_share_alias
 from smeg.model.membership.record_settings import MeshSettings
+from smeg.names.aliases import may_share_alias
 from smeg.notation import single_spaced
 from smeg.problems.names import RECORD_FULL
 from smeg.replacing import replace

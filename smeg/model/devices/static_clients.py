@@ -22,7 +22,7 @@ import msgspec
 import orjson
 from msgspec import Struct
 
-from smeg.clock import check_clock
+from smeg.clock_check import check_clock
 from smeg.dns_labels import LABEL_RULE, did_you_mean, readable
 from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.annex_readers import reads_json

@@ -9,12 +9,12 @@ from __future__ import annotations
 import orjson
 from msgspec import Struct
 
+from smeg.argument_limits import MAX_OVERLAP
 from smeg.documents.annex_readers import reads_json
 from smeg.documents.certificates import FormerKey
 from smeg.documents.exchange_proofs import PROOF_BYTES, proves_keys
 from smeg.documents.keys import KEY_BYTES, Secret, base64, from_base64, x25519_public
 from smeg.documents.records import CertifiedNode
-from smeg.limits import MAX_OVERLAP
 
 LABEL = "new-key"
 """The label of the annex."""

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
 from smeg.commands.shares import NewShare
+from smeg.compat.keywords import with_former_keyword
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
-from smeg.former_keywords import with_former_keyword
 from smeg.model.addressing.ipv4 import read_plain
 from smeg.model.routes.shares import MAX_SHARES, Share, check, read_shares
 from smeg.replacing import replace

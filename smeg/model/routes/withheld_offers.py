@@ -15,7 +15,6 @@ from itertools import islice
 import orjson
 from msgspec import Struct
 
-from smeg.decoding import short_line
 from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
@@ -23,6 +22,7 @@ from smeg.model.addressing import ipv4
 from smeg.model.membership.annex_table import labelled
 from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import may_advertise
+from smeg.text_decoding import short_line
 
 LABEL = "withheld"
 """The label of the annex."""

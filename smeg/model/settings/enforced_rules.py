@@ -8,7 +8,6 @@ from enum import Enum, auto
 import orjson
 from msgspec import Struct
 
-from smeg.decoding import short_line
 from smeg.documents.annex_readers import reads_json
 from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
@@ -16,6 +15,7 @@ from smeg.errors import Problem
 from smeg.model.tracked_map import changed_keys
 from smeg.problems.host import RULES_CLOSED, RULES_OPEN, RULES_OUTDATED
 from smeg.problems.nftables import nft_remedy
+from smeg.text_decoding import short_line
 
 SETTING = "rules"
 """The name of the setting with the rules that admins have signed: see `smeg.documents.signed_settings`."""

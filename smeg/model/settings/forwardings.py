@@ -19,14 +19,14 @@ import msgspec
 from msgspec import Meta, Struct
 
 from smeg.dns_labels import label
-from smeg.documents.lineage import has_seen
-from smeg.foreign_json import parse_json
+from smeg.documents.version_vectors import has_seen
 from smeg.model.settings import name_merging
 from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsServer, Forwarding, checked_key
 from smeg.model.settings.merged_state import Rival, Standing
 from smeg.model.settings.name_merging import Forwardings, MergedNames, PackedTarget, packed_target, read_target
 from smeg.model.settings.setting_versions import seen_in
 from smeg.replacing import replace
+from smeg.untrusted_json import parse_json
 
 SETTING = "forwardings"
 _Port = Annotated[int, Meta(ge=1, le=MAX_PORT)]

@@ -16,9 +16,9 @@ from functools import cached_property
 
 from msgspec import Struct
 
-from smeg.documents.lineage import ChangeId, Original, has_seen
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.documents.signed_settings import Setting, versions
+from smeg.documents.version_vectors import ChangeId, Original, has_seen
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_versions import Version, highest, read_versions
 from smeg.replacing import replace

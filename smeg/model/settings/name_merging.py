@@ -21,11 +21,11 @@ from msgspec import Meta, Struct
 from smeg.dns_labels import label
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey
-from smeg.documents.lineage import ChangeId, has_seen
-from smeg.foreign_json import parse_json
+from smeg.documents.version_vectors import ChangeId, has_seen
 from smeg.model.settings.dns_records import Forwarding, GivenName, GivenNames, Machine, checked_key
 from smeg.model.settings.merged_state import Rival
 from smeg.replacing import replace
+from smeg.untrusted_json import parse_json
 
 SETTING = "names"
 MAX_REMOVED = 256

@@ -12,8 +12,8 @@ import orjson
 from msgspec import Struct
 
 from smeg.documents.signed_settings import Setting
-from smeg.foreign_json import parse_json
 from smeg.model.settings.enforced_rules import SETTING
+from smeg.untrusted_json import parse_json
 
 MAX_UNPACKED = 2 * 1024 * 1024
 """In bytes: eight times the longest text."""

@@ -1,6 +1,7 @@
 """The kinds of settings that admins sign for a whole mesh. Each kind is declared here, and nowhere else is a list.
 
-A new kind takes three things. `smeg/model/addressing/ipv4.py` and `smeg/local/admin/ipv4_setting.py` are the smallest example.
+A new kind takes three things. `smeg/model/addressing/ipv4.py` and `smeg/local/admin/ipv4_setting.py` are the smallest
+example.
 
 1. A module with the name of the setting, and a function that reads its value. Each actor that gets `FactsChanged` finds
    the version that counts in `facts.settings.standing(NAME).setting`.

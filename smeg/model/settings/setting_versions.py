@@ -47,11 +47,11 @@ from functools import lru_cache
 
 from msgspec import Struct
 
-from smeg.documents.lineage import ChangeId, Original, Seen
 from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.removes import AdminChange
 from smeg.documents.signed_settings import Setting
 from smeg.documents.signing import parse
+from smeg.documents.version_vectors import ChangeId, Original, Seen
 from smeg.model.settings.rules_value import summary
 from smeg.replacing import replace
 

@@ -14,9 +14,9 @@ import orjson
 from msgspec import Struct
 
 from smeg.documents.keys import base32
-from smeg.documents.lineage import ChangeId, Original, has_seen
-from smeg.foreign_json import parse_json
+from smeg.documents.version_vectors import ChangeId, Original, has_seen
 from smeg.model.settings.merged_state import Rival
+from smeg.untrusted_json import parse_json
 
 MAX_TAKEN = 64
 """Tags that a version remembers as taken away."""

@@ -18,7 +18,6 @@ from collections.abc import Callable
 from random import Random
 
 from smeg import messages as m
-from smeg.allowance import TokenBuckets
 from smeg.core import Message
 from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.errors import LocalError, RemoteError
@@ -34,6 +33,7 @@ from smeg.paths.agreements.preshared_keys import KeyNegotiator
 from smeg.paths.agreements.silent_clients import SilentClients
 from smeg.paths.agreements.tcp_fallback import TcpFallback
 from smeg.paths.evidence.outdated import OutdatedEvidence
+from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule, Scheduled
 
 MESSAGE_RATE = 50.0

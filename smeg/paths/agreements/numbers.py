@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container
 
-from smeg.allowance import TokenBuckets
 from smeg.documents.keys import NodeKey
+from smeg.rate_limits import TokenBuckets
 
 PER_SECOND = 1000
 OVERTAKEN_BY = 2 * PER_SECOND

@@ -21,7 +21,6 @@ from collections.abc import Collection, Mapping
 from itertools import islice
 
 from smeg import messages as m
-from smeg.allowance import TokenBucket
 from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.keys import Entropy, NodeKey, Secret
@@ -33,6 +32,7 @@ from smeg.paths.agreements.ml_kem import MlKem
 from smeg.paths.agreements.path_messages import Kind, PathMessage
 from smeg.paths.agreements.preshared_pairs import KeyRequest, Pair
 from smeg.paths.agreements.tunnels_in_use import TunnelsInUse
+from smeg.rate_limits import TokenBucket
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

@@ -5,8 +5,9 @@ found for a long time, or only small packets get through to it.
 
 1. The WireGuard device actor reports that (`smeg/paths/evidence/udp_tests.py`, `smeg/interface/meter.py`), and this
    node sends `TCP` to some peers. The first one that agrees gets the tunnel, and relays to the others.
-2. `PathsChanged.by_tcp` makes the Gossip actor open a local port for that peer (`smeg/edges/gossip/datagrams.py`),
-   which becomes the peer's endpoint. The peer only has to agree, because WireGuard answers where packets come from.
+2. `PathsChanged.by_tcp` makes the Gossip actor open a local port for that peer
+   (`smeg/edges/gossip/wireguard_over_tcp.py`), which becomes the peer's endpoint. The peer only has to agree, because
+   WireGuard answers where packets come from.
 3. The WireGuard device actor goes on testing UDP. When it reports `udp_restored`, the tunnel by TCP ends.
 
 `negotiation.py` has the states of both ends. Only the end that has asked tests UDP, so a tunnel must not stay on TCP

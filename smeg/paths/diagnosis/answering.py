@@ -10,11 +10,11 @@ from collections.abc import Callable, Container, Mapping
 
 from msgspec import Struct
 
-from smeg.allowance import TokenBucket, TokenBuckets
 from smeg.documents.keys import Entropy
 from smeg.documents.records import Member
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.diagnosis.steps import CHALLENGE_BYTES, Announcement, Question, Report, Watching
+from smeg.rate_limits import TokenBucket, TokenBuckets
 
 WATCH_FOR = 30.0
 """Seconds from an announcement until its question has to be there."""

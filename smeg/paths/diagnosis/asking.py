@@ -11,11 +11,11 @@ from math import inf
 
 from msgspec import Struct
 
-from smeg.allowance import TokenBucket
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.model.tunnels.path_state import Diagnosis
 from smeg.paths.diagnosis.steps import INDEX_BYTES, Announcement, Question, Report, Step, Watching
 from smeg.paths.evidence.initiation import ENTROPY, answered
+from smeg.rate_limits import TokenBucket
 
 FIRST_TEST_AFTER = 3.0
 """Seconds of trouble before the first test. By then a dead member is known to be dead, and a detour is agreed on."""

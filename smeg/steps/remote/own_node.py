@@ -18,10 +18,10 @@ from threading import Lock
 from typing import Any, cast
 
 from smeg.commands.declaration import Call, R
+from smeg.control_protocol import Command, decode_reply, decode_request, encode_reply, encode_request
 from smeg.edges.serving import control_client
 from smeg.edges.underlay.pings import Echo, echoes
 from smeg.errors import LocalError, Problem, SmegError
-from smeg.requests import Command, decode_reply, decode_request, encode_reply, encode_request
 
 _ECHO = "echo"
 """The one request that is not for the daemon."""

@@ -11,7 +11,7 @@ from random import Random
 
 import pytest
 
-from smeg.documents.lineage import ChangeId
+from smeg.documents.version_vectors import ChangeId
 from smeg.errors import LocalError
 from smeg.model.settings import tags
 from tests.helpers.variations import long_cases

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.documents.lineage import Lineage, Original, lineage_as_json, read_lineage
 from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import newest, seal_setting
+from smeg.documents.version_vectors import Lineage, Original, lineage_as_json, read_lineage
 from smeg.model.settings.merged_state import Standing, standing_of
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh

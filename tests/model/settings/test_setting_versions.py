@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from smeg.documents.lineage import Lineage
 from smeg.documents.signed_settings import Setting
+from smeg.documents.version_vectors import Lineage
 from smeg.model.settings.merged_state import NO_CLOCK, Standing
 from smeg.model.settings.setting_versions import seen_in
 

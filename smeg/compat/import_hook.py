@@ -1,4 +1,4 @@
-"""Lets programs import modules and names from where they were in a release. `moved.txt` lists them.
+"""Lets programs import modules and names from where they were in a release. `smeg/moved.txt` lists them.
 
 An import hook does three things. A module that has moved is found by its old name. A module from which names have moved
 gets a `__getattr__` that fetches them. And a class gets the attributes that it had in a release.
@@ -18,11 +18,11 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-_LINES = Path(__file__).with_suffix(".txt").read_text().splitlines()
+_LINES = Path(__file__).parents[1].joinpath("moved.txt").read_text().splitlines()
 PRESENT_NAMES = dict(line.split() for line in _LINES if line and not line.startswith("#"))
 """The present name of each `module`, `module:name` and `module:Class.attribute`, by its old one."""
 _MODULES_WITH_OLD_NAMES = {old.partition(":")[0] for old in PRESENT_NAMES if ":" in old}
-_REMOVED_PACKAGES = ("actors.node_parts", "actors.parts")
+_REMOVED_PACKAGES = ("actors.node_parts", "actors.parts", "smeg.former")
 """Packages whose modules have all moved. They are imported as empty packages."""
 _OLD_ATTRIBUTES = [old for old in PRESENT_NAMES if "." in old.partition(":")[2]]
 

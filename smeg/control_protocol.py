@@ -15,7 +15,7 @@ from typing import Any
 import orjson
 
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.foreign_json import parse_json
+from smeg.untrusted_json import parse_json
 
 VERSION = 1
 MAX_REQUEST = 1024 * 1024

@@ -20,14 +20,14 @@ from random import Random
 from msgspec import Struct
 
 from smeg import messages as m
-from smeg.allowance import TokenBuckets
 from smeg.core import Message
 from smeg.documents.keys import x25519_public
 from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
-from smeg.local.own.twin_greetings import GREETING_BYTES, RANDOM_BYTES, Greeting, GreetingPurpose, seal, unseal
+from smeg.local.own.identity_challenges import GREETING_BYTES, RANDOM_BYTES, Greeting, GreetingPurpose, seal, unseal
 from smeg.local.settings import Keys
 from smeg.membership.double_counters import TWIN_MARGIN
+from smeg.rate_limits import TokenBuckets
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, expect, pack, unpack

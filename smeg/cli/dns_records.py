@@ -29,12 +29,12 @@ from smeg.commands.names import (
     NameRow,
 )
 from smeg.config.accepting import with_domain
+from smeg.default_paths import default_config_file
 from smeg.domains import is_within, outside_domain
 from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
 from smeg.edges.disk.keyfiles import system_calls
 from smeg.edges.system.user_files import PUBLIC
 from smeg.errors import LocalError, SmegError
-from smeg.folders import default_config_file
 from smeg.steps.polling import poll_for
 
 _APPLY_SECONDS = 15.0

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.decoding import decode, one_line_problem
+from smeg.text_decoding import decode, one_line_problem
 from tests.helpers.builders import QUICK
 
 ENCODINGS = ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "utf-32-le", "utf-32-be")

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.clock import EARLIEST, check_clock, utc_time
+from smeg.clock_check import EARLIEST, check_clock, utc_time
 from smeg.documents.keys import node_key, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.authority import Authority, create_mesh

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.liveness.line_times import LineTimes
+from smeg.liveness.member_rtts import LineTimes
 from smeg.membership.switchboard import Switchboard
 from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
 from tests.helpers.builders import MadeMesh, NodeLedger

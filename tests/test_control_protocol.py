@@ -10,8 +10,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from smeg.errors import LocalError, Problem, RemoteError
-from smeg.requests import (
+from smeg.control_protocol import (
     MAX_REPLY,
     MAX_REQUEST,
     Command,
@@ -20,6 +19,7 @@ from smeg.requests import (
     encode_reply,
     encode_request,
 )
+from smeg.errors import LocalError, Problem, RemoteError
 
 SECRET = "smeg1.secret"
 numbers = st.integers(-(2**53), 2**53) | st.floats(allow_nan=False, allow_infinity=False)
