@@ -26,7 +26,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.firewalls.direct_access import DirectAccessCheck
 from smeg.edges.host_setup.counter_check import CounterCheck
-from smeg.edges.host_setup.keeper import HostKeeper, was_kept_in
+from smeg.edges.host_setup.keeper import HostKeeper, is_kill_switch_saved
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
 from smeg.edges.host_setup.tables import instead_of_rules
 from smeg.edges.netlink.host_watch import HostWatch
@@ -58,8 +58,8 @@ class HostActor(Actor):
 
     def __init__(self, runtime: Runtime, settings: HostSettings, folder: Path) -> None:
         super().__init__(runtime)
-        self._kept_in = was_kept_in(folder)
-        self._meshes = HostMeshes(settings, self._kept_in)
+        self._has_kill_switch = is_kill_switch_saved(folder)
+        self._meshes = HostMeshes(settings, self._has_kill_switch)
         self._watch = HostWatch()
         self._route_changes = RouteChanges()
         self._route_check = RouteCheck()
@@ -104,9 +104,9 @@ class HostActor(Actor):
                 self._filters.pop(mesh, None)
             case m.SleptOrMoved():
                 self._counters.forget()
-        kept_in = self._meshes.keeps_in
+        had_kill_switch = self._meshes.has_kill_switch
         self._meshes.handle(message)
-        if self._meshes.keeps_in and not kept_in:
+        if self._meshes.has_kill_switch and not had_kill_switch:
             self._exit_due_at = max(self._exit_due_at, now + ROUTE_TIMEOUT)
         if isinstance(message, m.FactsChanged) and self._meshes.tunnel_packets() != self._tunnels:
             self._times.check_by(now + RETRY_AFTER)
@@ -163,13 +163,24 @@ class HostActor(Actor):
     def _awaits_meshes(self, schedule: Schedule) -> bool:
         """Packets still use the routes and tables of an earlier daemon. A plan without its meshes would end that."""
         inherited = self._inherited & mesh_interfaces() if self._inherited else ()
-        if self._replies.waiting or self._meshes.keeps_in != self._kept_in or self._meshes.knows(inherited):
+        if (
+            self._replies.waiting
+            or self._meshes.has_kill_switch != self._has_kill_switch
+            or self._meshes.knows(inherited)
+        ):
             return False
         return not schedule.is_due(self._startup_ends)
 
     def _present_inputs(self) -> object:
         meshes = self._meshes
-        return meshes.settings, meshes.on_host(), meshes.keeps_in, meshes.gossip_ports, meshes.dns, self._has_rules()
+        return (
+            meshes.settings,
+            meshes.on_host(),
+            meshes.has_kill_switch,
+            meshes.gossip_ports,
+            meshes.dns,
+            self._has_rules(),
+        )
 
     def _has_rules(self) -> bool:
         return any(each.filter is not None and each.filter.is_held for each in self._filters.values())
@@ -182,7 +193,7 @@ class HostActor(Actor):
         facts = self._read_facts()
         present = [mesh for mesh in meshes.on_host() if mesh.interface in existing]
         make = partial(
-            plan_host, meshes.settings, present, facts, meshes.keeps_in, self._has_rules(), meshes.gossip_ports
+            plan_host, meshes.settings, present, facts, meshes.has_kill_switch, self._has_rules(), meshes.gossip_ports
         )
         layout, plan = make()
         opens_firewalls = meshes.settings.opens_firewalls
@@ -198,9 +209,9 @@ class HostActor(Actor):
         self._without_table |= {
             each for each in unused - self._without_table if not self._keeper.tables.remove_rules(each)
         }
-        if meshes.keeps_in and not self._kept_in:
+        if meshes.has_kill_switch and not self._has_kill_switch:
             self.runtime.log("info", "the kill switch is on")
-        self._kept_in = meshes.keeps_in
+        self._has_kill_switch = meshes.has_kill_switch
         return self._outcome
 
     def _check_direct_access(self, layout: Layout) -> None:
@@ -256,7 +267,7 @@ class HostActor(Actor):
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
         yield m.ExitImpaired(self.kind.value, _NO_INTERNET if self._counters.internet.is_lasting else "")
         for blocked in filter(None, blocks):
-            if self._meshes.last_exit or not self._meshes.keeps_in or schedule.now >= self._exit_due_at:
+            if self._meshes.last_exit or not self._meshes.has_kill_switch or schedule.now >= self._exit_due_at:
                 problems[blocked.code] = blocked
             else:
                 schedule.wake_at(self._exit_due_at)

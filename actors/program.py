@@ -107,7 +107,7 @@ def _without_collection() -> Iterator[None]:
 def _restore_block(path: Path | None, state_dir: Path | None) -> Problem | None:
     """If the configuration cannot be read, the default one is used, and the problem is returned all the same."""
     from smeg.edges.disk.volumes import state_folder
-    from smeg.edges.host_setup.block import restore_after_boot
+    from smeg.edges.host_setup.kill_switch import restore_after_boot
     from smeg.edges.system.config_source import ConfigSource, ConfigText
     from smeg.replacing import replace
 

@@ -21,8 +21,8 @@ from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_switch import read_switch
 from smeg.edges.disk.keyfiles import private_folder, sync_folder, system_calls, write_file
-from smeg.edges.host_setup.block import lift_block, restore_block, restore_routing
-from smeg.edges.host_setup.keeper import is_blocked, was_kept_in
+from smeg.edges.host_setup.keeper import is_kill_switch_active, is_kill_switch_saved
+from smeg.edges.host_setup.kill_switch import lift_kill_switch, restore_kill_switch, restore_routing
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import DOWN, MARKERS, SOCKET, is_daemon_of_machine, is_down
@@ -83,8 +83,8 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     if keep_block:
         changed |= _restore_block(config)
     elif direct or not was_down:
-        changed |= as_owner(folder, lambda: lift_block(folder), bool)
-    blocked = _blocks(config) and is_blocked()
+        changed |= as_owner(folder, lambda: lift_kill_switch(folder), bool)
+    blocked = _blocks(config) and is_kill_switch_active()
     result = {"down": True, "changed": changed, "blocked": blocked, "dependents": warnings}
     show_done(settings, result, "this machine is down, and stays a member; `smeg-cli up` connects it again")
     if blocked:
@@ -107,7 +107,7 @@ def end_down() -> None:
 def _restore_block(config: Config) -> bool:
     """Returns whether the block was lifted. Raises `LocalError` if its table cannot be loaded."""
     folder = config.state_dir
-    was_lifted = as_owner(folder, lambda: restore_block(folder), bool)
+    was_lifted = as_owner(folder, lambda: restore_kill_switch(folder), bool)
     try:
         as_owner(folder, lambda: restore_routing(config), object)
     except LocalError as error:
@@ -157,7 +157,7 @@ def _blocks(config: Config) -> bool:
     folder = config.state_dir
 
     def read() -> bool:
-        return was_kept_in(folder) and not replace(config, exit=read_switch(folder)).exit_in_force.or_direct
+        return is_kill_switch_saved(folder) and not replace(config, exit=read_switch(folder)).exit_in_force.or_direct
 
     return as_owner(folder, read, bool)
 

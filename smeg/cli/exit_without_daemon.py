@@ -12,8 +12,8 @@ from smeg.cli.program import report
 from smeg.config.configuration import Config
 from smeg.edges.disk.exit_switch import read_switch, write_switch
 from smeg.edges.disk.links import refuse_links
-from smeg.edges.host_setup.block import LIFTED_FILE
-from smeg.edges.host_setup.keeper import is_blocked, stop_keeping_in
+from smeg.edges.host_setup.keeper import is_kill_switch_active, remove_kill_switch
+from smeg.edges.host_setup.kill_switch import LIFTED_FILE
 from smeg.edges.host_setup.settings import remove_file
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import is_down
@@ -24,7 +24,7 @@ from smeg.steps.configuring import configured
 
 
 def warn_if_blocked() -> None:
-    if is_blocked():
+    if is_kill_switch_active():
         report(
             "note", "this host uses an exit node, so without smeg-node internet traffic may be blocked (kill switch)"
         )
@@ -48,10 +48,10 @@ def _turn_off(config: Config) -> bool:
     before = read_switch(state_folder)
     write_switch(state_folder, after := ExitSwitch(use=False, offer=before.offer, turned_off=WHICHEVER))
     remove_file(state_folder / LIFTED_FILE)
-    stop_keeping_in(state_folder)
+    remove_kill_switch(state_folder)
     return replace(config, exit=after).exit_in_force != replace(config, exit=before).exit_in_force
 
 
 def lift_exit_guard(state_folder: Path) -> None:
     """Remove the block until smeg-node runs again. Raises `LocalError`."""
-    as_owner(state_folder, lambda: stop_keeping_in(state_folder), object)
+    as_owner(state_folder, lambda: remove_kill_switch(state_folder), object)

@@ -50,5 +50,5 @@ def interval_after(outcome: Outcome, has_rules: bool) -> float:
         return RETRY_AFTER
     plan = outcome.plan
     routing_rules = [rule for rule in plan.rules if rule.priority != OWN_RULE]
-    is_plain = not (plan.keeps_in or plan.routes or routing_rules or plan.sysctls or plan.openings or has_rules)
+    is_plain = not (plan.has_kill_switch or plan.routes or routing_rules or plan.sysctls or plan.openings or has_rules)
     return PLAIN_CHECK_SECONDS if is_plain else CHECK_EVERY

@@ -53,7 +53,7 @@ def may_lend_exit(layout: Layout, mesh: MeshOnHost) -> bool:
 
 def for_devices(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None) -> m.HostForDevices:
     """`problem`: why devices find no names."""
-    uses_exit, may_be_exit = 4 in layout.kept_in, DEFAULT not in mesh.forbidden
+    uses_exit, may_be_exit = 4 in layout.exit_families, DEFAULT not in mesh.forbidden
     interface = next((each.interface for each in layout.meshes if uses_exit and each.has_ipv4_exit), "")
     may_leave = not uses_exit or (layout.settings.exit.or_direct and not interface)
     is_direct = layout.is_exit and may_be_exit and may_leave
@@ -77,7 +77,7 @@ def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
         return "this host is only their spare peer, and uses an exit node in another mesh", "spare"
     if way.is_direct or way.exit_interface:
         return None
-    if 4 in layout.kept_in:
+    if 4 in layout.exit_families:
         return "this host's exit node is unavailable", "gone"
     if layout.settings.exit.paused_until:
         return "this host's use of an exit node is paused", "paused"

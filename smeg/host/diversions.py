@@ -64,7 +64,7 @@ def rule_problems(layout: Layout) -> Iterator[Problem]:
         message = f"the routing rule for the main table is missing for {' and '.join(f'IPv{each}' for each in missing)}"
         commands = " && ".join(f"ip -{family} rule add priority 32766 lookup main" for family in missing)
         yield MAIN_RULE_MISSING.problem(message, commands=commands)
-    if 4 in layout.kept_in and (problem := vpn_in_the_way(facts, layout.kept_in)):
+    if 4 in layout.exit_families and (problem := vpn_in_the_way(facts, layout.exit_families)):
         yield problem
     for family, rules in facts.other_rules.items():
         found, has_shares = rules.diversion, any(each.version == family for each in layout.shared)

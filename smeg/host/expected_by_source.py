@@ -60,7 +60,7 @@ def _from_members(layout: Layout) -> Iterator[Expected]:
     for mesh, network in product(layout.meshes, layout.offered):
         members = mesh.overlay if network.version == 6 else mesh.address and mesh.address.network
         if members and network not in mesh.forbidden and link_at(sample_of(network), layout.facts):
-            mark = DIRECT_MARK if network.version in layout.kept_in else 0
+            mark = DIRECT_MARK if network.version in layout.exit_families else 0
             packet = Packet(sample_of(network), USUAL_PORT, mark, sample_of(members), mesh.interface)
             yield Expected(f"the shared subnet {network}", packet, Goal.OWN_NETWORK, network)
 

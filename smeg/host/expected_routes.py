@@ -78,9 +78,9 @@ def expected_routes(layout: Layout) -> Iterator[Expected]:
             for address in (each for each in _samples(network, facts) if each not in facts.servers):
                 yield Expected(f"the shared subnet {network}", Packet(address, USUAL_PORT), Goal.SHARE, network)
     for address in _INTERNET:
-        if address.version in layout.kept_in and not any(address in each for each in layout.near):
+        if address.version in layout.exit_families and not any(address in each for each in layout.near):
             yield Expected(f"the internet over IPv{address.version}", Packet(address, USUAL_PORT), Goal.EXIT)
-    if layout.keeps_dns_in and not layout.settings.exit.or_direct:
+    if layout.sends_dns_to_exit and not layout.settings.exit.or_direct:
         for server in facts.resolvers:
             is_on_link_only = server.version == 6 and server.is_link_local
             if not (is_on_link_only or server.is_loopback or any(server in each for each in layout.direct_dns)):

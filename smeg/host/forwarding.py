@@ -143,10 +143,14 @@ class ForwardingPlan(Struct, frozen=True):
     def _reverse_path(self) -> Iterator[tuple[str, str]]:
         """A strict `rp_filter` drops a packet unless the route to its sender leads back by the same interface."""
         for mesh in self.layout.meshes:
-            if mesh.address is not None and (mesh.shared or self.layout.keeps_in) and self._is_strict(mesh.interface):
+            if (
+                mesh.address is not None
+                and (mesh.shared or self.layout.has_kill_switch)
+                and self._is_strict(mesh.interface)
+            ):
                 # WireGuard has checked the sender already.
                 yield f"ipv4/conf/{mesh.interface}/rp_filter", _LOOSE
-        needs_mark = 4 in self.layout.kept_in and self._owners.get("ipv4/conf/all/src_valid_mark") != _ON
+        needs_mark = 4 in self.layout.exit_families and self._owners.get("ipv4/conf/all/src_valid_mark") != _ON
         links = self.layout.facts.links if needs_mark else ()
         for name in filter(self._is_strict, (link.name for link in links)):
             # The filter stays strict. With this it sees the mark of the packets that bypass the exit.
@@ -159,11 +163,11 @@ class ForwardingPlan(Struct, frozen=True):
 
     def openings(self) -> Iterator[Opening]:
         layout = self.layout
-        only_shares = self.is_filtered and not (layout.keeps_in or layout.advertises_default)
+        only_shares = self.is_filtered and not (layout.has_kill_switch or layout.advertises_default)
         for mesh, family in ((mesh, family) for mesh in layout.meshes for family in (4, 6)):
             between, beyond = self.between_members(mesh, family), self.beyond(mesh, family)
             # firewalld has to be told that these packets may go to any address, although they stay in the meshes.
-            beyond = beyond or (between and bool(mesh.exit_devices) and family in layout.kept_in)
+            beyond = beyond or (between and bool(mesh.exit_devices) and family in layout.exit_families)
             gets_queries = (layout.is_exit and beyond) or (family == 6 and bool(mesh.devices) and self.is_filtered)
             if between or beyond or gets_queries:
                 own = (mesh.overlay, mesh.address.network if mesh.address is not None else None, mesh.phones)

@@ -26,26 +26,26 @@ WHOLE_HOST = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding"}
 
 
 class Layout(Struct, frozen=True, dict=True):
-    """`keeps_in`: internet traffic has to take an exit. `meshes` have no IPv4 where it would clash."""
+    """`has_kill_switch`: internet traffic has to take an exit. `meshes` have no IPv4 where it would clash."""
 
     settings: HostSettings
     meshes: tuple[MeshOnHost, ...]
     facts: HostFacts
-    keeps_in: bool
+    has_kill_switch: bool
 
     # The use of an exit.
 
     @property
-    def kept_in(self) -> tuple[int, ...]:
+    def exit_families(self) -> tuple[int, ...]:
         """The families whose internet traffic takes an exit. `acceptDefaults` is only about IPv6."""
-        if not self.keeps_in:
+        if not self.has_kill_switch:
             return ()
         return (4, 6) if self.settings.exit.use else (6,)
 
     @property
-    def keeps_dns_in(self) -> bool:
+    def sends_dns_to_exit(self) -> bool:
         """Whether queries take the exit even if they are meant for a server that is `near`."""
-        return 4 in self.kept_in and not self.settings.exit.local_names
+        return 4 in self.exit_families and not self.settings.exit.local_names
 
     @cached_property
     def private(self) -> list[Network]:
@@ -69,7 +69,7 @@ class Layout(Struct, frozen=True, dict=True):
     @cached_property
     def direct_dns(self) -> list[Network]:
         """The DNS servers that are asked directly. The queries of one in a container take the exit in turn."""
-        return _networks(link for link in self.facts.links if link.is_for_containers or not self.keeps_dns_in)
+        return _networks(link for link in self.facts.links if link.is_for_containers or not self.sends_dns_to_exit)
 
     # The networks that this host offers.
 

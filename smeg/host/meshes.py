@@ -50,11 +50,11 @@ class _Mesh(Struct):
 
 
 class HostMeshes:
-    """`kept_in`: an earlier daemon has kept internet traffic inside the tunnel to an exit."""
+    """`had_kill_switch`: an earlier daemon has kept internet traffic inside the tunnel to an exit."""
 
-    def __init__(self, settings: HostSettings, kept_in: bool) -> None:
+    def __init__(self, settings: HostSettings, had_kill_switch: bool) -> None:
         self.settings = settings
-        self.keeps_in = kept_in
+        self.has_kill_switch = had_kill_switch
         """Whether internet traffic has to take an exit. After `smeg-cli exit use` it does at once, even if there is no
         exit yet. With `acceptDefaults`, this begins with the first exit, even if that exit cannot be set up."""
         self.last_exit = ""
@@ -122,11 +122,11 @@ class HostMeshes:
             mesh.on_host = with_devices(mesh.on_host, mesh.clients)
 
     def _decide_on_exit(self) -> None:
-        is_due = self.keeps_in or self.settings.exit.use is True or self._has_exit()
-        self.keeps_in = self.settings.routes.uses_exit and (is_due or self._knows_withheld_exit())
+        is_due = self.has_kill_switch or self.settings.exit.use is True or self._has_exit()
+        self.has_kill_switch = self.settings.routes.uses_exit and (is_due or self._knows_withheld_exit())
         meshes = self._meshes.values()
         names = (mesh.members[key].record.name for mesh in meshes for key in mesh.exits if key in mesh.members)
-        self.last_exit = min(names, default=self.last_exit) if self.keeps_in else ""
+        self.last_exit = min(names, default=self.last_exit) if self.has_kill_switch else ""
 
     def on_host(self) -> tuple[MeshOnHost, ...]:
         """The meshes that have an interface."""
@@ -150,13 +150,13 @@ class HostMeshes:
 
     def awaits_exit(self) -> bool:
         """Whether traffic has to take an exit, but there is none yet for one of its families."""
-        if self.keeps_in and self.settings.exit.use:
+        if self.has_kill_switch and self.settings.exit.use:
             return not any(mesh.on_host.has_ipv4_exit for mesh in self._meshes.values())
-        return self.keeps_in and not self._has_exit()
+        return self.has_kill_switch and not self._has_exit()
 
     def blocked_problem(self) -> Problem | None:
         """The problem that internet traffic is blocked, because there is no exit."""
-        if not self.keeps_in or self.settings.exit.or_direct or self._has_exit():
+        if not self.has_kill_switch or self.settings.exit.or_direct or self._has_exit():
             return None
         blocks_ipv4 = self.settings.exit.use is True
         has_devices = any(mesh.on_host.devices for mesh in self._meshes.values())

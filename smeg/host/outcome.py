@@ -41,7 +41,7 @@ class Applied(Struct, frozen=True):
     """The errors of applying a plan. Each is empty if that part has worked."""
 
     table_error: str = ""
-    is_still_kept_in: bool = False
+    kill_switch_remains: bool = False
     """Whether the table in the kernel keeps traffic in, although that is no longer wanted."""
     holding_error: str = ""
     boot_problem: Problem | None = None
@@ -95,9 +95,9 @@ class Outcome(Struct, frozen=True, dict=True):
     def exit_problems(self) -> Iterator[Problem]:
         """The problems for which a command about the use of an exit fails."""
         applied, error = self.applied, self.applied.table_error
-        if applied.is_still_kept_in:
+        if applied.kill_switch_remains:
             yield EXIT_STAYS.problem(f"the kill switch could not be removed: {error}", nft_remedy(error))
-        if self.layout.keeps_in and error:
+        if self.layout.has_kill_switch and error:
             message = f"internet traffic can bypass the exit node, because nftables rejected a table: {error}"
             yield EXIT_OPEN.problem(message, nft_remedy(error))
         if problem := applied.boot_problem:
@@ -108,7 +108,7 @@ class Outcome(Struct, frozen=True, dict=True):
     def _resolver_problems(self) -> Iterator[Problem]:
         layout = self.layout
         servers = [each for each in layout.facts.resolvers if each != _RESOLVED_STUB]
-        is_blocking = layout.keeps_dns_in and not layout.settings.exit.or_direct
+        is_blocking = layout.sends_dns_to_exit and not layout.settings.exit.or_direct
         if is_blocking and servers and all(each.version == 6 and each.is_link_local for each in servers):
             yield RESOLVER_ON_LINK.problem(
                 f"queries for this host's DNS server {servers[0]} cannot go through the exit node"
@@ -194,7 +194,7 @@ class Outcome(Struct, frozen=True, dict=True):
             if ipv4 is not None or share.network in published:
                 yield mapped(share.network), ipv4
         if layout.is_exit:
-            has_ipv6 = layout.keeps_in or any(6 in link.default_routes for link in layout.facts.links)
+            has_ipv6 = layout.has_kill_switch or any(6 in link.default_routes for link in layout.facts.links)
             fault = ipv4 or (ipv6 if has_ipv6 else None) or (None if mesh.answers_dns else self.dns_problem)
             if fault is not None or (mesh.address is not None and mesh.answers_dns):
                 yield DEFAULT, fault

@@ -9,7 +9,7 @@
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
 | 6. filter | `_filter`: who may pass through this host. Then `rules_filter.py`: the rules of each mesh. | the same |
 | 7. translate | `_translate_sources` | the same |
-| 8. keep in | `_keep_in`: nothing bypasses the exit. | the same, and `loops.py`: no tunnel runs through a mesh. |
+| 8. keep in | `_kill_switch`: nothing bypasses the exit. | the same, and `loops.py`: no tunnel runs through a mesh. |
 
 The functions in this file write the chains of the table `TABLE`. `layout.py` defines the sets that they name, such as
 `@near`. Four more things are on a host:
@@ -47,10 +47,10 @@ from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 
 TABLE = "smeg-packet-path"
 """The name is longer than that of any interface, so it differs from the names of the tables with the rules."""
-KEEPING_IN = "exit_keeping_in"
+KILL_SWITCH_CHAIN = "exit_keeping_in"
 EXIT_CHAINS = (
     "exit_requests", "exit_arriving_queries", "exit_own_queries", "exit_arriving", "exit_own", "exit_serving",
-    "exit_forwarded", "exit_refusing_own", "exit_refusing_forwarded", "exit_sources", KEEPING_IN,
+    "exit_forwarded", "exit_refusing_own", "exit_refusing_forwarded", "exit_sources", KILL_SWITCH_CHAIN,
 )  # fmt: skip
 """The chains that exist for the use of an exit. Without them, the others go on working."""
 
@@ -86,12 +86,12 @@ def packet_path(layout: Layout) -> str:
     table = TableForBothFamilies(layout.networks(), interfaces)
     steps = (
         _guard_addresses, _remember_requests, translate_ranges, _redirect_queries, _redirect_containers, _mark_arriving,
-        _mark_own, _filter, _translate_sources, _keep_in, loop_chains, _count,
+        _mark_own, _filter, _translate_sources, _kill_switch, loop_chains, _count,
     )  # fmt: skip
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
-        if name not in EXIT_CHAINS or 4 in layout.kept_in:
+        if name not in EXIT_CHAINS or 4 in layout.exit_families:
             table.add_chain(name, hook, rules)
-        elif layout.kept_in and any(rules):
+        elif layout.exit_families and any(rules):
             table.add_chain(name, hook, [f"{only(4)} accept", *rules])
     return table.text()
 
@@ -150,7 +150,7 @@ def _redirect_queries(layout: Layout) -> Chains:
     rules = [f"{only(6)} saddr @devices daddr @own {to_daemon}"]
     if layout.is_exit:
         # The daemon would ask this host's resolvers, which may be asked beside the exit that it uses.
-        rules.append("saddr @exit_devices accept" if 4 in layout.kept_in else "")
+        rules.append("saddr @exit_devices accept" if 4 in layout.exit_families else "")
         # Users of release 3 send their queries to any address.
         rules += [f"ip daddr {part} accept" for _, _, part in layout.ranges()]
         rules += [f'iifname "{mesh.interface}" accept' for mesh in layout.meshes if DEFAULT in mesh.forbidden]
@@ -163,9 +163,9 @@ def _redirect_queries(layout: Layout) -> Chains:
     yield "queries", "nat hook prerouting priority dstnat - 10", rules
     arriving, own = "nat hook prerouting priority dstnat + 10", "nat hook output priority -90"
     # If the address of a local DNS server is also in a shared network, WireGuard would take its queries there.
-    servers = ["daddr @shared daddr @local"] if layout.keeps_dns_in else []
+    servers = ["daddr @shared daddr @local"] if layout.sends_dns_to_exit else []
     if any(mesh.has_dns_stand_in for mesh in layout.meshes):
-        servers.append("daddr != @meshes daddr != @shared" + ("" if layout.keeps_dns_in else " daddr != @near"))
+        servers.append("daddr != @meshes daddr != @shared" + ("" if layout.sends_dns_to_exit else " daddr != @near"))
     queries = [f"{each} daddr != @direct_dns {_QUERY} meta mark != {_DIRECT}" for each in servers]
     for name, hook, which in (("exit_arriving_queries", arriving, _FROM_OUTSIDE), ("exit_own_queries", own, _SENT)):
         yield name, hook, [
@@ -220,7 +220,7 @@ def _mark_own(layout: Layout) -> Chains:
         "daddr @meshes accept",
         f"{_FOR_CONTAINER_DNS} {_GO_DIRECT}" if layout.settings.answers_containers else "",
         f"daddr @direct_dns {_QUERY} {_GO_DIRECT}",
-        f"{_QUERY} {_TAKE_EXIT}" if layout.keeps_dns_in else "",
+        f"{_QUERY} {_TAKE_EXIT}" if layout.sends_dns_to_exit else "",
         "daddr @near accept",
         f"icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }} {_GO_DIRECT}",
         f'udp sport . udp dport {{ 68 . 67, 546 . 547 }} {_GO_DIRECT} comment "DHCP"',
@@ -247,7 +247,7 @@ def _filter(layout: Layout) -> Chains:
         "daddr @meshes accept",
         "daddr @shared accept",
         f"daddr != @near {_REQUEST} {_TAKE_EXIT}",
-        f"{_QUERY} {_REQUEST} {_TAKE_EXIT}" if layout.keeps_dns_in else "",
+        f"{_QUERY} {_REQUEST} {_TAKE_EXIT}" if layout.sends_dns_to_exit else "",
     ]
     yield "exit_forwarded", "filter hook forward priority mangle", rules
     # Only step 8 knows the last route of a packet, but nftables cannot reject there. It marks the connection as stale.
@@ -364,7 +364,7 @@ def _translate_phones(mesh: MeshOnHost) -> Iterator[str]:
     yield f"ip saddr {mesh.phones} {passing} masquerade"
 
 
-def _keep_in(layout: Layout) -> Chains:
+def _kill_switch(layout: Layout) -> Chains:
     """Routes alone do not keep traffic in, because other programs remove them, or add rules that come before them."""
     rules = [
         f"{_TO_MESH} meta mark {_EXIT} ct mark != {_EXIT} ct mark set {_STALE} drop",
@@ -375,11 +375,11 @@ def _keep_in(layout: Layout) -> Chains:
             f"{_TO_MESH} accept",
             'oifname "lo" accept',
             f"meta mark {_DIRECT} accept",
-            f"daddr != @direct_dns {_QUERY} counter drop" if layout.keeps_dns_in else "",
+            f"daddr != @direct_dns {_QUERY} counter drop" if layout.sends_dns_to_exit else "",
             f"daddr @near meta mark != {_EXIT} accept",
             'counter drop comment "would leave beside the exit"',
         ]
-    yield KEEPING_IN, "filter hook postrouting priority srcnat + 100", rules
+    yield KILL_SWITCH_CHAIN, "filter hook postrouting priority srcnat + 100", rules
 
 
 def _count(layout: Layout) -> Chains:

@@ -34,20 +34,20 @@ def plan_host(
     settings: HostSettings,
     meshes: Iterable[MeshOnHost],
     facts: HostFacts,
-    keeps_in: bool = False,
+    has_kill_switch: bool = False,
     has_rules: bool = False,
     gossip_ports: Collection[int] = (),
     is_filtered: bool = True,
 ) -> tuple[Layout, HostPlan]:
-    """`keeps_in`: internet traffic has to take an exit. `has_rules`: a mesh has rules. `is_filtered`: the table of the
-    packet path could be loaded."""
+    """`has_kill_switch`: internet traffic has to take an exit. `has_rules`: a mesh has rules. `is_filtered`: the table
+    of the packet path could be loaded."""
     usable, clashes = without_clashes(meshes, facts)
-    layout = Layout(settings, tuple(usable), facts, keeps_in)
+    layout = Layout(settings, tuple(usable), facts, has_kill_switch)
     forwarding = ForwardingPlan(layout, is_filtered)
-    must_hold = keeps_in or has_rules or layout.is_exit or bool(layout.shares or layout.exit_devices)
-    is_needed = keeps_in or settings.answers_containers or bool(usable or facts.mesh_addresses)
+    must_hold = has_kill_switch or has_rules or layout.is_exit or bool(layout.shares or layout.exit_devices)
+    is_needed = has_kill_switch or settings.answers_containers or bool(usable or facts.mesh_addresses)
     return layout, HostPlan(
-        keeps_in=keeps_in,
+        has_kill_switch=has_kill_switch,
         packet_path=Filter(packet_path(layout), is_held=must_hold) if is_needed else None,
         at_boot=_at_boot(layout),
         addresses={mesh.interface: mesh.address.ip for mesh in usable if mesh.address is not None},
@@ -63,17 +63,17 @@ def plan_host(
 def _at_boot(layout: Layout) -> Filter | None:
     """A pause of the exit does not outlast a boot. The host's networks may be different then, so none is named."""
     switch = layout.settings.exit
-    if not layout.keeps_in and not (switch.paused_until and switch.use):
+    if not layout.has_kill_switch and not (switch.paused_until and switch.use):
         return None
     facts = HostFacts(first_ephemeral_port=layout.facts.first_ephemeral_port, user=layout.facts.user)
-    return Filter(packet_path(replace(layout, meshes=(), facts=facts, keeps_in=True)))
+    return Filter(packet_path(replace(layout, meshes=(), facts=facts, has_kill_switch=True)))
 
 
 def _ipv4_routes(layout: Layout) -> Iterator[HostRoute]:
     shared: dict[Network, str] = {}
     for mesh in layout.meshes:
         yield from (HostRoute(MAIN_TABLE, each, mesh.interface, METRIC) for each in _own_networks(mesh))
-        exit_ = [_EVERYTHING[4]] if mesh.has_ipv4_exit and 4 in layout.kept_in else []
+        exit_ = [_EVERYTHING[4]] if mesh.has_ipv4_exit and 4 in layout.exit_families else []
         # If two meshes have the same network, the first one counts.
         shared = dict.fromkeys((each for each in (*exit_, *mesh.shared) if each.version == 4), mesh.interface) | shared
     yield from (HostRoute(UNMARKED_TABLE, network, interface, METRIC) for network, interface in shared.items())
@@ -102,6 +102,6 @@ def _routes_without_exit(layout: Layout) -> Iterator[HostRoute]:
 
     The kernel looks for a route before the packet path can mark a packet as an answer. An unreachable route would end
     every answer there, also those of ssh. So the first route leads to an interface that leads nowhere."""
-    for family in () if layout.settings.exit.or_direct else layout.kept_in:
+    for family in () if layout.settings.exit.or_direct else layout.exit_families:
         yield HostRoute(UNMARKED_TABLE, _EVERYTHING[family], DEAD_END, DEAD_END_METRIC)
         yield HostRoute(UNMARKED_TABLE, _EVERYTHING[family], "", _UNREACHABLE_METRIC, "unreachable")

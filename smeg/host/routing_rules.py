@@ -81,7 +81,7 @@ def _all_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[Routin
 def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
     """These rules keep traffic inside the exit even if all tables of nftables are gone. They cannot tell an answer from
     a leak, so answers to the internet then stop."""
-    if family not in layout.kept_in:
+    if family not in layout.exit_families:
         return
     if layout.facts.other_rules.get(family, OtherRules()).local_priority > _LOCAL:
         # Cilium moves the kernel's rule for the host's own addresses from 0 to 100.
@@ -101,7 +101,7 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
     for network in collapsed(layout.direct_dns, family):
         yield replace(exempt, destination=str(network), destination_port=53)
 
-    if layout.keeps_dns_in:
+    if layout.sends_dns_to_exit:
         yield RoutingRule(_QUERIES, UNMARKED_TABLE, destination_port=53)
     for network in collapsed(layout.public_links, family) if family == 4 else ():
         # A strict `rp_filter` checks ARP requests, too. No rule can name ARP, so the other protocols are named.

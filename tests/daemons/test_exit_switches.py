@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from scenarios.real.hosts import World
-from smeg.host.packet_path import KEEPING_IN
+from smeg.host.packet_path import KILL_SWITCH_CHAIN
 from tests.helpers.nodes import Node, all_at_once, start_mesh
 
 pytestmark = pytest.mark.slow
@@ -35,8 +35,8 @@ def test_an_offer_holds_at_once_while_the_interface_of_a_former_key_exists(node:
 def test_simultaneous_commands_are_all_answered_and_the_last_one_holds(node: Node) -> None:
     all_at_once(partial(node.call, "exit", use=True, node="", or_direct=number % 3 == 0) for number in range(8))
     node.call("exit", use=False)
-    assert KEEPING_IN not in tables(node)
+    assert KILL_SWITCH_CHAIN not in tables(node)
     # This change makes the daemon check the host again.
     node.host.run(["nft", "add", "table", "inet", "other"])
     node.call("exit", offer=True)
-    assert KEEPING_IN not in tables(node)
+    assert KILL_SWITCH_CHAIN not in tables(node)

@@ -14,13 +14,13 @@ from pathlib import Path
 from random import Random
 
 from scenarios.real.sysctls import add_namespace
-from smeg.edges.host_setup.keeper import HostKeeper, is_blocked, stop_keeping_in
+from smeg.edges.host_setup.keeper import HostKeeper, is_kill_switch_active, remove_kill_switch
 from smeg.edges.host_setup.settings import KernelSettings
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.other_process import OtherProcess
 from smeg.host.layout import WHOLE_HOST
 from smeg.host.outcome import Applied
-from smeg.host.packet_path import KEEPING_IN, TABLE
+from smeg.host.packet_path import KILL_SWITCH_CHAIN, TABLE
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.routes.exit_choice import ExitSwitch
 from smeg.model.routes.load_balancing import DEFAULT
@@ -84,11 +84,11 @@ def everything_at_once_is_set_up(folder: Path) -> None:
     before = state()
     with closing(Keeper(folder)) as keeper:
         keeper.set_up(EVERYTHING)
-        assert is_blocked()
+        assert is_kill_switch_active()
         sh(f"nft --check -f {folder}/exit.nft")
         keeper.set_up(NOTHING)
         keeper.set_up(NOTHING)
-    assert (state(), is_blocked()) == (before, False)
+    assert (state(), is_kill_switch_active()) == (before, False)
 
 
 def any_plan_follows_any_other_and_is_applied_only_once(folder: Path) -> None:
@@ -116,7 +116,7 @@ def whatever_another_program_removes_comes_back(folder: Path) -> None:
         whole = state()
         for damage in (
             "nft flush ruleset",
-            f"nft flush chain inet {TABLE} {KEEPING_IN}",
+            f"nft flush chain inet {TABLE} {KILL_SWITCH_CHAIN}",
             "ip -4 rule flush proto 83; ip -6 rule flush proto 83",
             "ip -4 route flush table all proto 83; ip -6 route flush table all proto 83",
             "ip -4 address flush dev smeg-home",
@@ -136,7 +136,7 @@ def the_held_table_survives_a_flush_and_ends_with_its_owner(folder: Path) -> Non
         keeper.set_up(EVERYTHING)
         sh("nft flush ruleset")
         assert sh("nft list tables") == f"table inet {TABLE}.held\n"
-        assert KEEPING_IN in sh("nft list ruleset")
+        assert KILL_SWITCH_CHAIN in sh("nft list ruleset")
         keeper.set_up(EVERYTHING)
     assert sh("nft list tables") == f"table inet {TABLE}\n"
 
@@ -203,9 +203,9 @@ def without_a_daemon_the_exit_is_left_and_the_share_stays_guarded(folder: Path) 
     sh(NETWORKS)
     with closing(Keeper(folder)) as keeper:
         keeper.set_up(EVERYTHING)
-    stop_keeping_in(folder)
+    remove_kill_switch(folder)
     rules = sh("nft list ruleset")
-    assert not is_blocked()
+    assert not is_kill_switch_active()
     assert "chain exit_" not in rules
     assert "opened4" in rules
     assert "dev wan" in sh("ip route get 9.9.9.9")

@@ -68,8 +68,8 @@ class Case:
     def planned(self, is_filtered: bool = True) -> tuple[Layout, HostPlan]:
         shares = tuple(replace(each, range=each.range or 130 + at) for at, each in enumerate(self.shared.ipv4))
         meshes = [replace(mesh, shares=shares) for mesh in self.meshes]
-        keeps_in = bool(self.exit.use_now or self.accepts_defaults)
-        return plan_host(self.settings, meshes, self.facts, keeps_in, False, [51800], is_filtered)
+        has_kill_switch = bool(self.exit.use_now or self.accepts_defaults)
+        return plan_host(self.settings, meshes, self.facts, has_kill_switch, False, [51800], is_filtered)
 
     def plan(self, is_filtered: bool = True) -> HostPlan:
         return self.planned(is_filtered)[1]

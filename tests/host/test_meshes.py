@@ -30,26 +30,26 @@ WITHOUT_EXIT = m.RoutesChanged(HOME, (), address=ADDRESS)
 
 
 def test_the_command_keeps_traffic_in_at_once_and_the_configuration_from_the_first_exit_on() -> None:
-    commanded = HostMeshes(HostSettings(ACCEPTING, ExitSwitch(use=True)), kept_in=False)
-    configured = HostMeshes(HostSettings(ACCEPTING), kept_in=False)
-    assert (commanded.keeps_in, commanded.awaits_exit(), configured.keeps_in) == (True, True, False)
+    commanded = HostMeshes(HostSettings(ACCEPTING, ExitSwitch(use=True)), had_kill_switch=False)
+    configured = HostMeshes(HostSettings(ACCEPTING), had_kill_switch=False)
+    assert (commanded.has_kill_switch, commanded.awaits_exit(), configured.has_kill_switch) == (True, True, False)
     for meshes, blocked in ((commanded, "Traffic"), (configured, "IPv6 traffic")):
         meshes.handle(READY)
         meshes.handle(WITH_EXIT)
-        assert (meshes.keeps_in, meshes.awaits_exit(), meshes.blocked_problem()) == (True, False, None)
+        assert (meshes.has_kill_switch, meshes.awaits_exit(), meshes.blocked_problem()) == (True, False, None)
         meshes.handle(WITHOUT_EXIT)
         problem = meshes.blocked_problem()
         assert problem is not None
         assert problem.message.startswith(f"{blocked} to the internet is blocked")
         meshes.handle(m.HostConfigured(HostSettings()))
-        assert (meshes.keeps_in, meshes.blocked_problem()) == (False, None)
+        assert (meshes.has_kill_switch, meshes.blocked_problem()) == (False, None)
 
 
 @pytest.mark.parametrize(
     ("has_device", "local_names", "is_named"), [(True, False, True), (False, False, False), (True, True, False)]
 )
 def test_a_peer_without_its_exit_says_that_the_queries_of_its_devices_are_blocked(has_device, local_names, is_named):
-    meshes = HostMeshes(HostSettings(ACCEPTING, ExitSwitch(use=True, local_names=local_names)), kept_in=False)
+    meshes = HostMeshes(HostSettings(ACCEPTING, ExitSwitch(use=True, local_names=local_names)), had_kill_switch=False)
     phone = StaticClient("phone", bytes(range(32)), NEVER, DeviceDetails(bytes(range(32))))
     for message in (READY, m.StaticClientsServed(HOME, (phone,) if has_device else ()), WITH_EXIT, WITHOUT_EXIT):
         meshes.handle(message)
@@ -57,12 +57,12 @@ def test_a_peer_without_its_exit_says_that_the_queries_of_its_devices_are_blocke
 
 
 def test_the_block_of_an_earlier_daemon_stays_only_while_an_exit_is_wanted() -> None:
-    assert HostMeshes(HostSettings(ACCEPTING), kept_in=True).keeps_in
-    assert not HostMeshes(HostSettings(), kept_in=True).keeps_in
+    assert HostMeshes(HostSettings(ACCEPTING), had_kill_switch=True).has_kill_switch
+    assert not HostMeshes(HostSettings(), had_kill_switch=True).has_kill_switch
 
 
 def test_an_interface_is_known_when_all_its_inputs_have_come() -> None:
-    meshes = HostMeshes(HostSettings(), kept_in=False)
+    meshes = HostMeshes(HostSettings(), had_kill_switch=False)
     rules = (m.FilterWanted(HOME, "smeg-home", each) for each in (None, Filter("")))
     for message in (WITHOUT_EXIT, m.StaticClientsServed(HOME, ()), READY, m.ForwardingNeeded(HOME, False), *rules):
         assert not meshes.knows(["smeg-home", "smeg-home-1"])
@@ -77,7 +77,7 @@ def test_routes_are_sorted_into_shared_networks_and_other_meshes() -> None:
 
     exits = (route("::/0"), route("2000::/4"), route("3000::/4"))
     routes = (*exits, route("2001:db8::/49"), route("2001:db8:0:8000::/49"), route("fd0c::/69", overlay=True))
-    meshes = HostMeshes(HostSettings(), kept_in=False)
+    meshes = HostMeshes(HostSettings(), had_kill_switch=False)
     meshes.handle(READY)
     meshes.handle(m.RoutesChanged(HOME, routes, address=ADDRESS, beyond=(IPv4Network("192.168.1.0/24"),)))
     (mesh,) = meshes.on_host()
@@ -89,7 +89,7 @@ def test_an_exit_that_cannot_be_set_up_blocks_the_hosts_that_would_use_it(accept
     world = MeshWithLiar()
     world.publish(withheld_offers.LABEL, withheld_offers.body({DEFAULT: "it does not forward"}))
     view = world.victim.dashboard.find("demo")
-    meshes = HostMeshes(HostSettings(RoutePolicy(meshes={accepting_in: ACCEPTING.general})), kept_in=False)
+    meshes = HostMeshes(HostSettings(RoutePolicy(meshes={accepting_in: ACCEPTING.general})), had_kill_switch=False)
     for message in (view.snapshot, view.started):
         meshes.handle(message)
-    assert meshes.keeps_in is is_blocked
+    assert meshes.has_kill_switch is is_blocked

@@ -10,7 +10,7 @@ import pytest
 from smeg.host.forwarding import forwarding_of
 from smeg.host.ipv6_rules import ipv6_rules
 from smeg.host.layout import WHOLE_HOST
-from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN
+from smeg.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan
 from smeg.model.host_setup.kernel_routing import MAIN_TABLE, METRIC
@@ -165,7 +165,7 @@ def test_a_host_that_uses_no_exit_has_none_of_its_chains(random_plans: list[Host
         chains = plan.packet_path.chains if plan.packet_path is not None else ""
         names = {line.split()[1] for line in chains.split("\n") if line.startswith("  chain exit_")}
         assert names <= set(EXIT_CHAINS), "`exit off` without a daemon removes these"
-        assert (KEEPING_IN in names) is bool(names) is plan.keeps_in
+        assert (KILL_SWITCH_CHAIN in names) is bool(names) is plan.has_kill_switch
 
 
 def test_a_peer_with_gossip_at_port_443_still_reaches_web_servers_in_shared_networks() -> None:

@@ -29,7 +29,7 @@ def answer(request: m.Request, case: Case, settings: HostSettings | None = None,
     """The time of the reply to a request that came at 0, and its result or the code of its problem."""
     layout, plan = case.planned()
     outcome = Outcome(layout, plan, Applied(table_error, sysctls={**case.facts.sysctls, **plan.sysctls}))
-    replies = Replies(HostMeshes(settings or case.settings, kept_in=False))
+    replies = Replies(HostMeshes(settings or case.settings, had_kill_switch=False))
     replies.waiting.append((request, 0.0))
     schedule = Schedule(0.0)
     (reply,) = list(replies.act(outcome, schedule)) or replies.act(outcome, schedule := Schedule(schedule.deadline))

@@ -75,7 +75,7 @@ class HostKeeper:
         sysctl_problem = self._settings.ensure(plan.sysctls, plan.lasting_sysctls) or sysctl_problem
         return Applied(
             table_error=error,
-            is_still_kept_in=bool(error) and not plan.keeps_in and tables.keeps_in(),
+            kill_switch_remains=bool(error) and not plan.has_kill_switch and tables.has_kill_switch(),
             holding_error=self.tables.held.error,
             boot_problem=boot_problem,
             routing_problems=routing_problems,
@@ -97,25 +97,25 @@ class HostKeeper:
         return None
 
 
-def was_kept_in(folder: Path) -> bool:
+def is_kill_switch_saved(folder: Path) -> bool:
     """Whether an earlier daemon with this state folder has kept internet traffic inside an exit."""
     return (folder / BOOT_FILE).exists()
 
 
-def is_blocked() -> bool:
+def is_kill_switch_active() -> bool:
     """Whether traffic can leave only by an exit, as far as this user can see. Raises `LocalError`."""
     with closing(RouteSocket()) as ip:
-        return tables.keeps_in() or HostRouting(ip).keeps_in()
+        return tables.has_kill_switch() or HostRouting(ip).has_kill_switch()
 
 
-def stop_keeping_in(folder: Path) -> None:
+def remove_kill_switch(folder: Path) -> None:
     """Let traffic leave directly, while no daemon runs. Shares and rules stay as they are. Raises `LocalError`."""
     if mesh_interfaces():
         error = tables.remove_exit_chains()
     else:
         with closing(tables.Tables()) as own:
             error = own.ensure_packet_path(None, ())
-    if error and tables.keeps_in():
+    if error and tables.has_kill_switch():
         raise EXIT_STAYS.error(f"the kill switch could not be removed: {error}", "root")
     remove_file(folder / BOOT_FILE)
     with closing(RouteSocket()) as ip:

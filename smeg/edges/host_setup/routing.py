@@ -89,7 +89,7 @@ class HostRouting:
                 if _leads_to_interfaces(rule):
                     self._ip.remove_rule(rule)
 
-    def keeps_in(self) -> bool:
+    def has_kill_switch(self) -> bool:
         """Whether a route blocks internet traffic while there is no exit. Raises `LocalError`."""
         return any(route.kind == "unreachable" for route in self._ip.routes(6))
 

@@ -13,7 +13,7 @@ from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.netlink_errors import explained
 from smeg.host.nft_text import changed_elements, contents, table_name
-from smeg.host.packet_path import EXIT_CHAINS, KEEPING_IN, TABLE
+from smeg.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN, TABLE
 from smeg.host.rules_filter import closed_filter, pausing_filter
 from smeg.model.host_setup.host_plan import Filter
 from smeg.model.settings.enforced_rules import Instead
@@ -128,10 +128,10 @@ def instead_of_rules(interface: str) -> Instead:
         return Instead.UNKNOWN
 
 
-def keeps_in() -> bool:
+def has_kill_switch() -> bool:
     """Whether a table in the kernel keeps internet traffic inside an exit, as far as this user can see."""
     try:
-        return has_chain(TABLE, KEEPING_IN) or has_chain(_EXIT_OF_RELEASE_3, "last")
+        return has_chain(TABLE, KILL_SWITCH_CHAIN) or has_chain(_EXIT_OF_RELEASE_3, "last")
     except OSError:
         return False
 

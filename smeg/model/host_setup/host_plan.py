@@ -155,7 +155,7 @@ class HostRoute(Struct, frozen=True):
 class HostPlan(Struct, frozen=True):
     """The wanted state of a host. The IPv6 addresses and routes of an interface belong to the plan of the interface."""
 
-    keeps_in: bool = False
+    has_kill_switch: bool = False
     """Whether internet traffic has to take an exit."""
     packet_path: Filter | None = None
     at_boot: Filter | None = None

@@ -15,10 +15,10 @@ from smeg.edges.disk.keyfiles import PRIVATE_FILE, system_calls, write_file
 from smeg.edges.disk.links import refuse_link
 from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS
 from smeg.edges.host_setup.facts import read_facts
-from smeg.edges.host_setup.keeper import BOOT_FILE, stop_keeping_in, was_kept_in
+from smeg.edges.host_setup.keeper import BOOT_FILE, is_kill_switch_saved, remove_kill_switch
 from smeg.edges.host_setup.routing import HostRouting
 from smeg.edges.host_setup.settings import KernelSettings, remove_file
-from smeg.edges.host_setup.tables import keeps_in
+from smeg.edges.host_setup.tables import has_kill_switch
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.interfaces import mesh_interfaces
@@ -32,16 +32,16 @@ LIFTED_FILE = "exit.nft.lifted"
 """The saved table while the block is lifted. Nothing loads a file of this name."""
 
 
-def lift_block(folder: Path) -> bool:
+def lift_kill_switch(folder: Path) -> bool:
     """Returns whether a block was saved for the next boot. Raises `LocalError`."""
     table = _read(folder / BOOT_FILE)
     if table is not None:
         write_file(folder / LIFTED_FILE, table, PRIVATE_FILE)
-    stop_keeping_in(folder)
+    remove_kill_switch(folder)
     return table is not None
 
 
-def restore_block(folder: Path) -> bool:
+def restore_kill_switch(folder: Path) -> bool:
     """Load the table. Returns whether it was lifted. Does nothing on a host that uses no exit. Raises `LocalError`."""
     lifted = _read(folder / LIFTED_FILE)
     table = lifted or _read(folder / BOOT_FILE)
@@ -60,13 +60,13 @@ def restore_routing(config: Config) -> None:
     It is planned for the host's present networks, which may differ from those before a reboot."""
     folder = config.state_dir
     switch = replace(config, exit=read_switch(folder)).exit_in_force
-    if not was_kept_in(folder) or switch.or_direct:
+    if not is_kill_switch_saved(folder) or switch.or_direct:
         return
     sysctls = KernelSettings(folder, lambda *_: None)
     with closing(RouteSocket()) as ip:
         facts = read_facts(ip)
         facts = replace(facts, sysctls=sysctls.owners(link.name for link in facts.links))
-        _, plan = plan_host(HostSettings(exit=switch), (), facts, keeps_in=True)
+        _, plan = plan_host(HostSettings(exit=switch), (), facts, has_kill_switch=True)
         # Without these, a strict `rp_filter` would drop what the routing rules exempt.
         problem = sysctls.ensure({name: value for name, value in plan.sysctls.items() if "valid_mark" in name}, ())
         for each in filter(None, (*HostRouting(ip).add_exit(plan), problem)):
@@ -88,7 +88,7 @@ def restore_after_boot(config: Config) -> None:
 
 
 def _load(table: bytes) -> None:
-    if keeps_in():
+    if has_kill_switch():
         return
     text = table.decode(errors="replace")
     # The daemon's user may have written the file, even if the folder is root's now.
