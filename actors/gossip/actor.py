@@ -48,7 +48,7 @@ from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
 from smeg.edges.system.timer import suspended_seconds
 from smeg.edges.underlay.resolver import Resolver
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.liveness.member_rtts import LineTimes
+from smeg.liveness.member_rtts import MemberRtts
 from smeg.liveness.watched_links import Outcome, WatchedLinks
 from smeg.local.own.interruptions import Interruptions
 from smeg.local.settings import Keys
@@ -102,7 +102,7 @@ class GossipActor(Actor):
         self._random: Random = runtime.random(self.name)
         self._switchboard = Switchboard()
         self._watched = WatchedLinks(self._switchboard, self._random)
-        self._lines = LineTimes(self._switchboard)
+        self._lines = MemberRtts(self._switchboard)
         self._resolver = Resolver()
         self._search = PeerSearch(self._own, self._switchboard, self._resolver)
         self._outbox: Outbox | None = None

@@ -16,7 +16,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.liveness.member_rtts import LineTimes
+from smeg.liveness.member_rtts import MemberRtts
 from smeg.local.own.interruptions import Interruptions
 from smeg.membership.switchboard import Switchboard
 from smeg.model.tunnels.round_trip import RoundTrip
@@ -86,7 +86,7 @@ class SimulatedGossip(Actor):
         self._addresses = addresses
         self._interruptions = Interruptions(addresses, 0.0)
         self._switchboard = Switchboard()
-        self._times = LineTimes(self._switchboard)
+        self._times = MemberRtts(self._switchboard)
         self._random: Random = runtime.random(self.name)
         self._targets: dict[str, dict[NodeKey, tuple[Station, bool] | None]] = {}
         """By mesh and member: the station at which the member is reached, and whether the station can be dialled."""

@@ -11,7 +11,7 @@ from math import ceil, log2
 
 from smeg import messages as m
 from smeg.membership.switchboard import Switchboard
-from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
 SLOW = 0.25
 """In seconds. Only round-trip times of at least this length are reported."""
@@ -20,22 +20,22 @@ STEPS_PER_DOUBLING = 2
 REMEMBERED = 4096
 
 
-class LineTimes:
+class MemberRtts:
     """There is one for each daemon. `curve` is always the CURVE key of the other end of a gossip connection."""
 
     def __init__(self, switchboard: Switchboard) -> None:
         self._switchboard = switchboard
-        self._lines: OrderedDict[bytes, RoundTrip] = OrderedDict()
+        self._rtts: OrderedDict[bytes, RoundTrip] = OrderedDict()
         self._stale = False
 
-    def measured(self, curve: bytes, line: RoundTrip) -> None:
+    def measured(self, curve: bytes, rtt: RoundTrip) -> None:
         """Replace the last measurement of a connection."""
-        coarse = RoundTrip(_rounded(line.smoothed), _rounded(line.variation))
-        self._stale |= self._lines.get(curve) != coarse
-        self._lines[curve] = coarse
-        self._lines.move_to_end(curve)
-        if len(self._lines) > REMEMBERED:
-            self._lines.popitem(last=False)
+        coarse = RoundTrip(_rounded(rtt.smoothed), _rounded(rtt.variation))
+        self._stale |= self._rtts.get(curve) != coarse
+        self._rtts[curve] = coarse
+        self._rtts.move_to_end(curve)
+        if len(self._rtts) > REMEMBERED:
+            self._rtts.popitem(last=False)
 
     def members_changed(self) -> None:
         """A node whose round-trip time was measured may be a member now."""
@@ -46,9 +46,9 @@ class LineTimes:
         if not self._stale:
             return []
         self._stale = False
-        slow = {curve: line for curve, line in self._lines.items() if line.smoothed >= SLOW}
-        all_slow = len(slow) == len(self._lines)
-        least = min(slow.values(), key=lambda line: line.smoothed) if slow and all_slow else UNKNOWN
+        slow = {curve: rtt for curve, rtt in self._rtts.items() if rtt.smoothed >= SLOW}
+        all_slow = len(slow) == len(self._rtts)
+        least = min(slow.values(), key=lambda rtt: rtt.smoothed) if slow and all_slow else UNKNOWN_RTT
         out = []
         for mesh in self._switchboard.meshes():
             holders = self._switchboard.holders(mesh, slow)

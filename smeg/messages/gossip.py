@@ -11,7 +11,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
 from smeg.documents.records import Member
 from smeg.documents.tokens import Contact
-from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
 
 class Channel(bytes, Enum):
@@ -44,7 +44,7 @@ class Received(Struct, frozen=True):
     payload: bytes
     address: str = ""
     """The address from which the connection comes. This and `line` are only set for `DIAL_BACK`."""
-    line: RoundTrip = UNKNOWN
+    line: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the connection."""
     arrived_at: float | None = None
     """For a message that has waited to be read: the latest time at which it can have arrived, in monotonic seconds."""
@@ -163,7 +163,7 @@ class DialBack(Struct, frozen=True):
     """The address from which the member's connection to this node comes."""
     secret: Secret
     """The member's WireGuard expects a handshake with this key."""
-    line: RoundTrip = UNKNOWN
+    line: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the member's connection to this node."""
     pinged: str = ""
     """The member's address in the mesh, if it also wants to know whether a ping reaches it there."""

@@ -32,7 +32,7 @@ from typing import Generic, TypeVar
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES
-from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
 Key = TypeVar("Key", bound=bytes)
 
@@ -168,7 +168,7 @@ class Slack(Generic[Key]):
 
     def __init__(self) -> None:
         self._slow: Mapping[Key, RoundTrip] = {}
-        self._least = UNKNOWN
+        self._least = UNKNOWN_RTT
         self._lateness = 0.0
 
     def learn(self, slow: Mapping[Key, RoundTrip], least: RoundTrip) -> None:

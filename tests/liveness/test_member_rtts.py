@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.liveness.member_rtts import LineTimes
+from smeg.liveness.member_rtts import MemberRtts
 from smeg.membership.switchboard import Switchboard
-from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 from tests.helpers.builders import MadeMesh, NodeLedger
 
 MESH = MadeMesh("home")
@@ -22,7 +22,7 @@ def members() -> m.MembersChanged:
 
 def test_slow_lines_are_told_and_what_is_expected_of_others_is_the_fastest() -> None:
     switchboard = Switchboard()
-    times = LineTimes(switchboard)
+    times = MemberRtts(switchboard)
     known = members()
     near, far = (known.members[node.key].certified for node in (NEAR, FAR))
 
@@ -36,14 +36,14 @@ def test_slow_lines_are_told_and_what_is_expected_of_others_is_the_fastest() -> 
     assert times.changes() == [], "it is nearly the same"
 
     times.measured(near.curve, QUICK_LINE)
-    assert times.changes() == [m.LinesMeasured(MESH.id, by_node, by_tunnel, UNKNOWN)]
+    assert times.changes() == [m.LinesMeasured(MESH.id, by_node, by_tunnel, UNKNOWN_RTT)]
     times.measured(far.curve, QUICK_LINE)
-    assert times.changes() == [m.LinesMeasured(MESH.id, {}, {}, UNKNOWN)]
+    assert times.changes() == [m.LinesMeasured(MESH.id, {}, {}, UNKNOWN_RTT)]
 
 
 def test_fast_lines_are_left_out() -> None:
     switchboard = Switchboard()
     switchboard.members_changed(members())
-    times = LineTimes(switchboard)
+    times = MemberRtts(switchboard)
     times.measured(b"somebody", QUICK_LINE)
-    assert times.changes() == [m.LinesMeasured(MESH.id, {}, {}, UNKNOWN)]
+    assert times.changes() == [m.LinesMeasured(MESH.id, {}, {}, UNKNOWN_RTT)]

@@ -10,7 +10,7 @@ import pytest
 from smeg.documents.endpoints import Endpoint
 from smeg.model.timeouts import Slack
 from smeg.model.tunnels.interface import PeerStats
-from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 from smeg.paths.evidence.endpoint_search import EndpointSearches
 
 OWN, PEER = b"a" * 32, b"b" * 32
@@ -24,7 +24,7 @@ PACKET = 128
 class LossyTunnel:
     """A user sends a request every two seconds. `loss` is the share of lost packets in each direction."""
 
-    def __init__(self, loss: float, round_trip: float, measured: RoundTrip = UNKNOWN, seed: int = 1) -> None:
+    def __init__(self, loss: float, round_trip: float, measured: RoundTrip = UNKNOWN_RTT, seed: int = 1) -> None:
         self.loss = loss
         self.answers_pings = True
         self.shaken_at: float | None = 0.0
@@ -95,7 +95,7 @@ def test_a_lost_first_handshake_does_not_make_an_idle_tunnel_silent() -> None:
     assert {tunnel.seconds_until_silent(10) for tunnel in tunnels} == {inf}
 
 
-@pytest.mark.parametrize(("measured", "limit"), [(UNKNOWN, 5.0), (RoundTrip(0.6, 0.1), 11.0)])
+@pytest.mark.parametrize(("measured", "limit"), [(UNKNOWN_RTT, 5.0), (RoundTrip(0.6, 0.1), 11.0)])
 def test_a_tunnel_that_loses_everything_soon_counts_as_silent(measured: RoundTrip, limit: float) -> None:
     tunnel = LossyTunnel(0.0, measured.smoothed, measured)
     assert tunnel.seconds_until_silent(60) == inf

@@ -19,7 +19,7 @@ from ipaddress import IPv4Address, IPv6Address
 from msgspec import Struct
 
 from smeg.edges.system.sockets import parse_address
-from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
 _TCP_INFO = 11
 """Linux's number of this option. Other systems do not know it, and then no descriptor seems to be a TCP connection."""
@@ -41,7 +41,7 @@ _LINK_BITS = 64
 class Measured(Struct, frozen=True):
     """The kernel's figures about a connection. They are zero if it has none."""
 
-    round_trip: RoundTrip = UNKNOWN
+    round_trip: RoundTrip = UNKNOWN_RTT
     received: int = 0
     """The bytes that have been received."""
     sent: int = 0
@@ -62,7 +62,7 @@ def measure(descriptor: int) -> Measured | None:
 
 
 def round_trip(descriptor: int) -> RoundTrip:
-    """The round-trip time of a connection, or `UNKNOWN`."""
+    """The round-trip time of a connection, or `UNKNOWN_RTT`."""
     measured = measure(descriptor)
     return measured.round_trip if measured is not None else RoundTrip()
 

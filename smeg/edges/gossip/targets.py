@@ -10,7 +10,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.events import Reason
 from smeg.edges.gossip.routers import Limits
 from smeg.model.timeouts import handshake_factor
-from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
 RETRIED_WITHIN = 0.02
 """Seconds after a failure within which libzmq reports a retry. Without that report, the connection was refused."""
@@ -33,7 +33,7 @@ class Attempt(Struct):
     """When the attempt failed before there was a connection. It was refused, unless libzmq reports that it retries."""
     descriptor: int | None = None
     connected_at: float = 0.0
-    line: RoundTrip = UNKNOWN
+    line: RoundTrip = UNKNOWN_RTT
     """The round-trip time, measured when the connection was made."""
     handshake_done: bool = False
     answered_at: float | None = None
@@ -76,7 +76,7 @@ class Target(Struct):
     failures: int = 0
     was_accepted: bool = False
     """Whether a host has accepted a connection in this round of endpoints."""
-    line: RoundTrip = UNKNOWN
+    line: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the last connection."""
     patience: int = 1
     """The patience of the next attempt."""

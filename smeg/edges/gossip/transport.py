@@ -48,7 +48,7 @@ from smeg.edges.gossip.sender import Sender
 from smeg.edges.gossip.socket_poller import SocketPoller
 from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.model.tunnels.round_trip import UNKNOWN, RoundTrip
+from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 from smeg.rate_limits import TokenBucket
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -69,7 +69,7 @@ class Inbound(Struct, frozen=True):
     payload: bytes
     address: str = ""
     """The address from which the connection comes, if the channel needs it."""
-    line: RoundTrip = UNKNOWN
+    line: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the connection, if the channel needs it."""
     arrived_at: float | None = None
     """During a backlog: when the connection last received data. If it has ended, when the backlog began."""

@@ -27,7 +27,7 @@ from smeg.gossip_versions import Since
 from smeg.local.own.dial_backs import Outcome, Round, majority_outcome
 from smeg.local.own.hysteresis import Hysteresis
 from smeg.model.membership.members import Members
-from smeg.model.tunnels.round_trip import UNKNOWN
+from smeg.model.tunnels.round_trip import UNKNOWN_RTT
 from smeg.public_addresses import is_public
 from smeg.schedule import Schedule
 
@@ -179,7 +179,7 @@ class Reachability:
         self._next_round_at: float | None = None
         """None while there is no peer to ask."""
         self._last_round_at = self._no_round_before = -inf
-        self._round_trip = UNKNOWN
+        self._round_trip = UNKNOWN_RTT
         self._had_outside_tester = False
         """Whether a tester outside this node's network has answered since the endpoints last changed."""
         self.enabled = False

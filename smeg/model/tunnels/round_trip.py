@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
-LEAST_TIMEOUT = 0.2
+MIN_RTO = 0.2
 """Seconds after which TCP sends a packet again, at least (Linux's TCP_RTO_MIN)."""
 
 
@@ -24,9 +24,9 @@ class RoundTrip(Struct, frozen=True):
 
     def time_for(self, exchanges: int) -> float:
         """Seconds for so many round trips, one after the other, if one packet has to be sent again."""
-        retransmission = max(LEAST_TIMEOUT, self.smoothed + 4 * self.variation)
+        retransmission = max(MIN_RTO, self.smoothed + 4 * self.variation)
         return exchanges * self.smoothed + retransmission
 
 
-UNKNOWN = RoundTrip()
+UNKNOWN_RTT = RoundTrip()
 """For a link that was not measured, or takes no time."""
