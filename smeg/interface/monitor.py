@@ -154,7 +154,7 @@ class TunnelMonitor:
             case m.LinesMeasured():
                 self._slack.learn(message.tunnels, message.least)
             case m.PeersLate():
-                self._slack.peers_are_late(message.seconds)
+                self._slack.set_peer_lag(message.seconds)
             case m.RestartTunnel() if self._interface.can_dial(message.wireguard):
                 view = self._planner.view
                 if not view.waits_for(view.members.with_wireguard(message.wireguard)):

@@ -78,9 +78,9 @@ class AntiEntropy:
         self._root_mismatches.keep_only(self._probes.watched)
         self._state_mismatches.keep_only(self._probes.watched)
 
-    def compare(self, sender: NodeKey, beat: Beat, own_stall: float, now: float) -> list[Message]:
+    def compare(self, sender: NodeKey, beat: Beat, own_lag: float, now: float) -> list[Message]:
         """Call this before the heartbeat counts as a sign of life."""
-        wait = repair_delay(own_stall, beat.stall)
+        wait = repair_delay(own_lag, beat.stall)
         if sender in self._probes.watched:
             repair_root = self._root_mismatches.needs_repair(sender, beat.root == self.root, wait, now)
             # No news of earlier deaths is on its way to a client that has just joined or started.

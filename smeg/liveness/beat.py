@@ -25,7 +25,7 @@ class Beat(Struct, frozen=True):
     states: int
     """The digest of the members that the sender knows to be reported dead."""
     stall: float
-    """The seconds for which the sender may be silent, because it is late (`lateness`) or sends fewer heartbeats."""
+    """The seconds for which the sender may be silent, because it is late (`lag_monitor`) or sends fewer heartbeats."""
 
     def pack(self, word: bytes) -> bytes:
         stall = min(round(self.stall * 1000), 2**32 - 1)

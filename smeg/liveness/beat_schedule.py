@@ -124,5 +124,5 @@ class BeatSchedule:
         turns = 1 if self._turns > before else self._turns
         return self._recipients.without_metered(key for key in clients if (key[-1] + self._turn) % turns == 0)
 
-    def stall_for_clients(self, stall: float) -> float:
+    def lag_for_clients(self, stall: float) -> float:
         return announced_lag(stall, self._turns)

@@ -31,7 +31,7 @@ from smeg.liveness.epochs import Epochs
 from smeg.liveness.failure_detector import FailureDetector
 from smeg.liveness.hiding import ASKED_MEMBERS, Hiding
 from smeg.liveness.isolation import SILENT_AFTER, Isolation
-from smeg.liveness.lag import Lateness
+from smeg.liveness.lag import LagMonitor
 from smeg.liveness.leader import Leadership
 from smeg.liveness.local_health import LocalHealth
 from smeg.liveness.member_states import MemberStates
@@ -52,7 +52,7 @@ UPDATE_EVERY = 0.05
 """Seconds between two updates of the recipients. When many members die at once, their deaths arrive one by one."""
 UPDATE_PAUSE_PER_MEMBER = 0.0003
 """Further seconds between two such updates, for each watched member: see `Probes.pause`."""
-STALL = 1.4
+PAUSE_THRESHOLD = 1.4
 """Seconds that a timer may be late. If it is later, this node has stalled: it was stopped, suspended or overloaded."""
 MAX_TIMER_DELAY = 0.05
 """Seconds for which waiting messages may delay a timer. The inbox of an overloaded node is never empty."""
@@ -69,8 +69,8 @@ class Heartbeat(Scheduled):
         self._random = random
         self._states = states = MemberStates(detection.restart_grace)
         self._refresh = refresh = Refresh(own, detection.interval)
-        self._lateness = lateness = Lateness(mesh)
-        budget = WorkBudget(lateness)
+        self._lag_monitor = lag_monitor = LagMonitor(mesh)
+        budget = WorkBudget(lag_monitor)
         grace = GracePeriods(detection.suspect_after, dead_for)
         self._probes = probes = Probes(own, detection.suspect_after, states, budget, grace)
         self._local_health = LocalHealth()
@@ -83,7 +83,7 @@ class Heartbeat(Scheduled):
             own, refresh, states, self._leadership, recipients, probes, pruning, random, detection.fast
         )
         self._dissemination = Dissemination(own, refresh, states, recipients, self._epochs)
-        self._detector = FailureDetector(own, states, probes, recipients, self._dissemination, lateness, budget)
+        self._detector = FailureDetector(own, states, probes, recipients, self._dissemination, lag_monitor, budget)
         self._beats = BeatSchedule(recipients, probes)
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
         self._reports = LivenessReports(mesh, states, refresh)
@@ -101,7 +101,7 @@ class Heartbeat(Scheduled):
     def handle(self, message: Message, now: float) -> list[Message]:
         is_overdue = self._deadline is not None and now > self._deadline + MAX_TIMER_DELAY
         if is_overdue:
-            self._excuse_own_stall(now)
+            self._account_for_late_timer(now)
         out = self._handle(message, now)
         return [*out, *self.settle(now)] if is_overdue else out
 
@@ -111,7 +111,7 @@ class Heartbeat(Scheduled):
                 return self._receive_from((message.sender,), message.payload, message.arrived_at or now, now)
             case m.BeatsReceived():
                 return self._receive_from(message.senders, message.payload, message.arrived_at or now, now)
-            case m.CaughtUp() if self._lateness.caught_up(message, now):
+            case m.CaughtUp() if self._lag_monitor.caught_up(message, now):
                 return self._judge(message, now)
             case m.MembersChanged():
                 self._set_members(message, now)
@@ -136,7 +136,7 @@ class Heartbeat(Scheduled):
         return []
 
     def settle(self, now: float) -> Iterable[Message]:
-        self._excuse_own_stall(now)
+        self._account_for_late_timer(now)
         return super().settle(now)
 
     def problems(self) -> Iterable[Problem]:
@@ -174,7 +174,7 @@ class Heartbeat(Scheduled):
             case PayloadKind.PING:
                 return self._answer_ping(sender, now)
             case PayloadKind.PONG:
-                self._local_health.pong_received(self._lateness.working_time(now))
+                self._local_health.pong_received(self._lag_monitor.working_time(now))
                 self._detector.receive_pong(sender, arrived_at, now)
                 self._isolation.add_contact(sender)
                 return []
@@ -184,25 +184,25 @@ class Heartbeat(Scheduled):
         self._isolation.add_contact(sender)
         pong = self._recipients.send(sender, pack(PayloadKind.PONG, []))
         # The next heartbeat answers most pings of clients, if this node is behind or thousands ping at once.
-        is_behind = now > self._lateness.read_until(now) + BEAT_EVERY
+        is_behind = now > self._lag_monitor.read_until(now) + BEAT_EVERY
         if self._recipients.is_own_client(sender) and (
             is_behind or not self._recipients.may_work_for(sender, Cost.PING, now)
         ):
             return []
         # The sender may have missed a heartbeat because this node is late. Catching up measures the delay.
-        return [pong, *self._lateness.catch_up(now)]
+        return [pong, *self._lag_monitor.catch_up(now)]
 
     def _receive_beats(self, senders: Sequence[NodeKey], beat: Beat, arrived_at: float, now: float) -> list[Message]:
         """Raises `RemoteError`."""
         self._refresh.check(beat.epoch)
-        stall, out = self._lateness.stall(now), list[Message]()
+        stall, out = self._lag_monitor.stall(now), list[Message]()
         if stall and self._recipients.own_clients:
             # The pongs of witnesses may wait for long behind other unread messages, and heartbeats never do.
-            self._local_health.pong_received(self._lateness.working_time(now))
-        own_stall = self._beats.stall_for_clients(stall)
+            self._local_health.pong_received(self._lag_monitor.working_time(now))
+        own_lag = self._beats.lag_for_clients(stall)
         for sender in senders:
             out += self._epochs.heartbeat_received(sender, beat.epoch, now)
-            out += self._anti_entropy.compare(sender, beat, own_stall, now)
+            out += self._anti_entropy.compare(sender, beat, own_lag, now)
             self._detector.receive_beat(sender, beat.stall, arrived_at, now)
             out += self._reply_to_beat(sender, beat, now)
         return out
@@ -220,7 +220,7 @@ class Heartbeat(Scheduled):
         is_lost = self._recipients.is_lost_client(sender)
         if is_metered or (is_lost and self._recipients.may_work_for(sender, Cost.PING, now)):
             # These clients get no regular heartbeats from this node. The reply brings them the current epoch.
-            out.append(self._recipients.send(sender, self._own_beat(self._lateness.stall(now))))
+            out.append(self._recipients.send(sender, self._own_beat(self._lag_monitor.stall(now))))
         return out
 
     # Members.
@@ -249,7 +249,7 @@ class Heartbeat(Scheduled):
             self._isolation.forget(key)
             self._recipients.forget(key)
         if before:
-            self._probes.grace.grant([ranks.keys[rank] for rank in moves.come], now, self._probes.longest_stall())
+            self._probes.grace.grant([ranks.keys[rank] for rank in moves.come], now, self._probes.longest_lag())
         else:
             self._probes.grace.start(self._recipients.is_peer, now)
         self._leadership.members_changed(now)
@@ -291,24 +291,24 @@ class Heartbeat(Scheduled):
 
     # Time.
 
-    def _excuse_own_stall(self, now: float) -> None:
+    def _account_for_late_timer(self, now: float) -> None:
         """If this node has stalled, do not count that time as silence of others. Their messages wait to be read."""
         if self._deadline is None:
             return
         late, self._deadline = now - self._deadline, None
-        self._lateness.timer_was_late(late, now)
-        if late > min(STALL, SILENT_EPOCHS * self._refresh.interval):
+        self._lag_monitor.timer_was_late(late, now)
+        if late > min(PAUSE_THRESHOLD, SILENT_EPOCHS * self._refresh.interval):
             self._reports.excuse(late, now)
             self._refresh.stalled(late)
             self._leadership.stalled(late, now)
 
     def _is_cut_off(self, now: float) -> bool:
         """Whether the silence of others may be the fault of this peer's own link."""
-        return self._recipients.is_peer and not self._local_health.works(self._lateness.working_time(now))
+        return self._recipients.is_peer and not self._local_health.works(self._lag_monitor.working_time(now))
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Do everything that is due."""
-        out = self._lateness.update(schedule.now)
+        out = self._lag_monitor.update(schedule.now)
         if self._fast:
             out += self._send_beats(schedule)
             out += self._search_for_contacts(schedule)
@@ -318,8 +318,8 @@ class Heartbeat(Scheduled):
         out += self._reports.silence(self._others(), schedule)
         out += self._update_recipients(schedule)
         out += self._reports.late_peers(self._probes.watched_peers)
-        if not self._lateness.is_catching_up and self._is_judging_due(schedule):
-            out += self._lateness.catch_up(schedule.now)
+        if not self._lag_monitor.is_catching_up and self._is_judging_due(schedule):
+            out += self._lag_monitor.catch_up(schedule.now)
         return out
 
     def _others(self) -> Others:
@@ -342,7 +342,7 @@ class Heartbeat(Scheduled):
         read_until = answer.read_until or answer.asked_at
         self._probes.others_received(answer.heard, read_until)
         self._states.expire(read_until)
-        self._pruning.carry_out(read_until, self._lateness.stall(now), now)
+        self._pruning.carry_out(read_until, self._lag_monitor.stall(now), now)
         return self._detector.check(read_until, self._is_cut_off(now), now) if self._fast else []
 
     def _own_beat(self, stall: float) -> bytes:
@@ -351,7 +351,7 @@ class Heartbeat(Scheduled):
         )
 
     def _send_beats(self, schedule: Schedule) -> list[Message]:
-        now, stall = schedule.now, self._lateness.stall(schedule.now)
+        now, stall = schedule.now, self._lag_monitor.stall(schedule.now)
         self._beats.follow(self._refresh.epoch, now)
         if not self._beats.is_due(schedule):
             second_half = self._beats.second_half(schedule)
@@ -361,13 +361,13 @@ class Heartbeat(Scheduled):
         clients = self._beats.next_clients()
         if self._own in self._recipients.members:
             out += self._recipients.send_all(first_half, self._own_beat(stall))
-            out += self._recipients.send_all(clients, self._own_beat(self._beats.stall_for_clients(stall)))
-        self._isolation.update(self._probes.silent_share(self._lateness.read_until(now), SILENT_AFTER), now)
+            out += self._recipients.send_all(clients, self._own_beat(self._beats.lag_for_clients(stall)))
+        self._isolation.update(self._probes.silent_share(self._lag_monitor.read_until(now), SILENT_AFTER), now)
         if self._isolation.is_active:
             self._dissemination.alarm.excuse(now)
         if len(self._probes.watched) > FEW_WATCHED or (stall and self._recipients.is_peer):
             # This measures the delay even while nobody is silent.
-            out += self._lateness.catch_up(now)
+            out += self._lag_monitor.catch_up(now)
         return out + self._anti_entropy.report(now)
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:

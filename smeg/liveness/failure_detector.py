@@ -25,7 +25,7 @@ from smeg.documents.keys import KEY_BYTES, NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.host_probes import HostProbes
-from smeg.liveness.lag import LATE, Lateness
+from smeg.liveness.lag import LATE, LagMonitor
 from smeg.liveness.member_states import MemberState, MemberStates
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
@@ -99,10 +99,10 @@ class FailureDetector:
         probes: Probes,
         recipients: Recipients,
         dissemination: Dissemination,
-        lateness: Lateness,
+        lag_monitor: LagMonitor,
         budget: WorkBudget,
     ) -> None:
-        self._lateness = lateness
+        self._lag_monitor = lag_monitor
         self._budget = budget
         self._own = own
         self._states = states
@@ -321,7 +321,7 @@ class FailureDetector:
         return len(suspecting | died) >= min(QUORUM, (len(observers) + 1) // 2)
 
     def _suspecting(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
-        others = self._suspicions.confirmations(suspicion, now - self._lateness.stall(now))
+        others = self._suspicions.confirmations(suspicion, now - self._lag_monitor.stall(now))
         return others | {self._own} if self._suspicions.is_own(suspicion, now) else others
 
     def _are_enough(self, suspecting: set[NodeKey], member: NodeKey) -> bool:

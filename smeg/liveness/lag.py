@@ -28,7 +28,7 @@ MAX_COUNTED_PAUSE = 2.0
 """Seconds that one late timer adds at most, because a machine that was paused once is not overloaded."""
 
 
-class Lateness:
+class LagMonitor:
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
         self._asked_at: float | None = None

@@ -3,7 +3,7 @@
 An observer that misses a member also pings two others, the witnesses. It suspects nobody until these have answered for
 a while. A single answer proves nothing: the link may have come back just now, or the answer may be old.
 
-Times are the working time of `lateness`, so a node that is always late passes the test, too.
+Times are the working time of `lag_monitor`, so a node that is always late passes the test, too.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ from smeg.liveness.watched_member import (
 from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import NOBODY
-from smeg.model.timeouts import MAX_STALL, NEWCOMER_GRACE, GracePeriods, Slack, client_ping_pause, member_timeout
+from smeg.model.timeouts import MAX_LAG, NEWCOMER_GRACE, GracePeriods, Slack, client_ping_pause, member_timeout
 
 METERED_TIMEOUT = 4 * METERED_EVERY
 """In seconds, for a client on a metered link and for the peers that it watches."""
@@ -131,8 +131,8 @@ class Probes:
         if key in self.watched:
             self.watched[key].host_last_seen = now
 
-    def longest_stall(self) -> float:
-        return min(MAX_STALL, max((member.stall for member in self.watched.values()), default=0.0))
+    def longest_lag(self) -> float:
+        return min(MAX_LAG, max((member.stall for member in self.watched.values()), default=0.0))
 
     def late_and_just_heard(self, now: float) -> list[NodeKey]:
         """The late members that were heard so recently that no observer can have declared them dead."""

@@ -40,9 +40,9 @@ class Pruning:
     def due_at(self) -> float | None:
         return min((verdict.due_at for verdict in self._open.values()), default=None)
 
-    def carry_out(self, read_until: float, own_stall: float, now: float) -> None:
+    def carry_out(self, read_until: float, own_lag: float, now: float) -> None:
         due = {key: verdict for key, verdict in self._open.items() if verdict.due_at <= read_until}
-        stall = max(own_stall, self._probes.longest_stall()) if due else 0.0
+        stall = max(own_lag, self._probes.longest_lag()) if due else 0.0
         for key, verdict in due.items():
             is_silent = self._refresh.is_silent_since(key, verdict.first_missed)
             if is_silent and stall:

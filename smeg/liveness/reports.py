@@ -13,7 +13,7 @@ from smeg.documents.keys import NodeKey, interned
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.refresh import Refresh
 from smeg.liveness.watched_member import WatchedMember
-from smeg.model.timeouts import MAX_STALL, measured_lag
+from smeg.model.timeouts import MAX_LAG, measured_lag
 from smeg.schedule import Schedule
 
 SILENCE_SECONDS = 10.0
@@ -44,7 +44,7 @@ class LivenessReports:
         self._heard_at = inf
         """When a member was last heard, or from when on one could have been. Infinite while there is no other."""
         self._hears_nobody: bool | None = None
-        self._lateness_of_peers: int | None = None
+        self._peer_lag: int | None = None
 
     def member_heard(self, now: float) -> list[Message]:
         self._heard_at = now
@@ -75,8 +75,8 @@ class LivenessReports:
 
     def late_peers(self, peers: Iterable[WatchedMember]) -> list[Message]:
         """Report the longest lag of a peer when its whole seconds change."""
-        stall = min(MAX_STALL, max((measured_lag(peer.stall) for peer in peers if peer.stall), default=0.0))
-        before, self._lateness_of_peers = self._lateness_of_peers, int(stall)
+        stall = min(MAX_LAG, max((measured_lag(peer.stall) for peer in peers if peer.stall), default=0.0))
+        before, self._peer_lag = self._peer_lag, int(stall)
         return [m.PeersLate(self._mesh, int(stall))] if int(stall) != before else []
 
     def liveness(

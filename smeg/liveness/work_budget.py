@@ -1,6 +1,6 @@
 """Limits all work that failures cause, so that an overload cannot feed itself.
 
-The budget is refilled in the node's working time (`lateness`), so a late node gets less. The unit is about the work
+The budget is refilled in the node's working time (`lag_monitor`), so a late node gets less. The unit is about the work
 of sending one small message. Times are monotonic seconds.
 """
 
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from enum import IntEnum
 
-from smeg.liveness.lag import Lateness
+from smeg.liveness.lag import LagMonitor
 from smeg.rate_limits import TokenBucket
 
 UNITS_A_SECOND = 4000.0
@@ -27,15 +27,15 @@ class Cost(IntEnum):
 
 
 class WorkBudget:
-    def __init__(self, lateness: Lateness) -> None:
-        self._lateness = lateness
+    def __init__(self, lag_monitor: LagMonitor) -> None:
+        self._lag_monitor = lag_monitor
         self._units = TokenBucket(UNITS_A_SECOND, BURST)
 
     def allows(self, units: float, now: float, *, is_needed: bool) -> bool:
         """Take the units if there are enough. Pings and all work for peers are needed. Other work can be left out,
         because a later heartbeat asks for it again."""
-        time = self._lateness.working_time(now)
+        time = self._lag_monitor.working_time(now)
         return self._units.has(time, units + (0.0 if is_needed else RESERVE)) and self._units.take(time, units)
 
     def is_used_up(self, now: float) -> bool:
-        return not self._units.has(self._lateness.working_time(now), Cost.PING)
+        return not self._units.has(self._lag_monitor.working_time(now), Cost.PING)

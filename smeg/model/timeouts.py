@@ -37,18 +37,18 @@ from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 Key = TypeVar("Key", bound=bytes)
 
 MAX_TIMEOUT = 12.0
-MAX_STALL = 30.0
+MAX_LAG = 30.0
 """The longest lag that is reported or believed."""
-MAX_SINGLE_STALL = 8.0
+MAX_SINGLE_DELAY = 8.0
 """The most that a single past delay counts. This lag gives a node `MAX_TIMEOUT`."""
 REPEATED_LAG_FACTOR = 3.0
 TIMEOUT_PER_LAG = 1.5
 LATE_STEPS = 4
 """A client's answer is read and sent by its own peer, and then read and sent by the peer of another client."""
 REPAIR_AFTER = 0.9
-STALLS_FOR_A_MOVE = 2
+RELAY_MOVE_DELAY_PER_LAG = 2
 """A relay reads a client's new record after one lag, and has forwarded it after another."""
-MAX_LATENESS = 4.0
+MAX_PEER_LAG = 4.0
 """The most that the lag of peers adds to a `Slack`. WireGuard itself gives up a handshake after 5 s."""
 DIRECT_PATH_DELAY_PER_LAG = 4
 KEY_DELAY_PER_LAG = 15
@@ -58,9 +58,9 @@ MAX_CLIENT_PAUSE = 5.0
 MAX_PATIENCE = 4
 """The highest `handshake_factor`."""
 
-CLIENTS_A_TURN = 400
+CLIENTS_PER_TURN = 400
 MAX_TURNS = 3
-STALL_A_TURN = 2.0
+LAG_PER_TURN = 2.0
 """With this lag for each turn, a client of any release pings its peer only when a heartbeat is really missing."""
 
 NEWCOMER_GRACE = 10.0
@@ -72,7 +72,7 @@ MAX_START_GRACE = 120.0
 
 def reported_lag(longest: float, second_longest: float, present: float) -> float:
     """The lag of a node with these recent delays. A node that was late twice will probably be later still."""
-    return min(MAX_STALL, max(present, min(longest, MAX_SINGLE_STALL), REPEATED_LAG_FACTOR * second_longest))
+    return min(MAX_LAG, max(present, min(longest, MAX_SINGLE_DELAY), REPEATED_LAG_FACTOR * second_longest))
 
 
 def member_timeout(shortest: float, lag: float, rtt: float = 0.0) -> float:
@@ -82,12 +82,12 @@ def member_timeout(shortest: float, lag: float, rtt: float = 0.0) -> float:
 
 def heartbeat_turns(clients: int) -> int:
     """Each client gets one in so many of its peer's heartbeats."""
-    return min(MAX_TURNS, 1 + clients // CLIENTS_A_TURN)
+    return min(MAX_TURNS, 1 + clients // CLIENTS_PER_TURN)
 
 
 def announced_lag(lag: float, turns: int) -> float:
     """The lag in a heartbeat to a client. No other field can announce rare heartbeats to clients of older releases."""
-    return max(lag, turns * STALL_A_TURN) if turns > 1 else lag
+    return max(lag, turns * LAG_PER_TURN) if turns > 1 else lag
 
 
 def measured_lag(announced: float) -> float:
@@ -105,7 +105,7 @@ def repair_delay(own_lag: float, other_lag: float) -> float:
 
 
 def relay_move_delay(lag: float) -> float:
-    return STALLS_FOR_A_MOVE * lag
+    return RELAY_MOVE_DELAY_PER_LAG * lag
 
 
 def client_ping_pause(silence: float) -> float:
@@ -169,7 +169,7 @@ class Slack(Generic[Key]):
     def __init__(self) -> None:
         self._slow: Mapping[Key, RoundTrip] = {}
         self._least = UNKNOWN_RTT
-        self._lateness = 0.0
+        self._peer_lag = 0.0
 
     def learn(self, slow: Mapping[Key, RoundTrip], least: RoundTrip) -> None:
         """`slow` has the round-trip times on slow links, by key. `least` counts for all other members. It is zero
@@ -177,8 +177,8 @@ class Slack(Generic[Key]):
         self._slow = slow
         self._least = least
 
-    def peers_are_late(self, seconds: float) -> None:
-        self._lateness = min(seconds, MAX_LATENESS)
+    def set_peer_lag(self, seconds: float) -> None:
+        self._peer_lag = min(seconds, MAX_PEER_LAG)
 
     def of(self, key: Key) -> float:
         """Seconds of additional time for the member with this key."""
@@ -186,17 +186,17 @@ class Slack(Generic[Key]):
 
     def through_peers(self, key: Key) -> float:
         """The same for an answer that the daemons of peers have to forward."""
-        return self.of(key) + self._lateness
+        return self.of(key) + self._peer_lag
 
     @property
     def direct_path_delay(self) -> float:
         """How long a flow through relays has to last before it gets a direct path and its MTU is measured."""
-        return DIRECT_PATH_DELAY_PER_LAG * self._lateness
+        return DIRECT_PATH_DELAY_PER_LAG * self._peer_lag
 
     @property
     def key_delay(self) -> float:
         """How long a tunnel has to be in use before it gets a new preshared key."""
-        return KEY_DELAY_PER_LAG * self._lateness
+        return KEY_DELAY_PER_LAG * self._peer_lag
 
     @property
     def least(self) -> float:

@@ -15,7 +15,7 @@ from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import SILENT_EPOCHS, read
 from smeg.liveness.work_budget import BURST, Cost
 from smeg.model import timeouts
-from smeg.model.timeouts import MAX_SINGLE_STALL, MAX_STALL, NEWCOMER_GRACE
+from smeg.model.timeouts import MAX_LAG, MAX_SINGLE_DELAY, NEWCOMER_GRACE
 from smeg.wire import PayloadKind, pack, unpack
 from tests.liveness.liveness_bench import (
     EVERYBODY,
@@ -254,7 +254,7 @@ def test_a_client_waits_for_the_answers_of_others_by_how_late_its_peer_is(stalls
     assert (client.pruned, second + 1) == ({silent}, pruned_after)
 
 
-@pytest.mark.parametrize(("delays", "stall"), [([20.0], MAX_SINGLE_STALL), ([5.0, 6.0], 15.0), ([20.0] * 2, MAX_STALL)])
+@pytest.mark.parametrize(("delays", "stall"), [([20.0], MAX_SINGLE_DELAY), ([5.0, 6.0], 15.0), ([20.0] * 2, MAX_LAG)])
 def test_only_repeated_delays_are_reported_as_a_long_stall(delays, stall) -> None:
     peer = Peer(3)
     for delay in delays:
@@ -328,7 +328,7 @@ def test_deaths_reach_the_clients_of_a_crowded_peer_in_few_floods() -> None:
 
 
 def test_a_peer_with_many_clients_announces_a_stall_before_it_leaves_out_heartbeats(monkeypatch) -> None:
-    monkeypatch.setattr(timeouts, "CLIENTS_A_TURN", 30)
+    monkeypatch.setattr(timeouts, "CLIENTS_PER_TURN", 30)
     peer = Peer(60)
     peer.run(7.0)
     beats = peer.sent(PayloadKind.BEAT)

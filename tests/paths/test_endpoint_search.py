@@ -159,10 +159,10 @@ def test_an_idle_tunnel_wakes_nobody() -> None:
     assert tunnel.searches.next_poll() == inf
 
 
-def retries_through_a_relay(own: bytes, lateness: float = 0.0) -> list[float]:
+def retries_through_a_relay(own: bytes, lag: float = 0.0) -> list[float]:
     """The times at which a handshake is repeated that a packet has started at time 0, and that is never answered."""
     slack = Slack[bytes]()
-    slack.peers_are_late(lateness)
+    slack.set_peer_lag(lag)
     searches, found = EndpointSearches(own, slack), []
     searches.set_peers({PEER}, relayed={PEER})
     unanswered = {PEER: PeerStats(ENDPOINTS[0], None, 0, 148)}
@@ -185,15 +185,15 @@ def test_a_lost_handshake_through_a_relay_is_soon_repeated_by_the_two_ends_at_di
 
 @pytest.mark.parametrize("own", [OWN, b"c" * 32])
 def test_a_handshake_is_not_repeated_before_a_late_relay_can_have_passed_it_on(own: bytes) -> None:
-    times = retries_through_a_relay(own, lateness=3.0)
+    times = retries_through_a_relay(own, lag=3.0)
     assert len(times) > 3
     assert min(b - a for a, b in pairwise([0.0, *times])) > 3.0
 
 
 @pytest.mark.parametrize(("lateness", "pings"), [(0.0, 10), (1.0, 2)])
-def test_a_lagging_relay_gets_no_repeated_pings(lateness: float, pings: int) -> None:
+def test_a_lagging_relay_gets_no_repeated_pings(lag: float, pings: int) -> None:
     slack, sent = Slack[bytes](), 0
-    slack.peers_are_late(lateness)
+    slack.set_peer_lag(lag)
     searches = EndpointSearches(OWN, slack)
     searches.set_peers({PEER}, relayed={PEER})
     for poll in range(10):
@@ -203,7 +203,7 @@ def test_a_lagging_relay_gets_no_repeated_pings(lateness: float, pings: int) -> 
 
 
 def test_retries_back_off_until_they_outlast_a_relay_that_lags_more_than_it_reports() -> None:
-    times = retries_through_a_relay(OWN, lateness=1.0)
+    times = retries_through_a_relay(OWN, lag=1.0)
     assert [round(b - a) for a, b in pairwise(times[:4])] == [3, 4, 5]
 
 
@@ -217,7 +217,7 @@ def test_the_responder_of_a_handshake_through_a_relay_does_not_start_its_own() -
 
 def test_late_peers_do_not_delay_the_search_for_a_direct_tunnel() -> None:
     slack = Slack[bytes]()
-    slack.peers_are_late(3.0)
+    slack.set_peer_lag(3.0)
     searches = EndpointSearches(OWN, slack)
     searches.begin({PEER: ENDPOINTS[0]}, 0.0)
     assert searches.due(FIRST_TIMEOUT).keys() == {PEER}

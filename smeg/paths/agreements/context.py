@@ -76,7 +76,7 @@ class PathContext:
             case m.LinesMeasured():
                 self.slack.learn(message.members, message.least)
             case m.PeersLate():
-                self.slack.peers_are_late(message.seconds)
+                self.slack.set_peer_lag(message.seconds)
             case m.LivenessChanged():
                 self.pruned = message.pruned
                 self.offline = message.offline
