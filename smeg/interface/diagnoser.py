@@ -15,7 +15,7 @@ from smeg.gossip_versions import Since
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.udp_tester import UdpTester
-from smeg.model.timeouts import Slack
+from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.diagnosis import steps
 from smeg.paths.diagnosis.answering import Answering
@@ -41,7 +41,7 @@ class Diagnoser:
         port: SharedPort,
         udp: UdpTester,
         searches: EndpointSearches,
-        slack: Slack[bytes],
+        margin: TimeoutMargin[bytes],
         entropy: Entropy,
         wall: Callable[[], int],
     ) -> None:
@@ -51,7 +51,7 @@ class Diagnoser:
         self._udp = udp
         self._searches = searches
         self._wall = wall
-        self.asking = Asking(interface.public_key, entropy, lambda key: slack.through_peers(self._wireguard(key)))
+        self.asking = Asking(interface.public_key, entropy, lambda key: margin.through_peers(self._wireguard(key)))
         self._answering = Answering(entropy, wall)
         self._waiting: deque[tuple[NodeKey, steps.Step]] = deque(maxlen=MAX_WAITING)
 

@@ -18,7 +18,7 @@ from smeg.interface.drift import LeftRelays
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.model.membership.members import Members
-from smeg.model.timeouts import Slack
+from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tracked_map import changed_keys
 from smeg.model.tunnels.interface import PeerStats, has_session
 from smeg.paths.evidence.endpoint_search import EndpointSearches
@@ -40,12 +40,12 @@ class HandshakeStarter:
     """Peers are named by their WireGuard keys."""
 
     def __init__(
-        self, interface: Interface, planner: InterfacePlanner, searches: EndpointSearches, slack: Slack[bytes]
+        self, interface: Interface, planner: InterfacePlanner, searches: EndpointSearches, margin: TimeoutMargin[bytes]
     ) -> None:
         self._interface = interface
         self._planner = planner
         self._searches = searches
-        self._slack = slack
+        self._margin = margin
         self._keepalives: dict[bytes, float] = {}
         """When to send a keepalive to each peer."""
         self._restarts: dict[bytes, float] = {}
@@ -102,8 +102,8 @@ class HandshakeStarter:
             if self._interface.public_key < key and not planned[key].keepalive:
                 self._keepalives[key] = now
             else:
-                slack = self._slack.through_peers(key) if key in relayed else self._slack.of(key)
-                self._restarts[key] = now + (WAIT_AFTER_MOVE if key in self._moved else wait) + slack
+                margin = self._margin.through_peers(key) if key in relayed else self._margin.of(key)
+                self._restarts[key] = now + (WAIT_AFTER_MOVE if key in self._moved else wait) + margin
         self.send_keepalives(sorted(self._keepalive_after_plan), now)
         self._keepalive_after_plan.clear()
         self._moved.clear()

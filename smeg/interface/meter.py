@@ -32,7 +32,7 @@ from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.interface.route_sizes import device_routes, ipv4_sizes, route_sizes
 from smeg.interface.underlay import Underlay
-from smeg.model.timeouts import Slack
+from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tracked_map import changed_keys
 from smeg.model.tunnels.interface import Quality, Table
 from smeg.paths.evidence.path_size import MIN_MTU, SMALL, PathSize
@@ -65,9 +65,9 @@ class PathMeter:
     """Connects `MeasuredPaths` to one interface."""
 
     def __init__(
-        self, interface: Interface, planner: InterfacePlanner, underlay: Underlay, slack: Slack[bytes]
+        self, interface: Interface, planner: InterfacePlanner, underlay: Underlay, margin: TimeoutMargin[bytes]
     ) -> None:
-        self._slack = slack
+        self._margin = margin
         self._interface = interface
         self._planner = planner
         self._underlay = underlay
@@ -94,7 +94,7 @@ class PathMeter:
         relays = {relayed[key] for key in self._paths.small_packets_only() & relayed.keys()}
         self._devices = device_routes(view, self._interface.planned)
         devices = longest_matches(addresses, self._devices)
-        self._paths.used([*{*members, *relays}, *devices], view.mtu, now, relayed, self._slack.direct_path_delay)
+        self._paths.used([*{*members, *relays}, *devices], view.mtu, now, relayed, self._margin.direct_path_delay)
 
     def restart(self, members: Container[NodeKey]) -> None:
         """Packets to these members may take other paths from now on."""

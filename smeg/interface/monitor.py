@@ -42,7 +42,7 @@ from smeg.interface.meter import PathMeter
 from smeg.interface.reports import TunnelReports
 from smeg.interface.udp_tester import UdpTester
 from smeg.interface.underlay import Underlay
-from smeg.model.timeouts import Slack
+from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats, has_session
 from smeg.model.tunnels.path_state import Cause, Diagnosis
 from smeg.paths.evidence.endpoint_search import AFTER_RETURN, WAKE_DELAY, EndpointSearches, Search
@@ -86,18 +86,18 @@ class TunnelMonitor:
         self._planner = planner
         self._endpoints = planner.endpoints
         self._underlay = underlay
-        self._slack = Slack[bytes]()
-        self._searches = EndpointSearches(interface.public_key, self._slack)
-        self._udp = UdpTests(interface.private_key, entropy, wall, self._slack)
+        self._margin = TimeoutMargin[bytes]()
+        self._searches = EndpointSearches(interface.public_key, self._margin)
+        self._udp = UdpTests(interface.private_key, entropy, wall, self._margin)
         self._probes = PathProbes(interface.private_key, entropy, lambda key, at: planner.may_use(key, at, clock()))
         self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.read_stats, clock)
-        self.handshakes = HandshakeStarter(interface, planner, self._searches, self._slack)
+        self.handshakes = HandshakeStarter(interface, planner, self._searches, self._margin)
         self._udp_tester = UdpTester(self._udp, interface, planner, underlay, self.port, self._searches)
         self._seeker = DirectSeeker(self._probes, interface, planner, self.port, self._udp)
         self._diagnoser = Diagnoser(
-            interface, planner, self.port, self._udp_tester, self._searches, self._slack, entropy, wall
+            interface, planner, self.port, self._udp_tester, self._searches, self._margin, entropy, wall
         )
-        self._meter = PathMeter(interface, planner, underlay, self._slack)
+        self._meter = PathMeter(interface, planner, underlay, self._margin)
         self._devices = DeviceTunnels(self._mesh, interface, wall)
         self._watch = descriptors.part()
         self._is_idle = False
@@ -152,9 +152,9 @@ class TunnelMonitor:
                 self._underlay.refresh(now)
                 self._moved_at = now if message.has_moved else self._moved_at
             case m.LinesMeasured():
-                self._slack.learn(message.tunnels, message.least)
+                self._margin.learn(message.tunnels, message.least)
             case m.PeersLate():
-                self._slack.set_peer_lag(message.seconds)
+                self._margin.set_peer_lag(message.seconds)
             case m.RestartTunnel() if self._interface.can_dial(message.wireguard):
                 view = self._planner.view
                 if not view.waits_for(view.members.with_wireguard(message.wireguard)):

@@ -41,7 +41,7 @@ CLIENT_PHASE = 0.2
 
 class BeatSchedule:
     def __init__(self, recipients: Recipients, probes: Probes) -> None:
-        self._patience = 0.0
+        self._coalesce_for = 0.0
         """How long a peer's heartbeat waits for another to arrive. It differs, so that one peer sets off the rest."""
         self._recipients = recipients
         self._probes = probes
@@ -60,7 +60,7 @@ class BeatSchedule:
     def begin(self, now: float, share: float) -> None:
         """`share` is a random number between 0 and 1."""
         self.next_at = now + share * BEAT_EVERY
-        self._patience = share * EARLY_SECONDS
+        self._coalesce_for = share * EARLY_SECONDS
 
     def follow(self, epoch: int, now: float) -> None:
         """Note when the current epoch has reached this node."""
@@ -92,8 +92,8 @@ class BeatSchedule:
         return self._second_half
 
     def _is_nearly_due(self, schedule: Schedule, time: float | None) -> bool:
-        patience = self._patience if self._recipients.is_peer else 0.0
-        return time is not None and schedule.is_due(time - EARLY_SECONDS, slack=patience)
+        coalesce_for = self._coalesce_for if self._recipients.is_peer else 0.0
+        return time is not None and schedule.is_due(time - EARLY_SECONDS, slack=coalesce_for)
 
     def _shift(self, planned: float) -> float:
         """The seconds by which the next heartbeats move."""

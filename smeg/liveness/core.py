@@ -117,7 +117,7 @@ class Heartbeat(Scheduled):
                 self._set_members(message, now)
                 return [] if message.arrival.is_awaited else self._hiding.documents_complete(now)
             case m.LinesMeasured():
-                self._probes.slack.learn(message.members, message.least)
+                self._probes.margin.learn(message.members, message.least)
             case m.DigestChanged():
                 self._anti_entropy.set_root(message.root, now)
             case m.HostProbeAnswered():

@@ -23,7 +23,7 @@ from smeg.liveness.watched_member import (
 from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import NOBODY
-from smeg.model.timeouts import MAX_LAG, NEWCOMER_GRACE, GracePeriods, Slack, client_ping_pause, member_timeout
+from smeg.model.timeouts import MAX_LAG, NEWCOMER_GRACE, GracePeriods, TimeoutMargin, client_ping_pause, member_timeout
 
 METERED_TIMEOUT = 4 * METERED_EVERY
 """In seconds, for a client on a metered link and for the peers that it watches."""
@@ -46,7 +46,7 @@ class Probes:
         self._pinged: dict[NodeKey, WatchedMember] = {}
         """The watched members that were pinged. Some of them may have answered since."""
         self._budget = budget
-        self.slack = Slack[NodeKey]()
+        self.margin = TimeoutMargin[NodeKey]()
         self._metered = NOBODY
         self._is_peer = False
         self._offline_at_last_update: set[NodeKey] = set()
@@ -106,7 +106,7 @@ class Probes:
     def _timeout(self, key: NodeKey, stall: float = 0.0) -> float:
         if self.is_metered(key):
             return METERED_TIMEOUT
-        return member_timeout(self._suspect_after, stall, self.slack.of(key))
+        return member_timeout(self._suspect_after, stall, self.margin.of(key))
 
     # Signs of life.
 

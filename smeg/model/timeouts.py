@@ -16,8 +16,8 @@ A node that is short of CPU declares no false failures, for three reasons:
 | any node | the answers to an epoch | `prune_delay` | An answer passes up to four queues. |
 | any node | equal digests | `repair_delay` | News is still on its way, and a repair adds load. |
 | a client | the tunnel to its new relay | `relay_move_delay` | Each move adds a record to the relay's load. |
-| a tunnel | a handshake or an agreement | `Slack` | A retry voids the attempt that is on its way. |
-| a new pair | a direct path and a key | `Slack` | They cost its relays 17 messages, and most flows are short. |
+| a tunnel | a handshake or an agreement | `TimeoutMargin` | A retry voids the attempt that is on its way. |
+| a new pair | a direct path and a key | `TimeoutMargin` | They cost its relays 17 messages, and most flows are short. |
 | a client | its next ping of a silent peer | `client_ping_pause` | The peer may be overloaded by such pings. |
 | a dialler | a gossip handshake | `handshake_factor` | A retry doubles the work of the other end. |
 
@@ -49,13 +49,13 @@ REPAIR_AFTER = 0.9
 RELAY_MOVE_DELAY_PER_LAG = 2
 """A relay reads a client's new record after one lag, and has forwarded it after another."""
 MAX_PEER_LAG = 4.0
-"""The most that the lag of peers adds to a `Slack`. WireGuard itself gives up a handshake after 5 s."""
+"""The most that the lag of peers adds to a `TimeoutMargin`. WireGuard itself gives up a handshake after 5 s."""
 DIRECT_PATH_DELAY_PER_LAG = 4
 KEY_DELAY_PER_LAG = 15
 """At most a minute, so that the key is still in time for the tunnel's second handshake."""
 CLIENT_PAUSE_SHARE = 1 / 3
 MAX_CLIENT_PAUSE = 5.0
-MAX_PATIENCE = 4
+MAX_HANDSHAKE_FACTOR = 4
 """The highest `handshake_factor`."""
 
 CLIENTS_PER_TURN = 400
@@ -114,7 +114,7 @@ def client_ping_pause(silence: float) -> float:
 
 def handshake_factor(last_factor: int) -> int:
     """The factor for the handshake timeout after a host has accepted a connection, but was too slow."""
-    return min(MAX_PATIENCE, 2 * last_factor)
+    return min(MAX_HANDSHAKE_FACTOR, 2 * last_factor)
 
 
 class GracePeriods:
@@ -160,7 +160,7 @@ class GracePeriods:
         return -inf if key[:PREFIX_BYTES] in self._pruned_before else self.for_all_until
 
 
-class Slack(Generic[Key]):
+class TimeoutMargin(Generic[Key]):
     """The extra time for an answer from a member: about its RTT, which the kernel measures on the gossip connection.
 
     The Gossip actor reports RTTs of 0.25 s or more as `LinesMeasured`. The keys are node keys or WireGuard keys.

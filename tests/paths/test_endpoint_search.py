@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
-from smeg.model.timeouts import Slack
+from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 from smeg.paths.evidence.endpoint_search import (
@@ -33,7 +33,7 @@ class Tunnel:
     """A device with one peer. Only some endpoints of the peer answer."""
 
     answering: set[Endpoint]
-    searches: EndpointSearches = field(default_factory=lambda: EndpointSearches(OWN, Slack()))
+    searches: EndpointSearches = field(default_factory=lambda: EndpointSearches(OWN, TimeoutMargin()))
     now: float = 0.0
     shaken_at: float | None = None
     received: int = 0
@@ -140,9 +140,9 @@ def test_a_tunnel_whose_silence_was_real_is_suspected_as_soon_the_next_time() ->
 @QUICK
 @given(st.floats(0.0, 5.0), st.booleans())
 def test_a_far_peer_has_time_to_shake_hands_and_to_answer(seconds: float, second: bool) -> None:
-    slack = Slack[bytes]()
-    slack.learn({PEER: RoundTrip(seconds, 0.0)}, UNKNOWN_RTT)
-    searches = EndpointSearches(b"c" * 32 if second else OWN, slack)
+    margin = TimeoutMargin[bytes]()
+    margin.learn({PEER: RoundTrip(seconds, 0.0)}, UNKNOWN_RTT)
+    searches = EndpointSearches(b"c" * 32 if second else OWN, margin)
     searches.begin({PEER: ENDPOINTS[0]}, 0.0)
     assert searches.due(ATTEMPT_TIMEOUT + seconds) == {}
     # The handshake was answered in time. From now on, each packet is answered with the same delay.
@@ -161,9 +161,9 @@ def test_an_idle_tunnel_wakes_nobody() -> None:
 
 def retries_through_a_relay(own: bytes, lag: float = 0.0) -> list[float]:
     """The times at which a handshake is repeated that a packet has started at time 0, and that is never answered."""
-    slack = Slack[bytes]()
-    slack.set_peer_lag(lag)
-    searches, found = EndpointSearches(own, slack), []
+    margin = TimeoutMargin[bytes]()
+    margin.set_peer_lag(lag)
+    searches, found = EndpointSearches(own, margin), []
     searches.set_peers({PEER}, relayed={PEER})
     unanswered = {PEER: PeerStats(ENDPOINTS[0], None, 0, 148)}
     searches.update(unanswered, WAKE_DELAY, used={PEER})
@@ -192,9 +192,9 @@ def test_a_handshake_is_not_repeated_before_a_late_relay_can_have_passed_it_on(o
 
 @pytest.mark.parametrize(("lateness", "pings"), [(0.0, 10), (1.0, 2)])
 def test_a_lagging_relay_gets_no_repeated_pings(lag: float, pings: int) -> None:
-    slack, sent = Slack[bytes](), 0
-    slack.set_peer_lag(lag)
-    searches = EndpointSearches(OWN, slack)
+    margin, sent = TimeoutMargin[bytes](), 0
+    margin.set_peer_lag(lag)
+    searches = EndpointSearches(OWN, margin)
     searches.set_peers({PEER}, relayed={PEER})
     for poll in range(10):
         searches.update({PEER: PeerStats(ENDPOINTS[0], 5.0, 500, 500 + 200 * poll)}, 0.41 * poll)
@@ -208,7 +208,7 @@ def test_retries_back_off_until_they_outlast_a_relay_that_lags_more_than_it_repo
 
 
 def test_the_responder_of_a_handshake_through_a_relay_does_not_start_its_own() -> None:
-    searches = EndpointSearches(OWN, Slack())
+    searches = EndpointSearches(OWN, TimeoutMargin())
     searches.set_peers({PEER}, relayed={PEER})
     for second in range(10):
         searches.update({PEER: PeerStats(ENDPOINTS[0], None, 148 * second, 92 * second)}, second)
@@ -216,9 +216,9 @@ def test_the_responder_of_a_handshake_through_a_relay_does_not_start_its_own() -
 
 
 def test_late_peers_do_not_delay_the_search_for_a_direct_tunnel() -> None:
-    slack = Slack[bytes]()
-    slack.set_peer_lag(3.0)
-    searches = EndpointSearches(OWN, slack)
+    margin = TimeoutMargin[bytes]()
+    margin.set_peer_lag(3.0)
+    searches = EndpointSearches(OWN, margin)
     searches.begin({PEER: ENDPOINTS[0]}, 0.0)
     assert searches.due(FIRST_TIMEOUT).keys() == {PEER}
 
@@ -233,14 +233,14 @@ def test_a_wrongly_suspected_tunnel_never_counts_as_silent() -> None:
 
 
 def test_additional_keepalives_need_no_answer() -> None:
-    searches = EndpointSearches(OWN, Slack())
+    searches = EndpointSearches(OWN, TimeoutMargin())
     for second in range(10):
         searches.update({PEER: PeerStats(ENDPOINTS[0], second, 92, 5 * 32 * second)}, second, keepalives={PEER: 5})
     assert not searches.pending
 
 
 def test_a_retry_waits_for_a_handshake_that_the_other_end_has_started() -> None:
-    searches = EndpointSearches(OWN, Slack())
+    searches = EndpointSearches(OWN, TimeoutMargin())
     searches.set_peers({PEER}, relayed={PEER})
     searches.update({PEER: PeerStats(ENDPOINTS[0], None, 0, 148)}, WAKE_DELAY, used={PEER})
     searches.update({PEER: PeerStats(ENDPOINTS[0], None, 148, 240)}, 1.0)
@@ -253,7 +253,7 @@ def test_a_retry_waits_for_a_handshake_that_the_other_end_has_started() -> None:
 def test_the_silence_of_a_client_ends_when_data_comes_in_the_old_session(received: int, is_silent: bool) -> None:
     """A client has no endpoint at which to try a handshake, and needs none after a short sleep. Its keepalives and
     handshake initiations do not show that anything arrives there."""
-    searches = EndpointSearches(OWN, Slack())
+    searches = EndpointSearches(OWN, TimeoutMargin())
     for now in range(10):
         searches.update({PEER: PeerStats(ENDPOINTS[0], 5.0 + now, 0, 1000 * now)}, now)
         for search in searches.due(now).values():

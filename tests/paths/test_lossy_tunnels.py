@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from smeg.documents.endpoints import Endpoint
-from smeg.model.timeouts import Slack
+from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 from smeg.paths.evidence.endpoint_search import EndpointSearches
@@ -31,9 +31,9 @@ class LossyTunnel:
         self.restarts = 0
         self._round_trip = round_trip
         self._random = Random(seed)
-        slack = Slack[bytes]()
-        slack.learn({}, measured)
-        self._searches = EndpointSearches(OWN, slack)
+        margin = TimeoutMargin[bytes]()
+        margin.learn({}, measured)
+        self._searches = EndpointSearches(OWN, margin)
         self._steps = self._sent = self._received = 0
         self._answers: list[float] = []
         self._handshake_at = inf

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from smeg.documents.keys import NodeKey, Secret
-from smeg.model.timeouts import Slack
+from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.evidence.udp_tests import (
     UdpTests,
@@ -23,7 +23,9 @@ class Node:
     def __init__(self) -> None:
         drawn = iter(range(1, 1000))
         self.view = View(MESH.id, OWN, everybody(), NOBODY, (), 51820, 1420, 25)
-        self.udp = UdpTests(Secret(b"o" * 32), lambda size: next(drawn).to_bytes(size, "big"), lambda: WALL, Slack())
+        self.udp = UdpTests(
+            Secret(b"o" * 32), lambda size: next(drawn).to_bytes(size, "big"), lambda: WALL, TimeoutMargin()
+        )
 
     def poll(self, silent: Iterable[bytes], now: float) -> dict[NodeKey, bytes]:
         used = {everybody()[key].certified.wireguard: PeerStats(None, 200.0, 0, 0) for key in OTHERS}

@@ -11,7 +11,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint, is_private, may_be_public_ipv4
 from smeg.documents.keys import NodeKey, Secret
 from smeg.model.membership.members import Members
-from smeg.model.timeouts import Slack
+from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.paths.agreements.numbers import RequestNumbers
@@ -32,7 +32,7 @@ class PathContext:
         self._identity = identity
         self.numbers = RequestNumbers(wall)
         self.members = Members()
-        self.slack = Slack[NodeKey]()
+        self.margin = TimeoutMargin[NodeKey]()
         """How much longer than on a fast link the answers of members take."""
         self.pruned: frozenset[NodeKey] = frozenset()
         self.offline: frozenset[NodeKey] = frozenset()
@@ -74,9 +74,9 @@ class PathContext:
                 self.members = message.members
                 self.relays = Relays(self.members, self.pruned, self.down)
             case m.LinesMeasured():
-                self.slack.learn(message.members, message.least)
+                self.margin.learn(message.members, message.least)
             case m.PeersLate():
-                self.slack.set_peer_lag(message.seconds)
+                self.margin.set_peer_lag(message.seconds)
             case m.LivenessChanged():
                 self.pruned = message.pruned
                 self.offline = message.offline

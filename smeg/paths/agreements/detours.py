@@ -171,7 +171,7 @@ class Detours:
 
     def _ask(self, key: NodeKey, detour: Detour, kind: Kind, relay: NodeKey, now: float) -> list[Message]:
         message = self._context.new_message(kind, key)
-        until = now + DETOUR_TIMEOUT + self._context.slack.through_peers(relay) + self._context.slack.of(key)
+        until = now + DETOUR_TIMEOUT + self._context.margin.through_peers(relay) + self._context.margin.of(key)
         detour.state = detour.state.after(Event.ASKED_FOR_RELAY if kind is Kind.RELAY else Event.ASKED_FOR_DIRECT)
         detour.last_request = PendingRequest(kind, message.number, relay, until)
         # The relay may no longer reach the other end, which has then left the relay without telling this node. So the

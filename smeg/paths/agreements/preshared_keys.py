@@ -207,7 +207,7 @@ class KeyNegotiator:
         elif must_compare or (leads and pair.new is not None and self._has_fresh_session(pair, now)):
             pair.propose(pair.new or pair.key)
         used = now < pair.last_used_at + USED_FOR and now >= pair.offers_at and self._no_key_reason is None
-        used_for = now - pair.first_used_at - self._context.slack.key_delay
+        used_for = now - pair.first_used_at - self._context.margin.key_delay
         if not leads:
             awaits_offer = used and pair.key is None and used_for >= ASK_FOR_OFFER_AFTER
             body = KeyMessage(Step.ASK, name_of(pair.key), refusal=self._no_key_reason)
@@ -258,7 +258,7 @@ class KeyNegotiator:
             pair.paused_until = now + RATE_LIMIT_PAUSE
             return []
         message = self._context.new_message(Kind.KEY, key, pack(body))
-        timeout = ANSWER_TIMEOUT + 2 * self._context.slack.through_peers(key) + pair.pause
+        timeout = ANSWER_TIMEOUT + 2 * self._context.margin.through_peers(key) + pair.pause
         pair.pending = KeyRequest(body.step, message.number, now + timeout, seed)
         peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, key))
         return [self._context.send(key, message)] if peers else self._context.send_via_relays(message)

@@ -148,7 +148,7 @@ class TcpFallback:
         due = [key for key in candidates if context.may_ask(key, schedule) and schedule.is_due(self._asks_at(key))]
         if not due:
             return []
-        self._next_at = now + REQUEST_TIMEOUT + context.slack.least
+        self._next_at = now + REQUEST_TIMEOUT + context.margin.least
         # The peers that are not reached through the first tunnel may need TCP themselves. All such nodes ask the lowest
         # of them, and so meet there.
         one_is_enough = self._begun and not self._is_client()

@@ -76,12 +76,12 @@ class Due(Struct):
 
 
 class Asking:
-    """`own`: the public key of the interface. `slack` gives the additional seconds for a member on a slow link."""
+    """`own`: the public key of the interface. `margin` gives the additional seconds for a member on a slow link."""
 
-    def __init__(self, own: bytes, entropy: Entropy, slack: Callable[[NodeKey], float]) -> None:
+    def __init__(self, own: bytes, entropy: Entropy, margin: Callable[[NodeKey], float]) -> None:
         self._own = own
         self._entropy = entropy
-        self._slack = slack
+        self._margin = margin
         self._troubles: dict[NodeKey, _Trouble] = {}
         self._tests: dict[NodeKey, HandshakeTest] = {}
         self._allowance = TokenBucket(TEST_RATE, TEST_BURST)
@@ -140,7 +140,7 @@ class Asking:
                 due.ended.append(self._tests.pop(key))
             elif test.copies_left:
                 test.copies_left -= 1
-                test.next_at = now + (COPY_INTERVAL if test.copies_left else ANSWER_TIMEOUT + 2 * self._slack(key))
+                test.next_at = now + (COPY_INTERVAL if test.copies_left else ANSWER_TIMEOUT + 2 * self._margin(key))
                 due.handshakes.append(test)
             else:
                 test.has_asked, test.next_at = True, self._timeout(key, now)
@@ -160,7 +160,7 @@ class Asking:
             yield key, Announcement(test.index, self._own)
 
     def _timeout(self, member: NodeKey, now: float) -> float:
-        return now + STEP_TIMEOUT + 4 * self._slack(member)
+        return now + STEP_TIMEOUT + 4 * self._margin(member)
 
     def conclude(self, member: NodeKey, diagnosis: Diagnosis) -> None:
         self.diagnoses = {**self.diagnoses, member: diagnosis}

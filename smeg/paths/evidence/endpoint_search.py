@@ -21,7 +21,7 @@ from msgspec import Struct, field
 
 from smeg.backoff import Backoff
 from smeg.documents.endpoints import Endpoint
-from smeg.model.timeouts import Slack
+from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats, has_session
 
 FIRST_TIMEOUT = 2.0
@@ -138,10 +138,10 @@ class Search(Struct):
 class EndpointSearches:
     """The searches of one interface. Peers are named by their WireGuard keys. Times are monotonic seconds."""
 
-    def __init__(self, own: bytes, slack: Slack[bytes]) -> None:
+    def __init__(self, own: bytes, margin: TimeoutMargin[bytes]) -> None:
         """`own`: this node's WireGuard key."""
         self._own = own
-        self._slack = slack
+        self._margin = margin
         self._relayed: Container[bytes] = ()
         self.pending: dict[bytes, Search] = {}
         self._stats: Mapping[bytes, PeerStats] = {}
@@ -299,11 +299,11 @@ class EndpointSearches:
                 continue
             is_trusted = now < self._trusted_until.get(key, -inf)
             timeout = TRUSTED_TUNNEL_SUSPECTED_AFTER if is_trusted else TUNNEL_SUSPECTED_AFTER
-            due = since + timeout + self._slack_of(key)
+            due = since + timeout + self._margin_of(key)
             can_ping = has_session(self._stats.get(key))
             if now >= due:
                 search = Search(since, now, suspected_at=now, has_higher_key=self._own > key, unconfirmed=True)
-                search.extra_handshakes = CAUTIOUS_HANDSHAKES - 1 if self._slack_of(key) or not can_ping else 0
+                search.extra_handshakes = CAUTIOUS_HANDSHAKES - 1 if self._margin_of(key) or not can_ping else 0
                 self.pending[key] = search
             elif can_ping and now < since + TUNNEL_SUSPECTED_AFTER and (now == since or not self._lag_of(key)):
                 self.to_ping += [key] * PINGS_PER_POLL
@@ -329,21 +329,21 @@ class EndpointSearches:
         due = (min(self._due_at(key, search), self._silent_at(key, search)) for key, search in self.pending.items())
         return min((self._busy_poll_at, *due))
 
-    def _slack_of(self, key: bytes) -> float:
-        return self._slack.through_peers(key) if key in self._relayed else self._slack.of(key)
+    def _margin_of(self, key: bytes) -> float:
+        return self._margin.through_peers(key) if key in self._relayed else self._margin.of(key)
 
     def _lag_of(self, key: bytes) -> float:
         """The lag of the relays. They would only queue repeated pings."""
-        return self._slack_of(key) - self._slack.of(key)
+        return self._margin_of(key) - self._margin.of(key)
 
     def _due_at(self, key: bytes, search: Search) -> float:
         """An attempt is later on a slow link, and later still at one of the two ends, so that handshakes do not
         cross. Each retry voids the handshake before it, so the time for a lagging relay grows."""
         backoff = self._lag_of(key) * min(search.retries, RELAYED_RETRIES)
-        return search.next_attempt_at + self._slack_of(key) * (2 if search.has_higher_key else 1) + backoff
+        return search.next_attempt_at + self._margin_of(key) * (2 if search.has_higher_key else 1) + backoff
 
     def _silent_at(self, key: bytes, search: Search) -> float:
         """When a suspected tunnel counts as silent, because its new handshakes were not answered."""
         if search.tested_at is None or search.is_silent:
             return inf
-        return search.tested_at + CONFIRM_TIMEOUT + self._slack_of(key)
+        return search.tested_at + CONFIRM_TIMEOUT + self._margin_of(key)

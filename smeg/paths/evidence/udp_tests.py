@@ -26,7 +26,7 @@ from smeg.backoff import Backoff
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.errors import RemoteError
-from smeg.model.timeouts import Slack
+from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats, WgPeer
 from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
 from smeg.paths.view import View
@@ -63,11 +63,11 @@ class _UdpRetry(Struct):
 class UdpTests:
     """The tests of one interface. `wall` gives seconds since 1970. Other times are monotonic seconds."""
 
-    def __init__(self, own: Secret, entropy: Entropy, wall: Callable[[], int], slack: Slack[bytes]) -> None:
+    def __init__(self, own: Secret, entropy: Entropy, wall: Callable[[], int], margin: TimeoutMargin[bytes]) -> None:
         self._own = own
         self._entropy = entropy
         self._wall = wall
-        self._slack = slack
+        self._margin = margin
         self.udp_blocked = False
         """Whether no member answers by UDP."""
         self.last_answer_at = -inf
@@ -117,7 +117,7 @@ class UdpTests:
         self.udp_blocked = now >= self._blocked_at()
 
     def _blocked_at(self) -> float:
-        return inf if self._awaited_since is None else self._awaited_since + ANSWER_TIMEOUT + self._slack.least
+        return inf if self._awaited_since is None else self._awaited_since + ANSWER_TIMEOUT + self._margin.least
 
     # Test packets and their answers.
 
