@@ -29,7 +29,7 @@ from smeg.membership.presence import is_time_limited
 from smeg.membership.retired_tokens import RetiredTokens
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.merged_state import Standing
+from smeg.model.settings.merged_state import MergedState
 
 D = TypeVar("D", bound=AdminDocument)
 
@@ -85,8 +85,8 @@ class MemberDirectory:
         """The documents of one type that admins have signed."""
         return [each for each in self.facts.settings.documents.values() if isinstance(each, kind)]
 
-    def setting(self, name: str) -> Standing:
-        return self.facts.settings.standing(name)
+    def setting(self, name: str) -> MergedState:
+        return self.facts.settings.merged_state(name)
 
     def retired_tokens(self) -> RetiredTokens:
         return RetiredTokens(self.facts.settings.documents.values())

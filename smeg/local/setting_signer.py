@@ -17,7 +17,7 @@ from smeg.documents.token_facts import TokenFacts
 from smeg.documents.version_vectors import Lineage, Original
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
-from smeg.model.settings.merged_state import Standing
+from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_versions import Version, highest, seen_in
 from smeg.replacing import replace
@@ -49,21 +49,21 @@ class SettingSigner:
 
     def change(
         self,
-        standing: Standing,
+        state: MergedState,
         value: Callable[[int], bytes],
         confirms: Original | None = None,
         trial_begins: int | None = None,
     ) -> Signed:
         """Sign a person's change. `value` gets its number. It replaces all versions that are known here, but one that
         `confirms` a trial replaces only what the trial did. `trial_begins` is a result of `time`."""
-        number = self._next_number(standing, lasts=trial_begins is None)
+        number = self._next_number(state, lasts=trial_begins is None)
         if confirms is not None:
             seen = highest([*confirms.seen.items(), confirms.id])
         else:
-            own = self._authority.admin()[0].document.hash, self._last.get(standing.name, 0)
-            seen = highest([*seen_in(standing.versions).items(), *([own] if own[1] else [])])
-        lineage = Lineage(seen, disputed=standing.disputed, in_future=standing.in_future)
-        return self._sign(standing.name, number, value(number), lineage, trial_begins)
+            own = self._authority.admin()[0].document.hash, self._last.get(state.name, 0)
+            seen = highest([*seen_in(state.versions).items(), *([own] if own[1] else [])])
+        lineage = Lineage(seen, disputed=state.disputed, in_future=state.in_future)
+        return self._sign(state.name, number, value(number), lineage, trial_begins)
 
     def for_token(self, name: str, value: bytes, token: TokenFacts) -> tuple[bytes, ...]:
         """Sign the only version of a setting about a new token."""
@@ -71,18 +71,18 @@ class SettingSigner:
         signed = seal_setting(self._mesh, name, 1, value, admin.document, seed, self.time(), Lineage({}), token)
         return tuple(document.raw for document in signed)
 
-    def copy(self, standing: Standing) -> Signed:
+    def copy(self, state: MergedState) -> Signed:
         """Sign the winner again. This ends all trials that do not win."""
-        winner = standing.winner
+        winner = state.winner
         original = self._with_admin(winner.change) if winner is not None else None
-        lineage = Lineage(seen_in(standing.versions), True, original, standing.disputed, standing.in_future)
+        lineage = Lineage(seen_in(state.versions), True, original, state.disputed, state.in_future)
         value = winner.setting.value if winner is not None else b""
-        return self._sign(standing.name, self._next_number(standing, repeats=original), value, lineage)
+        return self._sign(state.name, self._next_number(state, repeats=original), value, lineage)
 
-    def merged(self, standing: Standing, value: bytes) -> Signed:
+    def merged(self, state: MergedState, value: bytes) -> Signed:
         """Sign the result of merging the rivals. Only release 3 uses it."""
-        lineage = Lineage(seen_in(standing.versions), is_copy=True)
-        return self._sign(standing.name, self._next_number(standing), value, lineage)
+        lineage = Lineage(seen_in(state.versions), is_copy=True)
+        return self._sign(state.name, self._next_number(state), value, lineage)
 
     def _with_admin(self, original: Original) -> Original:
         issuer = self._directory.issuers.get(original.by)
@@ -95,32 +95,32 @@ class SettingSigner:
         self._last[name] = number
         return Signed(number, (admin.document.raw, *(document.raw for document in signed)))
 
-    def forget_arrived(self, standings: Mapping[str, Standing]) -> None:
+    def forget_arrived(self, standings: Mapping[str, MergedState]) -> None:
         """Forget the numbers of the versions that the replica has now."""
         tops = {name: standings[name].top for name in self._last if name in standings}
         self._last = {name: number for name, number in self._last.items() if tops.get(name, 0) < number}
 
-    def _next_number(self, standing: Standing, lasts: bool = False, repeats: Original | None = None) -> int:
+    def _next_number(self, state: MergedState, lasts: bool = False, repeats: Original | None = None) -> int:
         signer = node_key(self._authority.admin()[1])
-        first = max(standing.top, self._last.get(standing.name, 0)) + 1
+        first = max(state.top, self._last.get(state.name, 0)) + 1
 
         def loss(number: int) -> tuple[int, int]:
-            key = lasting_key(setting_key(standing.name, number, 0), b"", signer)
-            replaced = next((each for each in standing.versions if each.setting.key == key), None)
-            return _loss(standing, replaced, lasts, repeats) if replaced is not None else (0, 0)
+            key = lasting_key(setting_key(state.name, number, 0), b"", signer)
+            replaced = next((each for each in state.versions if each.setting.key == key), None)
+            return _loss(state, replaced, lasts, repeats) if replaced is not None else (0, 0)
 
         return min(first, first + 1, key=loss)
 
 
-def _loss(standing: Standing, replaced: Version, lasts: bool, repeats: Original | None) -> tuple[int, int]:
+def _loss(state: MergedState, replaced: Version, lasts: bool, repeats: Original | None) -> tuple[int, int]:
     """A measure of the harm if a new version takes the place of `replaced`. It `lasts` if it is neither a
     trial nor a copy."""
     id_ = replaced.change_id
     if id_ is None:
         return 0, 0
-    is_rival = any(each.change.id == id_ for each in (*standing.rivals, *standing.without_trials().rivals))
+    is_rival = any(each.change.id == id_ for each in (*state.rivals, *state.without_trials().rivals))
     is_repeated = repeats is not None and repeats.id == id_
-    if signers := {each.setting.by for each in standing.versions if each is not replaced and each.change_id == id_}:
+    if signers := {each.setting.by for each in state.versions if each is not replaced and each.change_id == id_}:
         # Each admin keeps a version of its own rival, because the other admins may need the room of their copies.
         gives_up_own = is_rival and replaced.setting.by == id_[0] and id_[0] not in signers
         return (2, 0) if gives_up_own and not lasts and not is_repeated else (0, 0)

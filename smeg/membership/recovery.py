@@ -28,7 +28,7 @@ from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
 from smeg.model.membership.members import Members
 from smeg.model.settings import enforced_rules, forwardings, name_merging, tags
-from smeg.model.settings.merged_state import standing_of
+from smeg.model.settings.merged_state import merged_state_of
 from smeg.model.storage.manifest import Loss, Manifest, ManifestEntry, Topic
 from smeg.replacing import replace
 from smeg.wire import PayloadKind
@@ -91,7 +91,7 @@ class Recovery:
         if documents is self._examined:
             return
         self._examined = documents
-        rules = standing_of(enforced_rules.SETTING, documents.values())
+        rules = merged_state_of(enforced_rules.SETTING, documents.values())
         # A trial cannot stand in for lost rules, because nothing would be left when it ends.
         lasting = rules.without_trials().setting
         are_rules_current = lasting is not None and lasting.version >= manifest.rules_version

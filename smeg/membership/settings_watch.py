@@ -14,7 +14,7 @@ from smeg.clock_check import TOLERATED_SKEW
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminDocument
 from smeg.membership.clocks import Clocks
-from smeg.model.settings.merged_state import NamedChange, SettingsClock, standing_of
+from smeg.model.settings.merged_state import NamedChange, SettingsClock, merged_state_of
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_kinds import TIMED
 from smeg.schedule import Schedule
@@ -61,7 +61,7 @@ class SettingsWatch:
         is_from_disk, known = self._documents is None, self._changes
         self._documents, self._changes = documents, {}
         for name in TIMED:
-            for id_, rival in standing_of(name, documents.values()).changes.items():
+            for id_, rival in merged_state_of(name, documents.values()).changes.items():
                 at, until = rival.change.at, summary(rival.setting).until
                 # By a clock that is behind, such a trial would begin again with each restart.
                 is_lapsed = is_from_disk and bool(until) and at > wall

@@ -5,37 +5,37 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from smeg.errors import LocalError
-from smeg.model.settings.merged_state import Rival, Standing
+from smeg.model.settings.merged_state import MergedState, Rival
 from smeg.model.settings.rules_value import summary
 
 HINT = "see the current rules with `smeg-cli rules show`, or replace them with `smeg-cli rules apply --replace`"
 
 
-def objection_to_base(standing: Standing, version: int | None) -> str | None:
+def objection_to_base(state: MergedState, version: int | None) -> str | None:
     """Why no admin can apply rules that are based on this version. None if some admin can."""
     if version is None:
         return None
-    present = standing.setting.version if standing.setting is not None else 0
+    present = state.setting.version if state.setting is not None else 0
     has = f"version {present}" if present else "no rules"
-    if version > standing.top:
+    if version > state.top:
         return f"the text names `# version: {version}`, but the mesh has no such version: it has {has}"
-    if 0 < version <= standing.disputed:
+    if 0 < version <= state.disputed:
         return f"another admin has changed the rules at the time of version {version} or since: the mesh has {has}"
     return None
 
 
-def check_base(standing: Standing, version: int | None, own: Collection[bytes]) -> None:
+def check_base(state: MergedState, version: int | None, own: Collection[bytes]) -> None:
     """Raise `LocalError` if the rules would overwrite a change that their writer may not know. `own` are the hashes of
     this admin's certificates. A text without a version may replace only this admin's own rules."""
-    if (objection := objection_to_base(standing, version)) is not None:
+    if (objection := objection_to_base(state, version)) is not None:
         raise LocalError("rules-changed", objection, HINT)
-    winner = standing.winner
+    winner = state.winner
     if winner is None:
         return
     if version is None:
         is_outdated = winner.change.by not in own
     else:
-        of_others = (each for each in standing.changes.values() if each.change.by not in own)
+        of_others = (each for each in state.changes.values() if each.change.by not in own)
         is_outdated = any(_outdates(each, version, winner) for each in of_others)
     if is_outdated:
         message = f"another admin has changed the rules since: the mesh has version {winner.setting.version}"
@@ -50,9 +50,9 @@ def _outdates(other: Rival, version: int, winner: Rival) -> bool:
     return other.change.number == version and version >= winner.change.number
 
 
-def later_version(standing: Standing, version: int | None) -> int | None:
+def later_version(state: MergedState, version: int | None) -> int | None:
     """The version in force, if its rules were written after `version`. Whoever wrote them does not matter."""
-    winner = standing.winner
+    winner = state.winner
     if version is None or winner is None or winner.change.number <= version:
         return None
     return winner.setting.version

@@ -109,6 +109,6 @@ def test_facts_continue_from_their_predecessor_without_keeping_it_alive() -> Non
 
 def test_a_setting_is_among_the_facts_without_any_code_of_its_own() -> None:
     node = Node()
-    assert node.facts.settings.standing("greeting").setting is None
+    assert node.facts.settings.merged_state("greeting").setting is None
     node.learn(*seal_setting(MESH.id, "greeting", 1, b"hello", MESH.admin, MESH.admin_seed, WALL))
-    assert node.facts.settings.standing("greeting").setting.value == b"hello"
+    assert node.facts.settings.merged_state("greeting").setting.value == b"hello"

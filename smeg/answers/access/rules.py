@@ -45,8 +45,8 @@ class RulesReport:
         self._view = view
         self._meshes = meshes
         self._wall = wall
-        self._standing = view.facts.settings.rules
-        self._current = self._standing.setting
+        self._merged_state = view.facts.settings.rules
+        self._current = self._merged_state.setting
 
     @cached_property
     def _entities(self) -> tuple[Entity, ...]:
@@ -56,13 +56,13 @@ class RulesReport:
         """The rules, and which members enforce them."""
         signed, present = rules_of(self._current), self._current
         entities = self._entities
-        winner, lost = self._standing.winner, [self._lost_rules(each) for each in self._standing.lost]
+        winner, lost = self._merged_state.winner, [self._lost_rules(each) for each in self._merged_state.lost]
         made = winner.change if winner is not None and winner.change.at else present
         rows = self._enforcement_rows(signed)
         return {
             "mesh": self._view.reference,
             "version": present.version if present is not None else 0,
-            "highest": self._standing.top,
+            "highest": self._merged_state.top,
             "text": signed.numbered(present.version).text if present is not None else None,
             "signed": made.at if made is not None else None,
             "by": self._signer(made.by) if made is not None else "",
@@ -121,7 +121,7 @@ class RulesReport:
         liveness = self._view.state_of(key)
         if problem:
             state = "cannot"
-        elif not wanted or version == wanted or version > self._standing.top:
+        elif not wanted or version == wanted or version > self._merged_state.top:
             state = "enforced"
         else:
             state = "not yet" if liveness in ("alive", "unknown") else "off"
@@ -141,7 +141,7 @@ class RulesReport:
         enforced = SignedRules("") if self._view.facts.settings.are_rules_lost else rules_of(self._current)
         changes = [] if checked.mistakes else differences(enforced, signed, self._entities)
         allows = signed.rules is not None and bool(signed.rules.allow)
-        outdated = None if checked.mistakes else objection_to_base(self._standing, read(text).rules.version)
+        outdated = None if checked.mistakes else objection_to_base(self._merged_state, read(text).rules.version)
         own = None if checked.mistakes else self._view.own
         return {
             "outdated": outdated,

@@ -170,13 +170,13 @@ class NameGiver:
         return Change(documents=tuple(dict.fromkeys(documents)), answer=answer)
 
     def _sign_forwarding(self, name: GivenName, change: ChangeId) -> tuple[bytes, ...]:
-        directory, standing = self._directory, self._directory.setting(forwardings.SETTING)
+        directory, state = self._directory, self._directory.setting(forwardings.SETTING)
         merged = directory.facts.settings.merged_names
-        others = forwardings.still_needed(directory.setting(SETTING), merged, standing.rivals)
+        others = forwardings.still_needed(directory.setting(SETTING), merged, state.rivals)
         packed = forwardings.pack({**others, (name.key, change): name.forwarding})
         if len(packed) > LONGEST:
             raise LocalError("too-many-names", f"the DNS servers would take more than {LONGEST} bytes", _MAKE_ROOM)
-        return self._context.settings.change(standing, lambda _: packed).documents
+        return self._context.settings.change(state, lambda _: packed).documents
 
 
 def _zones(arguments: Mapping[str, object]) -> HostZones:

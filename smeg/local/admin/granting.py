@@ -79,8 +79,8 @@ def _change_tags(
     if not named or (after == before.tags and not before.overruled):
         return (), sorted(after)
     value = before.next_value(after, member.certified.joined_with)
-    standing = context.directory.setting(tags.of_member(member.key))
-    return context.settings.change(standing, lambda _: value).documents, sorted(after)
+    state = context.directory.setting(tags.of_member(member.key))
+    return context.settings.change(state, lambda _: value).documents, sorted(after)
 
 
 def changed_grant(before: Grant, arguments: ChangingRights) -> Grant:

@@ -21,8 +21,8 @@ def set_ipv4(context: MeshContext, arguments: SigningRange) -> Change[SignedRang
         raise LocalError("bad-argument", f"this cannot be the network of a mesh: {error}", hint) from error
     for_all = wanted != NONE
     value = str(network) if for_all else NONE
-    standing = context.directory.setting(SETTING)
-    if (current.network, current.for_all) == (network, for_all) and not standing.lost:
+    state = context.directory.setting(SETTING)
+    if (current.network, current.for_all) == (network, for_all) and not state.lost:
         return Change(answer={"range": value, "changed": False})
-    documents = context.settings.change(standing, lambda _: value.encode()).documents
+    documents = context.settings.change(state, lambda _: value.encode()).documents
     return Change(documents=documents, answer={"range": value, "changed": True})

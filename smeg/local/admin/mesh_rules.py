@@ -21,7 +21,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.model.settings import enforced_rules
 from smeg.model.settings.enforced_rules import SETTING
-from smeg.model.settings.merged_state import Rival, Standing
+from smeg.model.settings.merged_state import MergedState, Rival
 from smeg.replacing import replace
 from smeg.rules.based_on import HINT, check_base, later_version
 from smeg.rules.entities import known_entities
@@ -46,27 +46,27 @@ class MeshRules(Behaviour):
 
     @method_carries_out(RULES_CONFIRM)
     def confirm(self, arguments: InMesh) -> Change[AppliedRules]:
-        standing = self._standing()
-        trial = self._trial(standing)
-        return self._sign(standing, replace(rules_of(trial.setting), until=0), confirms=trial.change)
+        state = self._merged_state()
+        trial = self._trial(state)
+        return self._sign(state, replace(rules_of(trial.setting), until=0), confirms=trial.change)
 
     @method_carries_out(RULES_UNDO)
     def undo(self, arguments: InMesh) -> Change[AppliedRules]:
-        standing = self._standing()
-        self._trial(standing)
-        signed = self._signer.copy(standing.without_trials())
+        state = self._merged_state()
+        self._trial(state)
+        signed = self._signer.copy(state.without_trials())
         return Change(documents=signed.documents, answer=_applied(signed.number))
 
     @method_carries_out(RULES_REMOVE)
     def remove(self, arguments: InMesh) -> Change[AppliedRules]:
-        standing = self._standing()
-        self._check_no_trial(standing)
-        return self._sign(standing, NO_RULES)
+        state = self._merged_state()
+        self._check_no_trial(state)
+        return self._sign(state, NO_RULES)
 
     @method_carries_out(RULES_APPLY)
     def apply(self, arguments: ApplyingRules) -> Change[AppliedRules]:
-        standing = self._standing()
-        self._check_no_trial(standing)
+        state = self._merged_state()
+        self._check_no_trial(state)
         text = arguments["text"]
         names = self._check(text, arguments.get("meshes", {})).signed.names
         based_on = arguments.get("version", read(text).rules.version)
@@ -78,13 +78,13 @@ class MeshRules(Behaviour):
             begins = self._signer.time()
             rules = replace(rules, until=begins + trial)
         if arguments.get("replace") is not True:
-            check_base(standing, based_on, self._directory.certificates_of(self._authority.admin()[0]))
-            if not rules.equals_but_for_version(rules_of(standing.setting)):
-                overwritten = later_version(standing, based_on)
+            check_base(state, based_on, self._directory.certificates_of(self._authority.admin()[0]))
+            if not rules.equals_but_for_version(rules_of(state.setting)):
+                overwritten = later_version(state, based_on)
         # By default an old version is accepted, because people edit one file and apply it again and again.
         if overwritten is not None and arguments.get("strict"):
             raise LocalError("rules-changed", f"the rules have changed since: the mesh has version {overwritten}", HINT)
-        change = self._sign(standing, rules, trial_begins=begins)
+        change = self._sign(state, rules, trial_begins=begins)
         if overwritten is not None and change.answer is not None:
             change.answer["overwritten"] = overwritten
         return change
@@ -94,42 +94,42 @@ class MeshRules(Behaviour):
         directory = self._directory
         entities = known_entities(directory.facts.at(self._wall()))
         former = map(node_id, directory.ever_joined())
-        checked = check_proposal(text, entities, meshes, rules_of(self._standing().setting), former)
+        checked = check_proposal(text, entities, meshes, rules_of(self._merged_state().setting), former)
         if checked.mistakes:
             lines = [f"line {line}: {message}" for line, message in checked.mistakes[:SHOWN_MISTAKES]]
             raise LocalError("bad-rules", "\n".join(lines), "fix this; until then the current rules stay in force")
         return checked
 
-    def _standing(self) -> Standing:
+    def _merged_state(self) -> MergedState:
         return self._directory.setting(SETTING)
 
-    def _trial(self, standing: Standing) -> Rival:
+    def _trial(self, state: MergedState) -> Rival:
         """The rules that are on trial. Raises `LocalError` if there are none, or if this node is no admin."""
         self._authority.admin()
         self._directory.facts.settings.check_rules_known(self._directory.mesh_name)
-        if standing.winner is None or not rules_of(standing.setting).until:
+        if state.winner is None or not rules_of(state.setting).until:
             raise LocalError("no-trial", "the rules are not on trial", "see `smeg-cli rules status`")
-        return standing.winner
+        return state.winner
 
-    def _check_no_trial(self, standing: Standing) -> None:
+    def _check_no_trial(self, state: MergedState) -> None:
         self._authority.admin()  # Raises if this node is no admin.
-        if rules_of(standing.setting).until and not self._directory.facts.settings.are_rules_lost:
+        if rules_of(state.setting).until and not self._directory.facts.settings.are_rules_lost:
             hint = "run `smeg-cli rules undo` to roll back now, or `smeg-cli rules confirm`"
             raise LocalError("rules-on-trial", "the current rules are still on trial", hint)
 
     def _sign(
-        self, standing: Standing, rules: SignedRules, confirms: Original | None = None, trial_begins: int | None = None
+        self, state: MergedState, rules: SignedRules, confirms: Original | None = None, trial_begins: int | None = None
     ) -> Change[AppliedRules]:
         """Rules that the mesh has already are signed again only to settle a conflict, or to replace lost ones."""
-        present = standing.setting
-        is_settled = not standing.lost and not self._directory.facts.settings.are_rules_lost
+        present = state.setting
+        is_settled = not state.lost and not self._directory.facts.settings.are_rules_lost
         if rules.equals_but_for_version(rules_of(present)) and is_settled:
             unchanged = _applied(present.version if present is not None else 0)
             return Change(answer={**unchanged, "already": True, "changed": False})
-        signed = self._signer.change(standing, lambda number: pack(rules.numbered(number)), confirms, trial_begins)
+        signed = self._signer.change(state, lambda number: pack(rules.numbered(number)), confirms, trial_begins)
         answer = _applied(signed.number, rules.until)
-        if standing.lost and confirms is None:
-            answer["lost_by"] = signers(self._directory, standing.lost)
+        if state.lost and confirms is None:
+            answer["lost_by"] = signers(self._directory, state.lost)
         return Change(documents=signed.documents, answer=answer)
 
 

@@ -8,11 +8,11 @@ from functools import partial
 from smeg.documents.certificates import AdminCertificate
 from smeg.errors import Problem
 from smeg.local.directory import MemberDirectory
-from smeg.model.settings.merged_state import Rival, Standing
+from smeg.model.settings.merged_state import MergedState, Rival
 from smeg.model.settings.setting_kinds import KINDS, MeshAndSigners
 
 
-def conflicts(directory: MemberDirectory, standings: Mapping[str, Standing]) -> list[Problem]:
+def conflicts(directory: MemberDirectory, standings: Mapping[str, MergedState]) -> list[Problem]:
     """At most one problem for each kind of setting."""
     found = (kind.conflict(standings, mesh_and_signers(directory)) for kind in KINDS if kind.conflict is not None)
     return [problem for problem in found if problem is not None]

@@ -18,7 +18,7 @@ from smeg.local.admin.setting_conflicts import conflicts, mesh_and_signers
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.local.setting_signer import Signed
-from smeg.model.settings.merged_state import Standing
+from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_kinds import KINDS, TIMED
 from smeg.model.settings.settings_in_force import SettingsInForce
@@ -64,10 +64,10 @@ class SettingCopies(Behaviour):
         if values == self._examined:
             return
         self._examined = values
-        all_standings = directory.facts.settings.standings
-        self._signer.forget_arrived(all_standings)
+        all_states = directory.facts.settings.standings
+        self._signer.forget_arrived(all_states)
         # A setting with one change and nothing else needs no attention. Most are like that.
-        standings = {name: each for name, each in all_standings.items() if name in TIMED or not _is_simple(each)}
+        standings = {name: each for name, each in all_states.items() if name in TIMED or not _is_simple(each)}
         if not standings or not self._context.authority.is_admin():
             standings = {}
         self._wanted = [*self._copies(standings), *self._merges(standings)]
@@ -77,28 +77,28 @@ class SettingCopies(Behaviour):
             self._due_at = max(self._paused_until, now + self._delay(standings))
         self._conflicts = conflicts(directory, standings)
 
-    def _copies(self, standings: Mapping[str, Standing]) -> Iterator[Callable[[], Signed]]:
-        for standing in (standings[name] for name in TIMED if name in standings):
-            checked = self._checked_times(standing)
+    def _copies(self, standings: Mapping[str, MergedState]) -> Iterator[Callable[[], Signed]]:
+        for state in (standings[name] for name in TIMED if name in standings):
+            checked = self._checked_times(state)
             # Admins whose clocks differ must not sign against each other. So only what gets signed may decide.
-            decided = standing.with_checked_times(checked)
-            if not decided.is_plain or checked != standing.in_future:
+            decided = state.with_checked_times(checked)
+            if not decided.is_plain or checked != state.in_future:
                 yield partial(self._signer.copy, decided)
 
-    def _checked_times(self, standing: Standing) -> dict[ChangeId, bool]:
+    def _checked_times(self, state: MergedState) -> dict[ChangeId, bool]:
         """For each rival whose time some admin can judge, whether it is in the future."""
-        clock, checked = self._directory.facts.settings.clock, dict(standing.in_future)
-        if clock.is_checked and len(standing.rivals) > 1:
-            for id_ in (each.change.id for each in standing.rivals):
-                checked[id_] = checked.get(id_, False) or (standing.name, id_) in clock.in_future
+        clock, checked = self._directory.facts.settings.clock, dict(state.in_future)
+        if clock.is_checked and len(state.rivals) > 1:
+            for id_ in (each.change.id for each in state.rivals):
+                checked[id_] = checked.get(id_, False) or (state.name, id_) in clock.in_future
         return checked
 
-    def _merges(self, standings: Mapping[str, Standing]) -> Iterator[Callable[[], Signed]]:
+    def _merges(self, standings: Mapping[str, MergedState]) -> Iterator[Callable[[], Signed]]:
         for merge in filter(None, (kind.merged_for_release_3 for kind in KINDS)):
-            for standing, value in merge(standings, mesh_and_signers(self._directory)):
-                yield partial(self._signer.merged, standing, value)
+            for state, value in merge(standings, mesh_and_signers(self._directory)):
+                yield partial(self._signer.merged, state, value)
 
-    def _delay(self, standings: Mapping[str, Standing]) -> float:
+    def _delay(self, standings: Mapping[str, MergedState]) -> float:
         """The admin that began a trial ends it at once."""
         own = self._context.authority.admin()[0].document.hash
         if any(each.settings[0].by == own and summary(each.settings[0]).until for each in standings.values()):
@@ -107,6 +107,6 @@ class SettingCopies(Behaviour):
         return PAUSE + TURN * (up.index(self._directory.own) if self._directory.own in up else len(up))
 
 
-def _is_simple(standing: Standing) -> bool:
-    lineage = standing.settings[0].lineage
-    return len(standing.settings) == 1 and (lineage is None or not lineage.is_copy)
+def _is_simple(state: MergedState) -> bool:
+    lineage = state.settings[0].lineage
+    return len(state.settings) == 1 and (lineage is None or not lineage.is_copy)

@@ -48,10 +48,10 @@ def change_tags(
 ) -> tuple[tuple[bytes, ...], list[str]]:
     """The documents that give tags to a device or take them away, and all tags that it has then. `peer` has added the
     device. Raises `LocalError`, also if this node is no admin and something changes."""
-    standing = context.directory.setting(tags.of_device(peer, client))
-    before, checked = tags.merged_device_tags(client, standing), tags.checked(named)
+    state = context.directory.setting(tags.of_device(peer, client))
+    before, checked = tags.merged_device_tags(client, state), tags.checked(named)
     after = tags.changed(before.tags, checked, revoke)
     if not checked or (after == before.tags and not before.overruled):
         return (), sorted(after)
     value = before.next_value(after, tags.entrance_of(client))
-    return context.settings.change(standing, lambda _: value).documents, sorted(after)
+    return context.settings.change(state, lambda _: value).documents, sorted(after)

@@ -57,15 +57,15 @@ def carry_over(
     documents, _ = change_tags(context, own, new, (*old_tags, *more_tags))
     documents += change_tags(context, own, old, old_tags, revoke=True)[0]
     if rules is not None:
-        standing = context.directory.setting(SETTING)
-        documents += context.settings.change(standing, lambda number: pack(rules.numbered(number))).documents
+        state = context.directory.setting(SETTING)
+        documents += context.settings.change(state, lambda number: pack(rules.numbered(number))).documents
     return tuple(dict.fromkeys(documents))
 
 
 def _rules_with_new_key(context: MeshContext, old: StaticClient, new: StaticClient) -> SignedRules | None:
     """None if the rules do not name the device. Raises `LocalError` if a person has to change the rules first."""
-    standing = context.directory.setting(SETTING)
-    present, after_trial = rules_of(standing.setting), rules_of(standing.without_trials().setting)
+    state = context.directory.setting(SETTING)
+    present, after_trial = rules_of(state.setting), rules_of(state.without_trials().setting)
     address = overlay_address(context.mesh, old.wireguard)
     if any(IPv6Network(address) in rules.networks() for rules in (present, after_trial)):
         message = f"nothing was changed: the rules name the address {address}, which changes with the key"
@@ -76,7 +76,7 @@ def _rules_with_new_key(context: MeshContext, old: StaticClient, new: StaticClie
     if present.until:
         message = f"nothing was changed: the rules have to be signed again for {old.name}, but they are on trial"
         raise LocalError("rules-on-trial", message, "run `smeg-cli rules confirm` or `smeg-cli rules undo` first")
-    if standing.lost:
+    if state.lost:
         message = f"nothing was changed: the rules name {old.name}, and two admins have changed them at the same time"
         raise LocalError("bad-rules", message, "resolve that conflict first: see `smeg-cli status`")
     names = {name: tuple(new_id if each == old_id else each for each in ids) for name, ids in present.names.items()}

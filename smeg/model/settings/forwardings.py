@@ -22,7 +22,7 @@ from smeg.dns_labels import label
 from smeg.documents.version_vectors import has_seen
 from smeg.model.settings import name_merging
 from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsServer, Forwarding, checked_key
-from smeg.model.settings.merged_state import Rival, Standing
+from smeg.model.settings.merged_state import MergedState, Rival
 from smeg.model.settings.name_merging import Forwardings, MergedNames, PackedTarget, packed_target, read_target
 from smeg.model.settings.setting_versions import seen_in
 from smeg.replacing import replace
@@ -49,7 +49,7 @@ def merge_with_names(names: Sequence[Rival], forwardings: Sequence[Rival]) -> Me
     return replace(merged, is_complete=merged.is_complete and is_readable)
 
 
-def still_needed(names: Standing, merged: MergedNames, forwardings: Sequence[Rival]) -> Forwardings:
+def still_needed(names: MergedState, merged: MergedNames, forwardings: Sequence[Rival]) -> Forwardings:
     """The entries whose decisions count, or have not arrived here yet."""
     seen, counting = seen_in(names.versions), {(key, each.change) for key, each in merged.decisions.items()}
     return {of: each for of, each in _joined(forwardings).items() if of in counting or not has_seen(seen, of[1])}

@@ -51,7 +51,7 @@ class Rival(Struct, frozen=True):
     """The highest version that stands for it."""
 
 
-class Standing:
+class MergedState:
     """The state of one setting. `settings` are its versions, the highest number first."""
 
     def __init__(
@@ -62,16 +62,16 @@ class Standing:
         self._removals = removals
         self._clock = clock
 
-    def with_checked_times(self, in_future: dict[ChangeId, bool]) -> Standing:
+    def with_checked_times(self, in_future: dict[ChangeId, bool]) -> MergedState:
         """The standing if admins had signed this about the times of changes, and this host's clock had no say."""
-        other = Standing(self.name, self.settings, self._removals, replace(self._clock, in_future=frozenset()))
+        other = MergedState(self.name, self.settings, self._removals, replace(self._clock, in_future=frozenset()))
         other.in_future = in_future
         return other
 
-    def without_trials(self) -> Standing:
+    def without_trials(self) -> MergedState:
         """The standing once the present trials have lapsed."""
         trials = {(self.name, id_) for id_, each in self.changes.items() if summary(each.setting).until}
-        return Standing(self.name, self.settings, self._removals, replace(self._clock, lapsed=frozenset(trials)))
+        return MergedState(self.name, self.settings, self._removals, replace(self._clock, lapsed=frozenset(trials)))
 
     @cached_property
     def versions(self) -> list[Version]:
@@ -170,14 +170,14 @@ class Standing:
         return self.top > self.disputed and all(each.change_id == self.winner.change.id for each in tops)
 
 
-def standings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, Standing]:
+def standings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, MergedState]:
     """The standing of each setting, by its name."""
     listed = list(documents)
     removals = [each for each in listed if isinstance(each, AdminChange) and not each.appoints]
-    return {name: Standing(name, settings, removals, clock) for name, settings in versions(listed).items()}
+    return {name: MergedState(name, settings, removals, clock) for name, settings in versions(listed).items()}
 
 
-def standing_of(name: str, documents: Iterable[AdminDocument]) -> Standing:
+def merged_state_of(name: str, documents: Iterable[AdminDocument]) -> MergedState:
     """The standing of one setting, also if it was never signed."""
     relevant = (each for each in documents if not isinstance(each, SettingPart) or each.setting == name)
-    return standings(relevant).get(name) or Standing(name, (), (), NO_CLOCK)
+    return standings(relevant).get(name) or MergedState(name, (), (), NO_CLOCK)

@@ -83,13 +83,13 @@ def names_in(decisions: Iterable[Decision]) -> GivenNames:
 
 def merge(rivals: Sequence[Rival], forwardings: Forwardings) -> MergedNames:
     versions = [(each.change, read) for each in rivals if (read := unpack(each.setting.value)) is not None]
-    standing: defaultdict[str, list[Decision]] = defaultdict(list)
+    state: defaultdict[str, list[Decision]] = defaultdict(list)
     for _, decisions in versions:
         for key, each in decisions.items():
             if all(its.get(key) == each or not has_seen(change.seen, each.change) for change, its in versions):
-                standing[key].append(_with_forwarding(each, forwardings))
-    won = {key: max(found, key=_rank) for key, found in standing.items()}
-    lost = frozenset(key for key, found in standing.items() if any(each.name != won[key].name for each in found))
+                state[key].append(_with_forwarding(each, forwardings))
+    won = {key: max(found, key=_rank) for key, found in state.items()}
+    lost = frozenset(key for key, found in state.items() if any(each.name != won[key].name for each in found))
     return MergedNames(won, lost, is_complete=len(versions) == len(rivals))
 
 

@@ -4,7 +4,7 @@ A new kind takes three things. `smeg/model/addressing/ipv4.py` and `smeg/local/a
 example.
 
 1. A module with the name of the setting, and a function that reads its value. Each actor that gets `FactsChanged` finds
-   the version that counts in `facts.settings.standing(NAME).setting`.
+   the version that counts in `facts.settings.state(NAME).setting`.
 2. A row in `KINDS`. It gives the setting its merge, its lines in the history, and its message about a lost change.
 3. A command that signs it with `context.settings.change`.
 
@@ -26,7 +26,7 @@ from smeg.errors import Problem
 from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
 from smeg.model.settings import enforced_rules, forwardings, name_merging, setting_history, tags
-from smeg.model.settings.merged_state import Rival, Standing
+from smeg.model.settings.merged_state import MergedState, Rival
 from smeg.model.settings.setting_history import HistoryLine, MemberName
 from smeg.problems.kind import ProblemKind
 from smeg.problems.members import IPV4_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
@@ -34,7 +34,7 @@ from smeg.problems.names import NAMES_CONFLICT
 
 MAX_NAMED = 5
 """Tags or names that a message lists."""
-Standings = Mapping[str, Standing]
+MergedStates = Mapping[str, MergedState]
 """By the names of the settings."""
 
 
@@ -68,9 +68,9 @@ class SettingKind(Struct, frozen=True, kw_only=True):
     name: str
     """The name of the setting. If it ends with a colon, it is the beginning of the names of many settings."""
     merge: Merge
-    merged_for_release_3: Callable[[Standings, MeshAndSigners], Iterable[tuple[Standing, bytes]]] | None = None
+    merged_for_release_3: Callable[[MergedStates, MeshAndSigners], Iterable[tuple[MergedState, bytes]]] | None = None
     """Returns the values that an admin has to sign, because release 3 reads this kind but does not merge it."""
-    conflict: Callable[[Standings, MeshAndSigners], Problem | None] | None
+    conflict: Callable[[MergedStates, MeshAndSigners], Problem | None] | None
     """Tells admins in `status` that a change has lost. None if no change can lose."""
     event: str
     """The field `what` of its lines in the history."""
@@ -80,13 +80,13 @@ class SettingKind(Struct, frozen=True, kw_only=True):
 
 
 def _lost_version(
-    name: str, subject: str, kind: ProblemKind, standings: Standings, mesh: MeshAndSigners
+    name: str, subject: str, kind: ProblemKind, standings: MergedStates, mesh: MeshAndSigners
 ) -> Problem | None:
     """The conflict of any setting with `Merge.LATEST_WINS`. `subject` is what people call the setting."""
-    standing = standings.get(name)
-    if standing is None or not standing.lost:
+    state = standings.get(name)
+    if state is None or not state.lost:
         return None
-    winner, *losers = mesh.signers([standing.rivals[0], *standing.lost])
+    winner, *losers = mesh.signers([state.rivals[0], *state.lost])
     lost = " and ".join(losers)
     message = (
         f"{winner} and {lost} changed {subject} of {mesh.name} concurrently; the version of {lost} is not in force"
@@ -94,11 +94,11 @@ def _lost_version(
     return kind.problem(message, mesh=mesh.name)
 
 
-def _tags_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None:
+def _tags_conflict(standings: MergedStates, mesh: MeshAndSigners) -> Problem | None:
     overruled = [
         f"{tag} of {member.record.name}"
-        for member, standing in tags.of_members(mesh.members, standings)
-        for tag in tags.overruled(member, standing)
+        for member, state in tags.of_members(mesh.members, standings)
+        for tag in tags.overruled(member, state)
     ]
     if not overruled:
         return None
@@ -107,13 +107,13 @@ def _tags_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None
     return TAGS_CONFLICT.problem(message)
 
 
-def _merged_tags(standings: Standings, mesh: MeshAndSigners) -> Iterator[tuple[Standing, bytes]]:
-    for member, standing in tags.of_members(mesh.members, standings):
-        if (value := tags.value_for_release_3(member, standing)) is not None:
-            yield standing, value
+def _merged_tags(standings: MergedStates, mesh: MeshAndSigners) -> Iterator[tuple[MergedState, bytes]]:
+    for member, state in tags.of_members(mesh.members, standings):
+        if (value := tags.value_for_release_3(member, state)) is not None:
+            yield state, value
 
 
-def _names_conflict(standings: Standings, mesh: MeshAndSigners) -> Problem | None:
+def _names_conflict(standings: MergedStates, mesh: MeshAndSigners) -> Problem | None:
     rivals = (
         standings[name].rivals if name in standings else () for name in (name_merging.SETTING, forwardings.SETTING)
     )

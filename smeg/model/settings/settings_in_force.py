@@ -15,7 +15,7 @@ from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import evicted_by_settings
 from smeg.model.settings import enforced_rules, forwardings, name_merging, tags
 from smeg.model.settings.dns_records import GivenNames
-from smeg.model.settings.merged_state import SettingsClock, Standing, standing_of, standings
+from smeg.model.settings.merged_state import MergedState, SettingsClock, merged_state_of, standings
 from smeg.model.storage.manifest import Loss
 
 
@@ -28,17 +28,17 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     """Set while this node lacks documents that it has had."""
 
     @cached_property
-    def standings(self) -> Mapping[str, Standing]:
+    def standings(self) -> Mapping[str, MergedState]:
         """The settings that were ever signed, by name."""
         return standings(self.documents.values(), self.clock)
 
-    def standing(self, name: str) -> Standing:
+    def merged_state(self, name: str) -> MergedState:
         """The standing of one setting, also if it was never signed."""
-        return self.standings.get(name) or Standing(name, (), (), self.clock)
+        return self.standings.get(name) or MergedState(name, (), (), self.clock)
 
     @property
-    def rules(self) -> Standing:
-        return self.standing(enforced_rules.SETTING)
+    def rules(self) -> MergedState:
+        return self.merged_state(enforced_rules.SETTING)
 
     @property
     def are_rules_lost(self) -> bool:
@@ -53,12 +53,12 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def ipv4(self) -> ipv4.MeshNetwork:
         """This host's clock has no say, because members with different networks could not reach each other."""
-        return ipv4.read_network(self.mesh, standing_of(ipv4.SETTING, self.documents.values()).setting)
+        return ipv4.read_network(self.mesh, merged_state_of(ipv4.SETTING, self.documents.values()).setting)
 
     @cached_property
     def merged_names(self) -> name_merging.MergedNames:
-        names = self.standing(name_merging.SETTING)
-        return forwardings.merge_with_names(names.rivals, self.standing(forwardings.SETTING).rivals)
+        names = self.merged_state(name_merging.SETTING)
+        return forwardings.merge_with_names(names.rivals, self.merged_state(forwardings.SETTING).rivals)
 
     @cached_property
     def given_names(self) -> GivenNames:

@@ -97,8 +97,8 @@ def _standing_decisions(versions: Sequence[tuple[Original, Decisions]]) -> Decis
     found: dict[str, frozenset[ChangeId]] = {}
     for _, decisions in versions:
         for tag, ids in decisions.items():
-            if standing := frozenset(each for each in ids if stands(tag, each)):
-                found[tag] = found.get(tag, frozenset()) | standing
+            if state := frozenset(each for each in ids if stands(tag, each)):
+                found[tag] = found.get(tag, frozenset()) | state
     return found
 
 

@@ -22,7 +22,7 @@ from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.errors import LocalError
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.settings.merged_state import Standing
+from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.tag_merging import Merged, merge, read_tags, write_tags
 
 PREFIX = "tags:"
@@ -62,12 +62,12 @@ def entrance_of(client: StaticClient) -> bytes:
     return str(client.expires if client.details is None else client.details.added).encode()
 
 
-def merged_device_tags(client: StaticClient, standing: Standing | None) -> Merged:
-    found = merge(standing.rivals, entrance_of(client)) if standing is not None else None
+def merged_device_tags(client: StaticClient, state: MergedState | None) -> Merged:
+    found = merge(state.rivals, entrance_of(client)) if state is not None else None
     return found or Merged({}, {})
 
 
-def tags_of_device(peer: NodeKey, client: StaticClient, settings: Mapping[str, Standing]) -> frozenset[str]:
+def tags_of_device(peer: NodeKey, client: StaticClient, settings: Mapping[str, MergedState]) -> frozenset[str]:
     """`peer` has added the device."""
     return merged_device_tags(client, settings.get(of_device(peer, client))).tags
 
@@ -119,7 +119,7 @@ def _limited(tags: frozenset[str]) -> frozenset[str]:
     return tags
 
 
-def merged_tags(member: Member, settings: Mapping[str, Standing]) -> Merged:
+def merged_tags(member: Member, settings: Mapping[str, MergedState]) -> Merged:
     """A member's own tags count instead of those of its invitation."""
     entrance = member.certified.joined_with
     own = settings.get(of_member(member.key))
@@ -128,7 +128,7 @@ def merged_tags(member: Member, settings: Mapping[str, Standing]) -> Merged:
     return Merged.of_invitation(NONE if entrance is None else tags_of_invitation(entrance, settings))
 
 
-def tags_of_invitation(invite: bytes, settings: Mapping[str, Standing]) -> frozenset[str]:
+def tags_of_invitation(invite: bytes, settings: Mapping[str, MergedState]) -> frozenset[str]:
     """`invite` is the hash of the invitation."""
     invited = settings.get(of_invitation(invite))
     setting = invited.setting if invited is not None else None
@@ -145,24 +145,24 @@ def tag_documents(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
 
 
 def of_members(
-    members: Mapping[NodeKey, Member], settings: Mapping[str, Standing]
-) -> Iterator[tuple[Member, Standing]]:
+    members: Mapping[NodeKey, Member], settings: Mapping[str, MergedState]
+) -> Iterator[tuple[Member, MergedState]]:
     """The members that have a setting of their own among these, each with that setting."""
     if any(name.startswith(PREFIX) for name in settings):
         found = ((member, settings.get(of_member(key))) for key, member in members.items())
-        yield from ((member, standing) for member, standing in found if standing is not None)
+        yield from ((member, state) for member, state in found if state is not None)
 
 
-def overruled(member: Member, standing: Standing) -> frozenset[str]:
+def overruled(member: Member, state: MergedState) -> frozenset[str]:
     """The tags that one admin has given to a member while another took them away."""
-    found = merge(standing.rivals, member.certified.joined_with)
+    found = merge(state.rivals, member.certified.joined_with)
     return found.overruled if found is not None else NONE
 
 
-def value_for_release_3(member: Member, standing: Standing) -> bytes | None:
+def value_for_release_3(member: Member, state: MergedState) -> bytes | None:
     """The value that an admin has to sign so that release 3 finds the right tags. None if it does already."""
     entrance = member.certified.joined_with
-    found = merge(standing.rivals, entrance)
-    if read_tags(standing.settings[0].value, entrance) == (found.tags if found is not None else None):
+    found = merge(state.rivals, entrance)
+    if read_tags(state.settings[0].value, entrance) == (found.tags if found is not None else None):
         return None
     return write_tags(found.tags, entrance) if found is not None else b""

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import newest, seal_setting
 from smeg.documents.version_vectors import Lineage, Original, lineage_as_json, read_lineage
-from smeg.model.settings.merged_state import Standing, standing_of
+from smeg.model.settings.merged_state import MergedState, merged_state_of
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh
 
@@ -25,7 +25,7 @@ def version(
     return VERIFIER.read(document.raw)
 
 
-def texts(standing: Standing) -> list[str]:
+def texts(standing: MergedState) -> list[str]:
     """The winner, and the changes that have lost."""
     return [rules_of(each.setting).text.split()[0] for each in (standing.winner, *standing.lost)]
 
@@ -35,22 +35,22 @@ def texts(standing: Standing) -> list[str]:
 def test_among_versions_of_release_3_its_own_order_holds(signed: list[tuple[bool, int, int, bool]]) -> None:
     made = (version(OLD if by else NEW, number, f"{by}{at}", at, WALL * trial) for by, number, at, trial in signed)
     documents = list({each.node: each for each in made}.values())
-    assert standing_of("rules", documents).setting == newest(documents)["rules"]
+    assert merged_state_of("rules", documents).setting == newest(documents)["rules"]
 
 
 def test_release_3_replaces_what_it_has_received_although_its_clock_is_behind() -> None:
     documents = [version(NEW, 4, "new", 500, lineage=Lineage()), version(OLD, 5, "old"), version(OLD, 2, "older")]
-    assert texts(standing_of("rules", documents)) == ["old"]
+    assert texts(merged_state_of("rules", documents)) == ["old"]
 
 
 def test_release_3_that_goes_on_from_its_own_version_has_not_seen_a_later_one() -> None:
     documents = [version(NEW, 2, "new", 500, lineage=Lineage()), version(OLD, 3, "old"), version(OLD, 4, "older", 9)]
-    assert texts(standing_of("rules", documents)) == ["new", "older"]
+    assert texts(merged_state_of("rules", documents)) == ["new", "older"]
 
 
 def test_the_end_of_a_trial_by_release_3_is_no_change() -> None:
     new = version(NEW, 2, "new", 5, lineage=Lineage({OLD.admin.hash: 1}))
-    standing = standing_of("rules", [new, version(OLD, 2, "tried", 10, WALL + 20), version(OLD, 3, "former", 20)])
+    standing = merged_state_of("rules", [new, version(OLD, 2, "tried", 10, WALL + 20), version(OLD, 3, "former", 20)])
     assert (texts(standing), standing.is_plain) == (["new"], False)
 
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from smeg.documents.signed_settings import Setting
 from smeg.documents.version_vectors import Lineage
-from smeg.model.settings.merged_state import NO_CLOCK, Standing
+from smeg.model.settings.merged_state import NO_CLOCK, MergedState
 from smeg.model.settings.setting_versions import seen_in
 
 ANN, BOB = b"ann", b"bob"
 
 
-def standing(*lowest_first: Setting) -> Standing:
-    return Standing("x", lowest_first[::-1], (), NO_CLOCK)
+def standing(*lowest_first: Setting) -> MergedState:
+    return MergedState("x", lowest_first[::-1], (), NO_CLOCK)
 
 
 def change(by: bytes, number: int, at: int, seen: dict[bytes, int]) -> Setting:
