@@ -118,7 +118,7 @@ def _loss(state: MergedState, replaced: Version, lasts: bool, repeats: Original 
     id_ = replaced.change_id
     if id_ is None:
         return 0, 0
-    is_rival = any(each.change.id == id_ for each in (*state.rivals, *state.without_trials().rivals))
+    is_rival = any(each.change.id == id_ for each in (*state.concurrent, *state.without_trials().concurrent))
     is_repeated = repeats is not None and repeats.id == id_
     if signers := {each.setting.by for each in state.versions if each is not replaced and each.change_id == id_}:
         # Each admin keeps a version of its own rival, because the other admins may need the room of their copies.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from smeg.errors import LocalError
-from smeg.model.settings.merged_state import MergedState, Rival
+from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.model.settings.rules_value import summary
 
 HINT = "see the current rules with `smeg-cli rules show`, or replace them with `smeg-cli rules apply --replace`"
@@ -42,7 +42,7 @@ def check_base(state: MergedState, version: int | None, own: Collection[bytes]) 
         raise LocalError("rules-changed", message, HINT)
 
 
-def _outdates(other: Rival, version: int, winner: Rival) -> bool:
+def _outdates(other: ChangeVersion, version: int, winner: ChangeVersion) -> bool:
     """Whether another admin's change makes a text outdated that is based on this version."""
     if not summary(other.setting).until:
         return other.change.number > version

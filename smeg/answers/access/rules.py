@@ -17,7 +17,7 @@ from smeg.documents.keys import NodeKey
 from smeg.gossip_versions import Since
 from smeg.membership.admins import is_founder
 from smeg.model.settings.enforced_rules import read_body
-from smeg.model.settings.merged_state import Rival
+from smeg.model.settings.merged_state import ChangeVersion
 from smeg.rules.access import Access, indexes
 from smeg.rules.based_on import objection_to_base
 from smeg.rules.differences import differences
@@ -85,7 +85,7 @@ class RulesReport:
             if found := [each for each in unproven if each.kind is kind]:
                 yield f"the source address does not prove that a packet is from {in_words(found, 'or')}: {words}"
 
-    def _lost_rules(self, lost: Rival) -> LostRules:
+    def _lost_rules(self, lost: ChangeVersion) -> LostRules:
         change = lost.change
         text = rules_of(lost.setting).numbered(change.number).text
         return {"version": change.number, "by": self._signer(change.by), "signed": change.at or None, "text": text}

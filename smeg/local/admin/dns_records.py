@@ -172,7 +172,7 @@ class NameGiver:
     def _sign_forwarding(self, name: GivenName, change: ChangeId) -> tuple[bytes, ...]:
         directory, state = self._directory, self._directory.setting(forwardings.SETTING)
         merged = directory.facts.settings.merged_names
-        others = forwardings.still_needed(directory.setting(SETTING), merged, state.rivals)
+        others = forwardings.still_needed(directory.setting(SETTING), merged, state.concurrent)
         packed = forwardings.pack({**others, (name.key, change): name.forwarding})
         if len(packed) > LONGEST:
             raise LocalError("too-many-names", f"the DNS servers would take more than {LONGEST} bytes", _MAKE_ROOM)

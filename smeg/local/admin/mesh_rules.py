@@ -21,7 +21,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.saving import Change
 from smeg.model.settings import enforced_rules
 from smeg.model.settings.enforced_rules import SETTING
-from smeg.model.settings.merged_state import MergedState, Rival
+from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.replacing import replace
 from smeg.rules.based_on import HINT, check_base, later_version
 from smeg.rules.entities import known_entities
@@ -103,7 +103,7 @@ class MeshRules(Behaviour):
     def _merged_state(self) -> MergedState:
         return self._directory.setting(SETTING)
 
-    def _trial(self, state: MergedState) -> Rival:
+    def _trial(self, state: MergedState) -> ChangeVersion:
         """The rules that are on trial. Raises `LocalError` if there are none, or if this node is no admin."""
         self._authority.admin()
         self._directory.facts.settings.check_rules_known(self._directory.mesh_name)

@@ -8,7 +8,7 @@ from functools import partial
 from smeg.documents.certificates import AdminCertificate
 from smeg.errors import Problem
 from smeg.local.directory import MemberDirectory
-from smeg.model.settings.merged_state import MergedState, Rival
+from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.model.settings.setting_kinds import KINDS, MeshAndSigners
 
 
@@ -22,8 +22,8 @@ def mesh_and_signers(directory: MemberDirectory) -> MeshAndSigners:
     return MeshAndSigners(directory.mesh_name, directory.members, partial(signers, directory))
 
 
-def signers(directory: MemberDirectory, rivals: Iterable[Rival]) -> list[str]:
+def signers(directory: MemberDirectory, concurrent: Iterable[ChangeVersion]) -> list[str]:
     """The names of the admins that made these changes."""
-    issuers = (directory.issuers.get(each.change.by) for each in rivals)
+    issuers = (directory.issuers.get(each.change.by) for each in concurrent)
     holders = (directory.holder(each) if isinstance(each, AdminCertificate) else None for each in issuers)
     return [each.record.name if each is not None else "an admin" for each in holders]

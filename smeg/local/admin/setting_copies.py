@@ -88,8 +88,8 @@ class SettingCopies(Behaviour):
     def _checked_times(self, state: MergedState) -> dict[ChangeId, bool]:
         """For each rival whose time some admin can judge, whether it is in the future."""
         clock, checked = self._directory.facts.settings.clock, dict(state.in_future)
-        if clock.is_checked and len(state.rivals) > 1:
-            for id_ in (each.change.id for each in state.rivals):
+        if clock.is_checked and len(state.concurrent) > 1:
+            for id_ in (each.change.id for each in state.concurrent):
                 checked[id_] = checked.get(id_, False) or (state.name, id_) in clock.in_future
         return checked
 

@@ -22,7 +22,7 @@ from smeg.dns_labels import label
 from smeg.documents.version_vectors import has_seen
 from smeg.model.settings import name_merging
 from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsServer, Forwarding, checked_key
-from smeg.model.settings.merged_state import MergedState, Rival
+from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.model.settings.name_merging import Forwardings, MergedNames, PackedTarget, packed_target, read_target
 from smeg.model.settings.setting_versions import seen_in
 from smeg.replacing import replace
@@ -42,21 +42,21 @@ class _Entry(Struct, omit_defaults=True):
     second_port: _Port = DNS_PORT
 
 
-def merge_with_names(names: Sequence[Rival], forwardings: Sequence[Rival]) -> MergedNames:
+def merge_with_names(names: Sequence[ChangeVersion], forwardings: Sequence[ChangeVersion]) -> MergedNames:
     """The arguments are the rivals of the two settings."""
     merged = name_merging.merge(names, _joined(forwardings))
     is_readable = all(unpack(each.setting.value) is not None for each in forwardings)
     return replace(merged, is_complete=merged.is_complete and is_readable)
 
 
-def still_needed(names: MergedState, merged: MergedNames, forwardings: Sequence[Rival]) -> Forwardings:
+def still_needed(names: MergedState, merged: MergedNames, forwardings: Sequence[ChangeVersion]) -> Forwardings:
     """The entries whose decisions count, or have not arrived here yet."""
     seen, counting = seen_in(names.versions), {(key, each.change) for key, each in merged.decisions.items()}
     return {of: each for of, each in _joined(forwardings).items() if of in counting or not has_seen(seen, of[1])}
 
 
-def _joined(rivals: Sequence[Rival]) -> Forwardings:
-    return {of: each for rival in rivals for of, each in (unpack(rival.setting.value) or {}).items()}
+def _joined(concurrent: Sequence[ChangeVersion]) -> Forwardings:
+    return {of: each for rival in concurrent for of, each in (unpack(rival.setting.value) or {}).items()}
 
 
 def pack(forwardings: Forwardings) -> bytes:

@@ -43,7 +43,7 @@ class SettingsClock(Struct, frozen=True):
 NO_CLOCK = SettingsClock()
 
 
-class Rival(Struct, frozen=True):
+class ChangeVersion(Struct, frozen=True):
     """A change that no other one has replaced."""
 
     change: Original
@@ -83,15 +83,15 @@ class MergedState:
         return self.settings[0].version if self.settings else 0
 
     @cached_property
-    def changes(self) -> dict[ChangeId, Rival]:
+    def changes(self) -> dict[ChangeId, ChangeVersion]:
         """All changes of which a version is left."""
-        found: dict[ChangeId, Rival] = {}
+        found: dict[ChangeId, ChangeVersion] = {}
         for version in self.versions:
             if (change := version.change) is None:
                 continue
             known = found.get(change.id)
             if known is None or known.change.at < change.at:
-                found[change.id] = Rival(change, version.setting)
+                found[change.id] = ChangeVersion(change, version.setting)
             elif change.is_old:
                 # A copy keeps the estimate that its signer made.
                 seen = highest([*known.change.seen.items(), *change.seen.items()])
@@ -105,30 +105,30 @@ class MergedState:
         return dict(sorted(item for each in lineages for item in each.in_future.items() if item[0] in self.changes))
 
     @cached_property
-    def rivals(self) -> list[Rival]:
+    def concurrent(self) -> list[ChangeVersion]:
         """The winner comes first."""
         counted = [each for each in self.changes.values() if not self._is_ended_trial(each)]
         seen = highest(item for each in counted for item in each.change.seen.items())
-        rivals = [each for each in counted if not has_seen(seen, each.change.id)]
-        if all(each.change.is_old for each in rivals):
-            return sorted(rivals, key=lambda each: (each.change.number, each.change.hash), reverse=True)
-        return sorted(rivals, key=self._rank, reverse=True)
+        concurrent = [each for each in counted if not has_seen(seen, each.change.id)]
+        if all(each.change.is_old for each in concurrent):
+            return sorted(concurrent, key=lambda each: (each.change.number, each.change.hash), reverse=True)
+        return sorted(concurrent, key=self._rank, reverse=True)
 
-    def _is_ended_trial(self, rival: Rival) -> bool:
+    def _is_ended_trial(self, rival: ChangeVersion) -> bool:
         if not summary(rival.setting).until:
             return False
         id_ = rival.change.id
         others = (each for each in self.versions if each.change_id != id_ and not each.is_void)
         return (self.name, id_) in self._clock.lapsed or any(has_seen(each.knew, id_) for each in others)
 
-    def _rank(self, rival: Rival) -> tuple[bool, int, int, bytes]:
+    def _rank(self, rival: ChangeVersion) -> tuple[bool, int, int, bytes]:
         change = rival.change
         is_in_future = self.in_future.get(change.id, (self.name, change.id) in self._clock.in_future)
         return not is_in_future, change.at, change.number, change.hash
 
     @property
-    def winner(self) -> Rival | None:
-        return self.rivals[0] if self.rivals else None
+    def winner(self) -> ChangeVersion | None:
+        return self.concurrent[0] if self.concurrent else None
 
     @property
     def setting(self) -> Setting | None:
@@ -138,10 +138,10 @@ class MergedState:
         return next((each for each in self.settings if not each.value), None)
 
     @property
-    def lost(self) -> list[Rival]:
+    def lost(self) -> list[ChangeVersion]:
         """The changes that do not count, although nobody has replaced them knowingly."""
-        summaries = [summary(each.setting) for each in self.rivals]
-        pairs = zip(self.rivals, summaries, strict=True)
+        summaries = [summary(each.setting) for each in self.concurrent]
+        pairs = zip(self.concurrent, summaries, strict=True)
         return [rival for rival, its in pairs if not its.until and its.content != summaries[0].content]
 
     @cached_property

@@ -23,7 +23,7 @@ from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.documents.version_vectors import ChangeId, has_seen
 from smeg.model.settings.dns_records import Forwarding, GivenName, GivenNames, Machine, checked_key
-from smeg.model.settings.merged_state import Rival
+from smeg.model.settings.merged_state import ChangeVersion
 from smeg.replacing import replace
 from smeg.untrusted_json import parse_json
 
@@ -81,8 +81,8 @@ def names_in(decisions: Iterable[Decision]) -> GivenNames:
     return GivenNames(each.name for each in decisions if each.name is not None)
 
 
-def merge(rivals: Sequence[Rival], forwardings: Forwardings) -> MergedNames:
-    versions = [(each.change, read) for each in rivals if (read := unpack(each.setting.value)) is not None]
+def merge(concurrent: Sequence[ChangeVersion], forwardings: Forwardings) -> MergedNames:
+    versions = [(each.change, read) for each in concurrent if (read := unpack(each.setting.value)) is not None]
     state: defaultdict[str, list[Decision]] = defaultdict(list)
     for _, decisions in versions:
         for key, each in decisions.items():
@@ -90,7 +90,7 @@ def merge(rivals: Sequence[Rival], forwardings: Forwardings) -> MergedNames:
                 state[key].append(_with_forwarding(each, forwardings))
     won = {key: max(found, key=_rank) for key, found in state.items()}
     lost = frozenset(key for key, found in state.items() if any(each.name != won[key].name for each in found))
-    return MergedNames(won, lost, is_complete=len(versions) == len(rivals))
+    return MergedNames(won, lost, is_complete=len(versions) == len(concurrent))
 
 
 def _with_forwarding(decision: Decision, forwardings: Forwardings) -> Decision:

@@ -26,7 +26,7 @@ from smeg.errors import Problem
 from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
 from smeg.model.settings import enforced_rules, forwardings, name_merging, setting_history, tags
-from smeg.model.settings.merged_state import MergedState, Rival
+from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.model.settings.setting_history import HistoryLine, MemberName
 from smeg.problems.kind import ProblemKind
 from smeg.problems.members import IPV4_CONFLICT, RULES_CONFLICT, TAGS_CONFLICT
@@ -60,7 +60,7 @@ class Importance(Enum):
 class MeshAndSigners(Struct, frozen=True):
     name: str
     members: Mapping[NodeKey, Member]
-    signers: Callable[[Iterable[Rival]], list[str]]
+    signers: Callable[[Iterable[ChangeVersion]], list[str]]
     """Returns the names of the admins that made these changes."""
 
 
@@ -86,7 +86,7 @@ def _lost_version(
     state = standings.get(name)
     if state is None or not state.lost:
         return None
-    winner, *losers = mesh.signers([state.rivals[0], *state.lost])
+    winner, *losers = mesh.signers([state.concurrent[0], *state.lost])
     lost = " and ".join(losers)
     message = (
         f"{winner} and {lost} changed {subject} of {mesh.name} concurrently; the version of {lost} is not in force"
@@ -114,10 +114,10 @@ def _merged_tags(standings: MergedStates, mesh: MeshAndSigners) -> Iterator[tupl
 
 
 def _names_conflict(standings: MergedStates, mesh: MeshAndSigners) -> Problem | None:
-    rivals = (
-        standings[name].rivals if name in standings else () for name in (name_merging.SETTING, forwardings.SETTING)
+    concurrent = (
+        standings[name].concurrent if name in standings else () for name in (name_merging.SETTING, forwardings.SETTING)
     )
-    if not (lost := forwardings.merge_with_names(*rivals).lost):
+    if not (lost := forwardings.merge_with_names(*concurrent).lost):
         return None
     named = listed([key.removesuffix(".") for key in lost])
     message = f"in {mesh.name}, admins changed {named} concurrently, so one change is not in force"

@@ -58,7 +58,7 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     @cached_property
     def merged_names(self) -> name_merging.MergedNames:
         names = self.merged_state(name_merging.SETTING)
-        return forwardings.merge_with_names(names.rivals, self.merged_state(forwardings.SETTING).rivals)
+        return forwardings.merge_with_names(names.concurrent, self.merged_state(forwardings.SETTING).concurrent)
 
     @cached_property
     def given_names(self) -> GivenNames:

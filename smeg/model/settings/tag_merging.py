@@ -15,7 +15,7 @@ from msgspec import Struct
 
 from smeg.documents.keys import base32
 from smeg.documents.version_vectors import ChangeId, Original, has_seen
-from smeg.model.settings.merged_state import Rival
+from smeg.model.settings.merged_state import ChangeVersion
 from smeg.untrusted_json import parse_json
 
 MAX_TAKEN = 64
@@ -72,12 +72,12 @@ def signed_tags(value: bytes) -> frozenset[str]:
     return frozenset()
 
 
-def merge(rivals: Sequence[Rival], entrance: bytes | None) -> Merged | None:
+def merge(concurrent: Sequence[ChangeVersion], entrance: bytes | None) -> Merged | None:
     """The tags by all changes that no other one has replaced. None if none of them is about this membership."""
-    if all(each.change.is_old for each in rivals):
+    if all(each.change.is_old for each in concurrent):
         # No admin may be there to tell release 3 the result of a merge.
-        rivals = rivals[:1]
-    contents = ((each.change, _content(each.setting.value, entrance)) for each in rivals)
+        concurrent = concurrent[:1]
+    contents = ((each.change, _content(each.setting.value, entrance)) for each in concurrent)
     versions = [(change, _read(change, content)) for change, content in contents if content is not None]
     if len(versions) < 2:
         return versions[0][1] if versions else None

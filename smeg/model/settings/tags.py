@@ -63,7 +63,7 @@ def entrance_of(client: StaticClient) -> bytes:
 
 
 def merged_device_tags(client: StaticClient, state: MergedState | None) -> Merged:
-    found = merge(state.rivals, entrance_of(client)) if state is not None else None
+    found = merge(state.concurrent, entrance_of(client)) if state is not None else None
     return found or Merged({}, {})
 
 
@@ -123,7 +123,7 @@ def merged_tags(member: Member, settings: Mapping[str, MergedState]) -> Merged:
     """A member's own tags count instead of those of its invitation."""
     entrance = member.certified.joined_with
     own = settings.get(of_member(member.key))
-    if own is not None and (found := merge(own.rivals, entrance)) is not None:
+    if own is not None and (found := merge(own.concurrent, entrance)) is not None:
         return found
     return Merged.of_invitation(NONE if entrance is None else tags_of_invitation(entrance, settings))
 
@@ -155,14 +155,14 @@ def of_members(
 
 def overruled(member: Member, state: MergedState) -> frozenset[str]:
     """The tags that one admin has given to a member while another took them away."""
-    found = merge(state.rivals, member.certified.joined_with)
+    found = merge(state.concurrent, member.certified.joined_with)
     return found.overruled if found is not None else NONE
 
 
 def value_for_release_3(member: Member, state: MergedState) -> bytes | None:
     """The value that an admin has to sign so that release 3 finds the right tags. None if it does already."""
     entrance = member.certified.joined_with
-    found = merge(state.rivals, entrance)
+    found = merge(state.concurrent, entrance)
     if read_tags(state.settings[0].value, entrance) == (found.tags if found is not None else None):
         return None
     return write_tags(found.tags, entrance) if found is not None else b""

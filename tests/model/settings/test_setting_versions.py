@@ -24,5 +24,5 @@ def test_a_copy_neither_hides_a_lost_change_nor_competes_with_a_later_change() -
     assert (winner.change.id, knew) == ((BOB, 2), {ANN: 2, BOB: 2})
     copy = Setting("x", 3, winner.setting.value, ANN, 9, b"copy", Lineage(knew, is_copy=True, original=winner.change))
     result = standing(*apart, copy, change(BOB, 3, 4, {ANN: 1, BOB: 2}))
-    assert [each.change.id for each in result.rivals] == [(BOB, 3), (ANN, 2)]
+    assert [each.change.id for each in result.concurrent] == [(BOB, 3), (ANN, 2)]
     assert [each.change.id for each in result.lost] == [(ANN, 2)]
