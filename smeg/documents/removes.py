@@ -42,7 +42,7 @@ from smeg.documents.remove_keys import (
 )
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
 from smeg.documents.token_facts import PERIOD_SECONDS, TokenFacts, read_token_facts
-from smeg.documents.version_vectors import Lineage, read_lineage
+from smeg.documents.version_vectors import CausalContext, read_causal_context
 from smeg.errors import RemoteError
 
 MAX_SETTING = 120
@@ -175,7 +175,7 @@ class SettingPart(AdminDocument, frozen=True, kw_only=True):
     value: bytes
     part: int
     parts: int
-    lineage: Lineage | None = None
+    causal_context: CausalContext | None = None
     """None if release 3 has signed it."""
 
     def __hash__(self) -> int:
@@ -185,7 +185,7 @@ class SettingPart(AdminDocument, frozen=True, kw_only=True):
     @property
     def made_at(self) -> int:
         """When a person made the change: for a copy, the time of its original."""
-        original = self.lineage.original if self.lineage is not None else None
+        original = self.causal_context.original if self.causal_context is not None else None
         return original.at if original is not None else self.at
 
     def expected_key(self, signer: bytes) -> NodeKey:
@@ -367,5 +367,5 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
         return ExpiredTokens(**_admin_attributes(eviction), before=before, in_use=listed)
     if not setting or eviction.subject != setting_key(setting, eviction.serial, part):
         return eviction
-    lineage = read_lineage(fields.unchecked("lineage"), eviction.serial)
-    return SettingPart(**base, setting=setting, value=value, part=part, parts=parts, lineage=lineage)
+    causal_context = read_causal_context(fields.unchecked("lineage"), eviction.serial)
+    return SettingPart(**base, setting=setting, value=value, part=part, parts=parts, causal_context=causal_context)

@@ -17,7 +17,7 @@ from smeg.documents.remove_keys import lasting_key, setting_key
 from smeg.documents.removes import AdminDocument, SettingPart, admin_fields
 from smeg.documents.signing import Document, Kind, encode, seal
 from smeg.documents.token_facts import TokenFacts, token_fields
-from smeg.documents.version_vectors import Lineage, lineage_as_json
+from smeg.documents.version_vectors import CausalContext, causal_context_as_json
 
 PART = 5400
 """Bytes of a value that fit into one document."""
@@ -38,7 +38,7 @@ class Setting:
     """When it was signed, in seconds since 1970."""
     tie_break: bytes
     """The hash of its first document. Of two versions with one number, release 3 takes that with the greater hash."""
-    lineage: Lineage | None = field(default=None, compare=False)
+    causal_context: CausalContext | None = field(default=None, compare=False)
     """None if release 3 has signed it."""
     key: bytes = b""
     """The key of its first document in the replica."""
@@ -54,18 +54,18 @@ def seal_setting(
     by: Document,
     seed: Secret,
     at: int,
-    lineage: Lineage | None = None,
+    causal_context: CausalContext | None = None,
     token: TokenFacts | None = None,
 ) -> list[Document]:
-    """Sign a version of a setting. The value has at most `LONGEST` bytes. Without a `lineage`, the documents are those
-    of release 3. With a `token`, they are dropped when it is retired."""
+    """Sign a version of a setting. The value has at most `LONGEST` bytes. Without a `causal_context`, the documents are
+    those of release 3. With a `token`, they are dropped when it is retired."""
     chunks = [value[start : start + PART] for start in range(0, max(1, len(value)), PART)]
     documents = []
     for part, chunk in enumerate(chunks):
         subject = setting_key(name, version, part)
         fields = {"setting": name, "value": encode(chunk), "part": part, "parts": len(chunks), "at": at}
         fields |= {"evicted": encode(subject), **admin_fields(lasting_key(subject, b"", node_key(seed)), version, by)}
-        fields |= {"lineage": lineage_as_json(lineage)} if lineage is not None else {}
+        fields |= {"lineage": causal_context_as_json(causal_context)} if causal_context is not None else {}
         documents.append(seal(Kind.REMOVE, mesh, fields | token_fields(token), seed))
     return documents
 
@@ -82,7 +82,7 @@ def versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
             parts.sort(key=lambda part: part.part)
             value = b"".join(part.value for part in parts)
             first = parts[0]
-            setting = Setting(name, version, value, by, at, first.hash, first.lineage, first.node, first.made_at)
+            setting = Setting(name, version, value, by, at, first.hash, first.causal_context, first.node, first.made_at)
             by_name[name].append(setting)
     for settings in by_name.values():
         settings.sort(key=lambda setting: (setting.version, setting.tie_break), reverse=True)

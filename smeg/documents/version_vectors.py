@@ -1,4 +1,5 @@
-"""The field `lineage` of a setting's documents: the changes that the signer knew, and the change that a copy repeats.
+"""The field `causal_context` of a setting's documents: the changes that the signer knew, and the change that a copy
+repeats.
 
 Release 3 neither writes nor reads this field. `smeg.model.settings.merged_state` decides by it which version counts.
 """
@@ -19,21 +20,21 @@ MAX_LISTED = 64
 """Entries in each list of a lineage."""
 ChangeId = tuple[bytes, int]
 """The hash of an admin's certificate, and the number of a version that was signed under it."""
-Seen = Mapping[bytes, int]
+VersionVector = Mapping[bytes, int]
 """By the hash of an admin's certificate: the highest number that was seen. It stands for the lower ones, too."""
 
 
-class Original(Struct, frozen=True):
+class SettingChange(Struct, frozen=True):
     """A change that a person has made to a setting."""
 
     by: bytes
     number: int
     at: int
     """When it was signed, in seconds since 1970; 0 if that is not known."""
-    seen: Seen
+    seen: VersionVector
     hash: bytes
     """The first 8 bytes of the hash of its first document."""
-    is_old: bool = False
+    is_legacy: bool = False
     """Whether release 3 has signed it. Then `seen` is an estimate."""
     admin: bytes = b""
     """The key of its admin. Only copies name it."""
@@ -43,11 +44,11 @@ class Original(Struct, frozen=True):
         return self.by, self.number
 
 
-class Lineage(Struct, frozen=True):
-    seen: Seen = field(default_factory=dict)
+class CausalContext(Struct, frozen=True):
+    seen: VersionVector = field(default_factory=dict)
     is_copy: bool = False
     """Whether it only repeats what counts anyway, for release 3."""
-    original: Original | None = None
+    original: SettingChange | None = None
     """None in a copy that stands for no setting, or for the merged tags of several changes."""
     disputed: int = 0
     """The highest number that one admin has signed without knowing of another's change."""
@@ -55,36 +56,36 @@ class Lineage(Struct, frozen=True):
     """For changes whose times an admin has checked: whether they were dated in the future."""
 
 
-def has_seen(seen: Seen, change: ChangeId) -> bool:
+def has_seen(seen: VersionVector, change: ChangeId) -> bool:
     return seen.get(change[0], 0) >= change[1]
 
 
-def lineage_as_json(lineage: Lineage) -> dict[str, Any]:
-    checked = sorted(lineage.in_future.items(), key=lambda item: item[0][1], reverse=True)[:MAX_LISTED]
+def causal_context_as_json(causal_context: CausalContext) -> dict[str, Any]:
+    checked = sorted(causal_context.in_future.items(), key=lambda item: item[0][1], reverse=True)[:MAX_LISTED]
     content: dict[str, Any] = {
-        "seen": _seen_as_json(lineage.seen),
-        "copy": lineage.is_copy,
-        "disputed": lineage.disputed,
+        "seen": _seen_as_json(causal_context.seen),
+        "copy": causal_context.is_copy,
+        "disputed": causal_context.disputed,
         "checked": [{"by": encode(by), "version": number, "future": future} for (by, number), future in checked],
     }
-    if (original := lineage.original) is not None:
+    if (original := causal_context.original) is not None:
         content["original"] = {
             "by": encode(original.by),
             "version": original.number,
             "at": original.at,
             "seen": _seen_as_json(original.seen),
             "hash": encode(original.hash),
-            "old": original.is_old,
+            "old": original.is_legacy,
         } | ({"admin": encode(original.admin)} if original.admin else {})
     return content
 
 
-def _seen_as_json(seen: Seen) -> list[dict[str, Any]]:
+def _seen_as_json(seen: VersionVector) -> list[dict[str, Any]]:
     newest = sorted(seen.items(), key=lambda item: (item[1], item[0]), reverse=True)[:MAX_LISTED]
     return [{"by": encode(by), "version": number} for by, number in newest]
 
 
-def read_lineage(content: object, version: int) -> Lineage | None:
+def read_causal_context(content: object, version: int) -> CausalContext | None:
     """The lineage of the version with this number. None if there is none that can be read: release 3 accepts the
     document anyway, and members must agree. A lineage names only lower numbers, so no two versions have seen each
     other."""
@@ -93,7 +94,7 @@ def read_lineage(content: object, version: int) -> Lineage | None:
     try:
         fields = _fields(content)
         is_copy = fields.flag("copy")
-        return Lineage(
+        return CausalContext(
             _read_seen(fields, version),
             is_copy,
             _read_original(_fields(fields.unchecked("original")), version) if "original" in fields else None,
@@ -104,15 +105,15 @@ def read_lineage(content: object, version: int) -> Lineage | None:
         return None
 
 
-def _read_original(fields: Fields, below: int) -> Original:
+def _read_original(fields: Fields, below: int) -> SettingChange:
     by, number = _read_id(fields, below)
     at, seen = fields.integer("at", 0, MAX_TIME), _read_seen(fields, number)
-    return Original(
+    return SettingChange(
         by, number, at, seen, fields.octets("hash", PREFIX_BYTES), fields.flag("old"), fields.optional_digest("admin")
     )
 
 
-def _read_seen(fields: Fields, below: int) -> Seen:
+def _read_seen(fields: Fields, below: int) -> VersionVector:
     return dict(_read_id(each, below) for each in _listed(fields, "seen"))
 
 

@@ -14,7 +14,7 @@ from smeg.documents.keys import node_key
 from smeg.documents.remove_keys import lasting_key, setting_key
 from smeg.documents.signed_settings import PART, seal_setting
 from smeg.documents.token_facts import TokenFacts
-from smeg.documents.version_vectors import Lineage, Original
+from smeg.documents.version_vectors import CausalContext, SettingChange
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
 from smeg.model.settings.merged_state import MergedState
@@ -51,7 +51,7 @@ class SettingSigner:
         self,
         state: MergedState,
         value: Callable[[int], bytes],
-        confirms: Original | None = None,
+        confirms: SettingChange | None = None,
         trial_begins: int | None = None,
     ) -> Signed:
         """Sign a person's change. `value` gets its number. It replaces all versions that are known here, but one that
@@ -62,36 +62,38 @@ class SettingSigner:
         else:
             own = self._authority.admin()[0].document.hash, self._last.get(state.name, 0)
             seen = highest([*seen_in(state.versions).items(), *([own] if own[1] else [])])
-        lineage = Lineage(seen, disputed=state.disputed, in_future=state.in_future)
-        return self._sign(state.name, number, value(number), lineage, trial_begins)
+        causal_context = CausalContext(seen, disputed=state.disputed, in_future=state.in_future)
+        return self._sign(state.name, number, value(number), causal_context, trial_begins)
 
     def for_token(self, name: str, value: bytes, token: TokenFacts) -> tuple[bytes, ...]:
         """Sign the only version of a setting about a new token."""
         admin, seed = self._authority.admin()
-        signed = seal_setting(self._mesh, name, 1, value, admin.document, seed, self.time(), Lineage({}), token)
+        signed = seal_setting(self._mesh, name, 1, value, admin.document, seed, self.time(), CausalContext({}), token)
         return tuple(document.raw for document in signed)
 
     def copy(self, state: MergedState) -> Signed:
         """Sign the winner again. This ends all trials that do not win."""
         winner = state.winner
         original = self._with_admin(winner.change) if winner is not None else None
-        lineage = Lineage(seen_in(state.versions), True, original, state.disputed, state.in_future)
+        causal_context = CausalContext(seen_in(state.versions), True, original, state.disputed, state.in_future)
         value = winner.setting.value if winner is not None else b""
-        return self._sign(state.name, self._next_number(state, repeats=original), value, lineage)
+        return self._sign(state.name, self._next_number(state, repeats=original), value, causal_context)
 
     def merged(self, state: MergedState, value: bytes) -> Signed:
         """Sign the result of merging the rivals. Only release 3 uses it."""
-        lineage = Lineage(seen_in(state.versions), is_copy=True)
-        return self._sign(state.name, self._next_number(state), value, lineage)
+        causal_context = CausalContext(seen_in(state.versions), is_copy=True)
+        return self._sign(state.name, self._next_number(state), value, causal_context)
 
-    def _with_admin(self, original: Original) -> Original:
+    def _with_admin(self, original: SettingChange) -> SettingChange:
         issuer = self._directory.issuers.get(original.by)
         return replace(original, admin=issuer.key) if issuer is not None else original
 
-    def _sign(self, name: str, number: int, value: bytes, lineage: Lineage, at: int | None = None) -> Signed:
+    def _sign(
+        self, name: str, number: int, value: bytes, causal_context: CausalContext, at: int | None = None
+    ) -> Signed:
         admin, seed = self._authority.admin()
         at = self.time() if at is None else at
-        signed = seal_setting(self._mesh, name, number, value, admin.document, seed, at, lineage)
+        signed = seal_setting(self._mesh, name, number, value, admin.document, seed, at, causal_context)
         self._last[name] = number
         return Signed(number, (admin.document.raw, *(document.raw for document in signed)))
 
@@ -100,7 +102,7 @@ class SettingSigner:
         tops = {name: standings[name].top for name in self._last if name in standings}
         self._last = {name: number for name, number in self._last.items() if tops.get(name, 0) < number}
 
-    def _next_number(self, state: MergedState, lasts: bool = False, repeats: Original | None = None) -> int:
+    def _next_number(self, state: MergedState, lasts: bool = False, repeats: SettingChange | None = None) -> int:
         signer = node_key(self._authority.admin()[1])
         first = max(state.top, self._last.get(state.name, 0)) + 1
 
@@ -112,7 +114,7 @@ class SettingSigner:
         return min(first, first + 1, key=loss)
 
 
-def _loss(state: MergedState, replaced: Version, lasts: bool, repeats: Original | None) -> tuple[int, int]:
+def _loss(state: MergedState, replaced: Version, lasts: bool, repeats: SettingChange | None) -> tuple[int, int]:
     """A measure of the harm if a new version takes the place of `replaced`. It `lasts` if it is neither a
     trial nor a copy."""
     id_ = replaced.change_id

@@ -10,7 +10,7 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
 from smeg.documents.signed_settings import seal_setting
-from smeg.documents.version_vectors import Lineage
+from smeg.documents.version_vectors import CausalContext
 from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.membership.members import Members
 from smeg.model.routes import shares
@@ -44,7 +44,7 @@ def snapshots(*names: GivenName, accepted: tuple[str, ...] = ()) -> list[Message
     parts = [
         remove_of(part)
         for setting, its_value in ((SETTING, value), (forwardings.SETTING, details))
-        for part in seal_setting(HOME.id, setting, 1, its_value, HOME.admin, HOME.admin_seed, WALL, Lineage())
+        for part in seal_setting(HOME.id, setting, 1, its_value, HOME.admin, HOME.admin_seed, WALL, CausalContext())
     ]
     annex = annex_of(GATE.annex(shares.LABEL, body=shares.body([OFFICE])))
     return [

@@ -13,7 +13,7 @@ from smeg.commands.rules import RULES_APPLY, RULES_CONFIRM, RULES_REMOVE, RULES_
 from smeg.commands.values import InMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
-from smeg.documents.version_vectors import Original
+from smeg.documents.version_vectors import SettingChange
 from smeg.errors import LocalError
 from smeg.local.admin.setting_conflicts import signers
 from smeg.local.carrying_out import method_carries_out
@@ -118,7 +118,11 @@ class MeshRules(Behaviour):
             raise LocalError("rules-on-trial", "the current rules are still on trial", hint)
 
     def _sign(
-        self, state: MergedState, rules: SignedRules, confirms: Original | None = None, trial_begins: int | None = None
+        self,
+        state: MergedState,
+        rules: SignedRules,
+        confirms: SettingChange | None = None,
+        trial_begins: int | None = None,
     ) -> Change[AppliedRules]:
         """Rules that the mesh has already are signed again only to settle a conflict, or to replace lost ones."""
         present = state.setting

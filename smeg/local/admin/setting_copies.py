@@ -108,5 +108,5 @@ class SettingCopies(Behaviour):
 
 
 def _is_simple(state: MergedState) -> bool:
-    lineage = state.settings[0].lineage
-    return len(state.settings) == 1 and (lineage is None or not lineage.is_copy)
+    causal_context = state.settings[0].causal_context
+    return len(state.settings) == 1 and (causal_context is None or not causal_context.is_copy)

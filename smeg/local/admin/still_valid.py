@@ -60,7 +60,7 @@ def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes],
             ranked.append((_rank(document, nodes, lasting, used_tags), made_at, document.hash))
     # Of some changes of settings only copies are left.
     for part in directory.documents(SettingPart):
-        original = part.lineage.original if part.lineage is not None else None
+        original = part.causal_context.original if part.causal_context is not None else None
         if original is not None and original.by in certificates and original.at <= until:
             ranked.append((_rank(part, nodes, lasting, used_tags), original.at, original.hash))
     return list(dict.fromkeys(digest[:PREFIX_BYTES] for *_, digest in sorted(ranked)))

@@ -18,7 +18,7 @@ from msgspec import Struct
 
 from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.documents.signed_settings import Setting, versions
-from smeg.documents.version_vectors import ChangeId, Original, has_seen
+from smeg.documents.version_vectors import ChangeId, SettingChange, has_seen
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_versions import Version, highest, read_versions
 from smeg.replacing import replace
@@ -46,7 +46,7 @@ NO_CLOCK = SettingsClock()
 class ChangeVersion(Struct, frozen=True):
     """A change that no other one has replaced."""
 
-    change: Original
+    change: SettingChange
     setting: Setting
     """The highest version that stands for it."""
 
@@ -92,7 +92,7 @@ class MergedState:
             known = found.get(change.id)
             if known is None or known.change.at < change.at:
                 found[change.id] = ChangeVersion(change, version.setting)
-            elif change.is_old:
+            elif change.is_legacy:
                 # A copy keeps the estimate that its signer made.
                 seen = highest([*known.change.seen.items(), *change.seen.items()])
                 found[change.id] = replace(known, change=replace(known.change, seen=seen))
@@ -101,7 +101,7 @@ class MergedState:
     @cached_property
     def in_future(self) -> dict[ChangeId, bool]:
         """The changes whose times admins have checked. A time is in the future if one of them says so."""
-        lineages = (each.setting.lineage for each in self.versions if each.setting.lineage is not None)
+        lineages = (each.setting.causal_context for each in self.versions if each.setting.causal_context is not None)
         return dict(sorted(item for each in lineages for item in each.in_future.items() if item[0] in self.changes))
 
     @cached_property
@@ -110,7 +110,7 @@ class MergedState:
         counted = [each for each in self.changes.values() if not self._is_ended_trial(each)]
         seen = highest(item for each in counted for item in each.change.seen.items())
         concurrent = [each for each in counted if not has_seen(seen, each.change.id)]
-        if all(each.change.is_old for each in concurrent):
+        if all(each.change.is_legacy for each in concurrent):
             return sorted(concurrent, key=lambda each: (each.change.number, each.change.hash), reverse=True)
         return sorted(concurrent, key=self._rank, reverse=True)
 
@@ -119,7 +119,7 @@ class MergedState:
             return False
         id_ = rival.change.id
         others = (each for each in self.versions if each.change_id != id_ and not each.is_void)
-        return (self.name, id_) in self._clock.lapsed or any(has_seen(each.knew, id_) for each in others)
+        return (self.name, id_) in self._clock.lapsed or any(has_seen(each.signer_vector, id_) for each in others)
 
     def _rank(self, rival: ChangeVersion) -> tuple[bool, int, int, bytes]:
         change = rival.change
@@ -148,7 +148,7 @@ class MergedState:
     def disputed(self) -> int:
         """The highest number that was signed without knowing of the winner, or of an earlier one. Up to there, a number
         may mean different things to different admins."""
-        numbers = [each.lineage.disputed for each in self.settings if each.lineage is not None]
+        numbers = [each.causal_context.disputed for each in self.settings if each.causal_context is not None]
         numbers += [each.number for each in self.versions if each.is_void or self._is_beside_winner(each)]
         return max(numbers, default=0)
 
@@ -156,7 +156,7 @@ class MergedState:
         if self.winner is None:
             return False
         won = self.winner.change
-        if version.change_id == won.id or has_seen(version.knew, won.id):
+        if version.change_id == won.id or has_seen(version.signer_vector, won.id):
             return False
         is_replaced = version.change is None or has_seen(won.seen, version.change.id)
         return version.number >= won.number or not is_replaced

@@ -46,7 +46,7 @@ def of_ipv4(versions: Sequence[Setting], member_name: MemberName) -> Iterator[Hi
             detail = f"network: {ipv4.read_range(each.value.decode())}"
         except ValueError:
             detail = "no network"
-        is_copy = each.lineage is not None and each.lineage.is_copy
+        is_copy = each.causal_context is not None and each.causal_context.is_copy
         yield HistoryLine(each, f"{detail}, signed again" if is_copy else detail)
 
 
@@ -54,7 +54,7 @@ def of_tags(versions: Sequence[Setting], member_name: MemberName) -> Iterator[Hi
     """Each line has all tags that the member, the device or the token had then."""
     for each in versions:
         owner, found = tags.owner_of(each.name), signed_tags(each.value)
-        if owner and (each.lineage is None or each.lineage.original is None):
+        if owner and (each.causal_context is None or each.causal_context.original is None):
             detail = f"tags: {', '.join(sorted(found))}" if found else "no tags"
             detail = f"for one of its devices, {detail}" if tags.is_of_device(each.name) else detail
             yield HistoryLine(each, detail, owner)

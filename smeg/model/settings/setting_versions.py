@@ -7,7 +7,7 @@ values again with new numbers. So each version is read as two things.
 - The *change* that it stands for (`Version.change`). A change is an act of a person. Its id is the admin's certificate
   and the number under which it was signed first. It lists the changes that it has *seen*, as the highest number of each
   admin, and replaces exactly those.
-- The changes that its signer *knew* (`Version.knew`). This replaces nothing, but it can end a trial.
+- The changes that its signer *knew* (`Version.signer_vector`). This replaces nothing, but it can end a trial.
 
 | The version | stands for |
 |---|---|
@@ -31,7 +31,8 @@ An example with the admins Ann and Bob, who are cut off from each other after th
 Bob 3 replaces Bob 2, and so also the copy with the same number as itself. No change has seen Ann 2, so Ann 2 stays a
 rival, and is reported as lost. If the copy counted as a change, it would hide that loss and compete with Bob 3.
 
-Since release 4, a version says all this in its `lineage`. Release 3 writes no lineage, so two things are estimated:
+Since release 4, a version says all this in its `causal_context`. Release 3 writes no lineage, so two things are
+estimated:
 
 1. What its change has seen (`_old_change`): its admin's earlier numbers, and all versions with lower numbers. But if
    its admin also has the number before, or a later one, the number does not show that it has heard from other admins.
@@ -51,7 +52,7 @@ from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.removes import AdminChange
 from smeg.documents.signed_settings import Setting
 from smeg.documents.signing import parse
-from smeg.documents.version_vectors import ChangeId, Original, Seen
+from smeg.documents.version_vectors import ChangeId, SettingChange, VersionVector
 from smeg.model.settings.rules_value import summary
 from smeg.replacing import replace
 
@@ -60,9 +61,9 @@ class Version(Struct, frozen=True):
     """A signed version, and the change that it stands for."""
 
     setting: Setting
-    change: Original | None
+    change: SettingChange | None
     """None if it is a copy of no single change, or a void one."""
-    knew: Seen
+    signer_vector: VersionVector
     """The changes that its signer knew. For a copy these are more than its original has seen."""
     is_void: bool = False
 
@@ -79,19 +80,19 @@ def read_versions(settings: Sequence[Setting], removals: Collection[AdminChange]
     """`settings` are the versions of one setting, the highest number first. The result has the same order."""
     versions: list[Version] = []
     # Among versions of release 3 alone, its own order holds. No admin may be there to sign a copy.
-    is_mixed = any(each.lineage is not None for each in settings)
+    is_mixed = any(each.causal_context is not None for each in settings)
     for setting in reversed(settings):
-        lineage = setting.lineage
-        if lineage is None:
+        causal_context = setting.causal_context
+        if causal_context is None:
             lower = [each for each in versions if each.number < setting.version]
             ended = _end_of_trial(setting, lower) if is_mixed else None
             versions.append(ended or _old_change(setting, lower, settings))
-        elif not lineage.is_copy:
-            versions.append(Version(setting, _original(setting, lineage.seen), lineage.seen))
-        elif lineage.original is not None and _is_void(lineage.original, settings, removals):
-            versions.append(Version(setting, None, lineage.seen, is_void=True))
+        elif not causal_context.is_copy:
+            versions.append(Version(setting, _original(setting, causal_context.seen), causal_context.seen))
+        elif causal_context.original is not None and _is_void(causal_context.original, settings, removals):
+            versions.append(Version(setting, None, causal_context.seen, is_void=True))
         else:
-            versions.append(Version(setting, lineage.original, lineage.seen))
+            versions.append(Version(setting, causal_context.original, causal_context.seen))
     return versions[::-1]
 
 
@@ -102,7 +103,7 @@ def seen_in(versions: Iterable[Version]) -> dict[bytes, int]:
     for version in versions:
         if version.change is not None:
             ids += [version.change.id, *version.change.seen.items()]
-        if version.setting.lineage is None:
+        if version.setting.causal_context is None:
             ids.append((version.setting.by, version.number))
     return highest(ids)
 
@@ -112,12 +113,12 @@ def highest(ids: Iterable[ChangeId]) -> dict[bytes, int]:
     return dict(sorted(ids))
 
 
-def _original(setting: Setting, seen: Seen) -> Original:
+def _original(setting: Setting, seen: VersionVector) -> SettingChange:
     hash_ = setting.tie_break[:PREFIX_BYTES]
-    return Original(setting.by, setting.version, setting.at, seen, hash_, is_old=setting.lineage is None)
+    return SettingChange(setting.by, setting.version, setting.at, seen, hash_, is_legacy=setting.causal_context is None)
 
 
-def _is_void(original: Original, settings: Sequence[Setting], removals: Collection[AdminChange]) -> bool:
+def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Collection[AdminChange]) -> bool:
     """Whether the removal of an admin has undone this change, of which only a copy may be left.
 
     An admin's later versions replace its earlier ones, and release 3 does not list those as still valid. But only the
@@ -147,9 +148,9 @@ def _old_change(setting: Setting, lower: Sequence[Version], settings: Sequence[S
     return Version(setting, _original(setting, seen), seen)
 
 
-def _seen_by_old(by: bytes, number: int, lower: Sequence[Version], until: int | None) -> Seen:
+def _seen_by_old(by: bytes, number: int, lower: Sequence[Version], until: int | None) -> VersionVector:
     """`until` leaves out the versions with a lineage that were signed after this time."""
-    known = [each for each in lower if until is None or each.setting.lineage is None or each.setting.at <= until]
+    known = [each for each in lower if until is None or each.setting.causal_context is None or each.setting.at <= until]
     return highest([*seen_in(known).items(), (by, max(0, number - 1))])
 
 
@@ -163,17 +164,17 @@ def _end_of_trial(setting: Setting, lower: Sequence[Version]) -> Version | None:
     if not trials or own.until or any(summary(each.setting).content == own.content for each in trials):
         return None
     trial = trials[0].setting
-    knew = highest([*trials[0].knew.items(), (trial.by, trial.version)])
+    signer_vector = highest([*trials[0].signer_vector.items(), (trial.by, trial.version)])
     for former in reversed(lower):
         if not former.is_void and former.number <= trial.version and summary(former.setting) == own:
-            return Version(setting, former.change, knew)
+            return Version(setting, former.change, signer_vector)
     if trial.version == 1 and not setting.value:
         # The mesh had no rules before the trial.
-        return Version(setting, None, knew)
+        return Version(setting, None, signer_vector)
     if trial.by != setting.by or trial.version < 2:
         return None
     # Replicas keep two versions of each admin, so the trial and this version have displaced the original. Its number
     # was the one before the trial, and its time is lost.
     number = trial.version - 1
     seen = _seen_by_old(setting.by, number, [each for each in lower if each.number < number], trial.at)
-    return Version(setting, replace(_original(setting, seen), number=number, at=0), knew)
+    return Version(setting, replace(_original(setting, seen), number=number, at=0), signer_vector)

@@ -14,7 +14,7 @@ import orjson
 from msgspec import Struct
 
 from smeg.documents.keys import base32
-from smeg.documents.version_vectors import ChangeId, Original, has_seen
+from smeg.documents.version_vectors import ChangeId, SettingChange, has_seen
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.untrusted_json import parse_json
 
@@ -74,7 +74,7 @@ def signed_tags(value: bytes) -> frozenset[str]:
 
 def merge(concurrent: Sequence[ChangeVersion], entrance: bytes | None) -> Merged | None:
     """The tags by all changes that no other one has replaced. None if none of them is about this membership."""
-    if all(each.change.is_old for each in concurrent):
+    if all(each.change.is_legacy for each in concurrent):
         # No admin may be there to tell release 3 the result of a merge.
         concurrent = concurrent[:1]
     contents = ((each.change, _content(each.setting.value, entrance)) for each in concurrent)
@@ -83,12 +83,12 @@ def merge(concurrent: Sequence[ChangeVersion], entrance: bytes | None) -> Merged
         return versions[0][1] if versions else None
     given = _standing_decisions([(change, each.given) for change, each in versions])
     taken = _standing_decisions([(change, each.taken) for change, each in versions])
-    old = {change.id for change, _ in versions if change.is_old}
+    old = {change.id for change, _ in versions if change.is_legacy}
     overruled = frozenset(tag for tag in taken if given.get(tag, frozenset()) - old)
     return Merged({tag: ids for tag, ids in given.items() if tag not in taken}, taken, overruled)
 
 
-def _standing_decisions(versions: Sequence[tuple[Original, Decisions]]) -> Decisions:
+def _standing_decisions(versions: Sequence[tuple[SettingChange, Decisions]]) -> Decisions:
     """The decisions that each version either repeats or has not seen."""
 
     def stands(tag: str, decision: ChangeId) -> bool:
@@ -113,7 +113,7 @@ def _content(value: bytes, entrance: bytes | None) -> dict[str, Any] | None:
     return None
 
 
-def _read(change: Original, content: Mapping[str, Any]) -> Merged:
+def _read(change: SettingChange, content: Mapping[str, Any]) -> Merged:
     earlier = content["earlier"] if isinstance(content.get("earlier"), dict) else {}
     tags = _texts(content["tags"])
 

@@ -30,7 +30,7 @@ class Deed:
 
     admin: Member
     time: float
-    knew: set[Deed]
+    signer_vector: set[Deed]
     port: int = EVERYTHING
     is_trial: bool = False
     tag: str = ""
@@ -38,7 +38,7 @@ class Deed:
 
 
 def last_ones(deeds: list[Deed]) -> list[Deed]:
-    return [deed for deed in deeds if not any(deed in other.knew for other in deeds)]
+    return [deed for deed in deeds if not any(deed in other.signer_vector for other in deeds)]
 
 
 class Play:
@@ -57,9 +57,9 @@ class Play:
     def known(self, admin: Member, name: str) -> set[Deed]:
         found: set[Deed] = set()
         for each in admin.versions(name):
-            original = each.lineage.original if each.lineage is not None else None
+            original = each.causal_context.original if each.causal_context is not None else None
             deed = self.deeds[name].get(original.id if original is not None else (each.by, each.version))
-            found |= {deed, *deed.knew} if deed is not None else set()
+            found |= {deed, *deed.signer_vector} if deed is not None else set()
         return found
 
     def note(self, admin: Member, name: str, before: set[ChangeId], deed: Deed) -> None:
@@ -68,7 +68,7 @@ class Play:
         for each in admin.versions(name):
             key = view.snapshot.authority.issuers[each.by].key
             is_own = key == admin.key if admin is not self.admins[0] else key not in view.table
-            if is_own and not each.lineage.is_copy and (each.by, each.version) not in before:
+            if is_own and not each.causal_context.is_copy and (each.by, each.version) not in before:
                 self.deeds[name][each.by, each.version] = deed
 
     def command(self, admin: Member, what: str) -> None:
@@ -81,8 +81,8 @@ class Play:
                 admin.apply(deed.port, trial=TRIAL_SECONDS if deed.is_trial else 0)
             case "confirm":
                 deed.port = port_in(admin.rules()["text"])
-                trials = [each for each in deed.knew if each.is_trial and each.port == deed.port]
-                deed.knew = {known for each in trials for known in (each, *each.knew)}
+                trials = [each for each in deed.signer_vector if each.is_trial and each.port == deed.port]
+                deed.signer_vector = {known for each in trials for known in (each, *each.signer_vector)}
                 admin.do("rules-confirm")
             case "undo":
                 admin.do("rules-undo")
@@ -142,7 +142,7 @@ class Play:
 
     def check_tags(self) -> None:
         # An undone deed stays if another admin has built on it.
-        deeds = {each for deed in self.counted(self.tag_setting) for each in (deed, *deed.knew)}
+        deeds = {each for deed in self.counted(self.tag_setting) for each in (deed, *deed.signer_vector)}
         by_tag = {tag: last_ones([deed for deed in deeds if deed.tag == tag]) for tag in TAGS}
         expected = {tag for tag, last in by_tag.items() if last and not any(deed.revokes for deed in last)}
         for host in self.world.hosts:

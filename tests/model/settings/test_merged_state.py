@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.removes import AdminDocument
 from smeg.documents.signed_settings import newest, seal_setting
-from smeg.documents.version_vectors import Lineage, Original, lineage_as_json, read_lineage
+from smeg.documents.version_vectors import CausalContext, SettingChange, causal_context_as_json, read_causal_context
 from smeg.model.settings.merged_state import MergedState, merged_state_of
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh
@@ -18,10 +18,10 @@ OLD, NEW = MESH, MESH.deputy("second", 2)
 
 
 def version(
-    by: MadeMesh, number: int, text: str, at: int = 0, until: int = 0, lineage: Lineage | None = None
+    by: MadeMesh, number: int, text: str, at: int = 0, until: int = 0, causal_context: CausalContext | None = None
 ) -> AdminDocument:
     value = pack(SignedRules(text, until=until).numbered(number))
-    (document,) = seal_setting(MESH.id, "rules", number, value, by.admin, by.admin_seed, WALL + at, lineage)
+    (document,) = seal_setting(MESH.id, "rules", number, value, by.admin, by.admin_seed, WALL + at, causal_context)
     return VERIFIER.read(document.raw)
 
 
@@ -39,27 +39,35 @@ def test_among_versions_of_release_3_its_own_order_holds(signed: list[tuple[bool
 
 
 def test_release_3_replaces_what_it_has_received_although_its_clock_is_behind() -> None:
-    documents = [version(NEW, 4, "new", 500, lineage=Lineage()), version(OLD, 5, "old"), version(OLD, 2, "older")]
+    documents = [
+        version(NEW, 4, "new", 500, causal_context=CausalContext()),
+        version(OLD, 5, "old"),
+        version(OLD, 2, "older"),
+    ]
     assert texts(merged_state_of("rules", documents)) == ["old"]
 
 
 def test_release_3_that_goes_on_from_its_own_version_has_not_seen_a_later_one() -> None:
-    documents = [version(NEW, 2, "new", 500, lineage=Lineage()), version(OLD, 3, "old"), version(OLD, 4, "older", 9)]
+    documents = [
+        version(NEW, 2, "new", 500, causal_context=CausalContext()),
+        version(OLD, 3, "old"),
+        version(OLD, 4, "older", 9),
+    ]
     assert texts(merged_state_of("rules", documents)) == ["new", "older"]
 
 
 def test_the_end_of_a_trial_by_release_3_is_no_change() -> None:
-    new = version(NEW, 2, "new", 5, lineage=Lineage({OLD.admin.hash: 1}))
+    new = version(NEW, 2, "new", 5, causal_context=CausalContext({OLD.admin.hash: 1}))
     standing = merged_state_of("rules", [new, version(OLD, 2, "tried", 10, WALL + 20), version(OLD, 3, "former", 20)])
     assert (texts(standing), standing.is_plain) == (["new"], False)
 
 
 def test_a_lineage_is_read_as_it_was_written() -> None:
     one, other = OLD.admin.hash, NEW.admin.hash
-    lineage = Lineage(
-        {one: 3}, True, Original(one, 3, WALL, {other: 2}, bytes(8), True, bytes(32)), 4, {(one, 3): True}
+    causal_context = CausalContext(
+        {one: 3}, True, SettingChange(one, 3, WALL, {other: 2}, bytes(8), True, bytes(32)), 4, {(one, 3): True}
     )
-    assert read_lineage(lineage_as_json(lineage), 5) == lineage
+    assert read_causal_context(causal_context_as_json(causal_context), 5) == causal_context
 
 
 @pytest.mark.parametrize(
@@ -70,8 +78,8 @@ def test_a_lineage_is_read_as_it_was_written() -> None:
         {"seen": [[]]},
         {"original": {}},
         {"disputed": 5},
-        lineage_as_json(Lineage({OLD.admin.hash: 5})),
+        causal_context_as_json(CausalContext({OLD.admin.hash: 5})),
     ],
 )
 def test_a_damaged_lineage_or_one_that_names_a_later_version_counts_as_none(content: object) -> None:
-    assert read_lineage(content, 5) is None
+    assert read_causal_context(content, 5) is None
