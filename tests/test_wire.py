@@ -14,10 +14,10 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey, possession, x25519_public
 from smeg.errors import RemoteError
+from smeg.membership.address_book import AddressBook
 from smeg.membership.core import Membership
 from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import DIGEST_BYTES, FAN_OUT
-from smeg.membership.switchboard import Switchboard
 from smeg.messages import Channel
 from smeg.wire import MAX_ITEMS, MAX_PAYLOAD, PayloadKind, chunks, expect, pack, unpack
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, Node
@@ -108,7 +108,7 @@ class Line:
         self.random = random
         self.loss = loss
         self.cores = cores
-        self.boards = {key: Switchboard() for key in cores}
+        self.boards = {key: AddressBook() for key in cores}
         self.by_curve = {x25519_public(node.curve): key for key, (node, _) in cores.items()}
         self.delivered: Counter[PayloadKind] = Counter()
         self.waiting: list[tuple[NodeKey, bytes, m.SendMember | m.SendStranger]] = []

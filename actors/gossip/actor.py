@@ -52,7 +52,7 @@ from smeg.liveness.member_rtts import MemberRtts
 from smeg.liveness.watched_links import Outcome, WatchedLinks
 from smeg.local.own.interruptions import Interruptions
 from smeg.local.settings import Keys
-from smeg.membership.switchboard import Switchboard
+from smeg.membership.address_book import AddressBook
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -100,11 +100,11 @@ class GossipActor(Actor):
         self._limits = limits
         self._fast_keepalive = limits.keepalive == CLIENT_LIMITS.keepalive
         self._random: Random = runtime.random(self.name)
-        self._switchboard = Switchboard()
-        self._watched = WatchedLinks(self._switchboard, self._random)
-        self._lines = MemberRtts(self._switchboard)
+        self._address_book = AddressBook()
+        self._watched = WatchedLinks(self._address_book, self._random)
+        self._lines = MemberRtts(self._address_book)
         self._resolver = Resolver()
-        self._search = PeerSearch(self._own, self._switchboard, self._resolver)
+        self._search = PeerSearch(self._own, self._address_book, self._resolver)
         self._outbox: Outbox | None = None
         """None until `begin` has opened the sockets."""
         self._dial_backs = DialBacks(keys.curve)
@@ -112,17 +112,17 @@ class GossipActor(Actor):
         self._tunnels = TunnelSockets(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
         self._reached_hosts: dict[str, frozenset[str]] = {}
         """The hosts at which other nodes were reached, by mesh."""
-        self._addresses = OwnAddresses(self._switchboard, runtime.now())
+        self._addresses = OwnAddresses(self._address_book, runtime.now())
         self._interruptions = Interruptions(self._addresses.local, suspended_seconds())
         self._listen_problem: Problem | None = None
         """Why this actor does not listen at the configured address."""
         self._unknown_senders = 0
         self._counted_at = self._count_at = self._measure_at = 0.0
-        self._queue = SendQueue(self._switchboard.is_peer)
+        self._queue = SendQueue(self._address_book.is_peer)
         self._catch_ups = CatchUps(self._queue)
         self._has_received = False
         """Whether a message has come since the last measurement. On idle connections the kernel measures nothing."""
-        self._beats = Beats(self._switchboard)
+        self._beats = Beats(self._address_book)
         self._only_datagrams = False
         """Whether nothing but datagrams of heartbeats came or went since the last `act`. They give it no work."""
 
@@ -138,9 +138,9 @@ class GossipActor(Actor):
     def begin(self, now: float) -> Iterable[Message]:
         address, port = self._bind
         transport = Transport(self._keys.curve, address, port, self._limits, self._random)
-        transport.answer_key_queries(self._switchboard.meshes)
-        transport.dial_only(self._switchboard.may_dial)
-        self._outbox = Outbox(transport, self._switchboard, self._resolver, self._beats)
+        transport.answer_key_queries(self._address_book.meshes)
+        transport.dial_only(self._address_book.may_dial)
+        self._outbox = Outbox(transport, self._address_book, self._resolver, self._beats)
         self._resolver.listen(lambda: self.address.tell(m.Resolved()))
         self._watch()
         self._count_at = now + COUNT_EVERY
@@ -178,7 +178,7 @@ class GossipActor(Actor):
             case m.HearingChanged():
                 return self._search.hearing_changed(message, now)
             case m.Dial():
-                self._switchboard.dialled(message)
+                self._address_book.dialled(message)
                 self.outbox.dial(message.curve, message.endpoints, now)
                 if self.transport.reaches(message.curve):
                     return [m.ContactReached(message.mesh, message.curve)]
@@ -190,7 +190,7 @@ class GossipActor(Actor):
                 self._follow_role(now)
                 return self._addresses.changes()
             case m.MembersFoundAt():
-                self._switchboard.found_at(message)
+                self._address_book.found_at(message)
             case m.DialBack():
                 self._dial_backs.begin(message, self._resolver.endpoints, now)
             case m.QueryKeys():
@@ -201,10 +201,10 @@ class GossipActor(Actor):
                 self._send_all(now)
                 self.outbox.mesh_stopped(mesh)
                 self._catch_ups.mesh_stopped(mesh)
-                self._switchboard.mesh_stopped(mesh)
+                self._address_book.mesh_stopped(mesh)
                 self._watched.mesh_stopped(mesh)
                 self._search.mesh_stopped(mesh)
-                self.transport.admit(self._switchboard.curves)
+                self.transport.admit(self._address_book.curves)
                 self._tunnels.stop(mesh)
                 self._reached_hosts.pop(mesh, None)
             case m.InterfaceReady():
@@ -244,27 +244,27 @@ class GossipActor(Actor):
             self.transport.close()
 
     def _members_changed(self, message: m.MembersChanged, now: float) -> None:
-        before = {curve: self._switchboard.endpoints_of(curve) for curve in self.transport.dialled()}
-        self._switchboard.members_changed(message)
+        before = {curve: self._address_book.endpoints_of(curve) for curve in self.transport.dialled()}
+        self._address_book.members_changed(message)
         self._lines.members_changed()
         self._catch_ups.members_changed(message.mesh, message.with_hidden)
-        self.transport.admit(self._switchboard.curves)
+        self.transport.admit(self._address_book.curves)
         for curve, former in before.items():
-            moved = self._switchboard.endpoints_of(curve)
+            moved = self._address_book.endpoints_of(curve)
             if former and moved and moved != former and (resolved := self.outbox.resolve(moved, now)):
                 self.transport.moved(curve, resolved, now)
 
     def _follow_role(self, now: float) -> None:
         """A client does not wake up for heartbeats. A node behind NAT has to notice soon when the NAT has dropped a
         connection. Neither holds on a metered link, where heartbeats are rare."""
-        is_client = self._switchboard.is_client(self._own)
+        is_client = self._address_book.is_client(self._own)
         if is_client is None:
             return
-        is_metered = self._switchboard.is_metered(self._own)
+        is_metered = self._address_book.is_metered(self._own)
         if self._beats.is_polled != (is_client and not is_metered):
             self._beats.is_polled = is_client and not is_metered
             self._watch()
-        fast = self._switchboard.is_undiallable(self._own) and not is_metered
+        fast = self._address_book.is_undiallable(self._own) and not is_metered
         if fast != self._fast_keepalive:
             self._fast_keepalive = fast
             self.transport.set_keepalive(CLIENT_LIMITS if fast else LIMITS, now)
@@ -337,7 +337,7 @@ class GossipActor(Actor):
 
     def _route(self, inbound: Inbound, now: float) -> list[m.Received]:
         """The message for the actors of its mesh, unless this actor handles it itself. Raises `RemoteError`."""
-        received = self._switchboard.receive(inbound.curve, inbound.mesh, inbound.channel, inbound.payload)
+        received = self._address_book.receive(inbound.curve, inbound.mesh, inbound.channel, inbound.payload)
         if inbound.arrived_at is not None:
             received = replace(received, arrived_at=inbound.arrived_at)
         if received.sender is not None:
@@ -404,7 +404,7 @@ class GossipActor(Actor):
                     # This node dials its own key only to look for a twin, and usually there is none.
                     pass
                 case AddressReported(curve, address):
-                    if curve in self._switchboard.curves:
+                    if curve in self._address_book.curves:
                         out += self._slept_or_moved(self._interruptions.address_reported(curve, address, now), now)
                     self._addresses.discovery.add_report(curve, address)
                     out += self._addresses.changes()
@@ -414,8 +414,8 @@ class GossipActor(Actor):
                 case TcpConnected(curve, line):
                     self._lines.measured(curve, line)
                     self.outbox.hold_until(curve, now + self._limits.handshake_timeout(line, handshake_done=True))
-                    members = {mesh for mesh, _ in self._switchboard.members_with(curve)}
-                    as_stranger = (mesh for mesh in self._switchboard.meshes_of(curve) if mesh not in members)
+                    members = {mesh for mesh, _ in self._address_book.members_with(curve)}
+                    as_stranger = (mesh for mesh in self._address_book.meshes_of(curve) if mesh not in members)
                     out += [m.LinkAccepted(mesh, curve, line) for mesh in as_stranger]
                 case ClosedIdle(curve):
                     self._addresses.discovery.forget(curve)
@@ -434,15 +434,15 @@ class GossipActor(Actor):
 
     def _ask_for_own_address(self, now: float) -> None:
         """Dial one more member if the dialled ones do not agree on the address of this host."""
-        if self._switchboard.is_client(self._own) is False and self._addresses.ask_another():
-            others = set(self._switchboard.peers(but=self._own)).difference(self.transport.dialled())
+        if self._address_book.is_client(self._own) is False and self._addresses.ask_another():
+            others = set(self._address_book.peers(but=self._own)).difference(self.transport.dialled())
             if others:
                 curve = self._random.choice(sorted(others))
-                self.outbox.dial(curve, self._switchboard.endpoints_of(curve), now)
+                self.outbox.dial(curve, self._address_book.endpoints_of(curve), now)
 
     def _remember_host(self, curve: bytes, endpoint: Endpoint) -> Iterable[Message]:
         """Remember the host at which a node was reached. WireGuard will look for the node there first."""
-        for mesh in self._switchboard.meshes_of(curve):
+        for mesh in self._address_book.meshes_of(curve):
             before = self._reached_hosts.get(mesh, frozenset())
             if endpoint.host not in before and len(before) < MAX_HOSTS:
                 self._reached_hosts[mesh] = before | {endpoint.host}
@@ -451,11 +451,11 @@ class GossipActor(Actor):
     def _connect_failed(self, event: ConnectFailed, now: float) -> Iterable[Message]:
         """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""
         curve, endpoint, reason = event.curve, event.endpoint, event.reason
-        self._resolver.resolve_again(self._switchboard.endpoints_of(curve), now)
+        self._resolver.resolve_again(self._address_book.endpoints_of(curve), now)
         self._search.connect_failed(event, self.transport)
         silent = reason is Reason.UNREACHABLE
         put_off = reason in (Reason.HANDSHAKE_TIMEOUT, Reason.NO_ANSWER)
-        meshes = self._switchboard.meshes_of(curve)
+        meshes = self._address_book.meshes_of(curve)
         failures = [m.LinkFailed(mesh, curve, endpoint, str(reason), silent, put_off) for mesh in meshes]
         if self.transport.reaches(curve):
             self._watched.reached(curve)

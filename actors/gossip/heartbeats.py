@@ -12,7 +12,7 @@ from smeg.edges.gossip.dial_back import Resolve
 from smeg.edges.gossip.sealed_beats import name_of
 from smeg.edges.gossip.transport import Transport
 from smeg.errors import RemoteError
-from smeg.membership.switchboard import ConnectionTarget, Switchboard
+from smeg.membership.address_book import AddressBook, ConnectionTarget
 from smeg.rate_limits import TokenBucket
 from smeg.wire import PayloadKind, unpack
 
@@ -29,8 +29,8 @@ PAUSE_SECONDS = 0.1
 class Beats:
     """Times are monotonic seconds."""
 
-    def __init__(self, switchboard: Switchboard) -> None:
-        self._switchboard = switchboard
+    def __init__(self, address_book: AddressBook) -> None:
+        self._address_book = address_book
         self._datagrams = BeatDatagrams()
         self.descriptor = self._datagrams.descriptor
         self.counts = self._datagrams.counts
@@ -66,7 +66,7 @@ class Beats:
     def read_now(self, transport: Transport, now: float) -> list[m.BeatsReceived]:
         """Like `read`, but also during a pause."""
         datagrams = self._datagrams.receive()
-        meshes = {name_of(mesh): mesh for mesh in self._switchboard.meshes()} if datagrams else {}
+        meshes = {name_of(mesh): mesh for mesh in self._address_book.meshes()} if datagrams else {}
         senders: dict[tuple[str, bytes, float | None], list[NodeKey]] = {}
         for each in datagrams:
             transport.mark_used(each.curve, now)
@@ -74,7 +74,7 @@ class Beats:
             arrived_at = min(now, max(self._read_at, now - each.age)) if self.is_polled else None
             shared_mesh = None
             for name, beat in each.beats:
-                if name in meshes and (sender := self._switchboard.holder(meshes[name], each.curve)) is not None:
+                if name in meshes and (sender := self._address_book.holder(meshes[name], each.curve)) is not None:
                     shared_mesh = meshes[name]
                     senders.setdefault((shared_mesh, beat, arrived_at), []).append(sender)
             if each.answer is not None and shared_mesh is not None:
@@ -101,7 +101,7 @@ class Beats:
 
     def _ways(self, target: ConnectionTarget, resolve: Resolve, now: float) -> list[Way]:
         """Only clients are reached by the way back. Between two peers it may be unused for long, and then closes."""
-        is_client = not self._switchboard.endpoints_of(target.curve)
+        is_client = not self._address_book.endpoints_of(target.curve)
         return [*(self._datagrams.ways_back(target.curve) if is_client else ()), *resolve(target.endpoints, now)]
 
     def disconnected(self, curve: bytes) -> None:

@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.edges.gossip.transport import Transport
 from smeg.edges.underlay.resolver import Resolver
 from smeg.errors import RemoteError
-from smeg.membership.switchboard import ConnectionTarget, Switchboard
+from smeg.membership.address_book import AddressBook, ConnectionTarget
 from smeg.schedule import Schedule
 
 HELD_FOR = 5.0
@@ -49,9 +49,9 @@ class HeldMessages:
 class Outbox:
     """Nodes are named by their CURVE keys. Times are monotonic seconds."""
 
-    def __init__(self, transport: Transport, switchboard: Switchboard, resolver: Resolver, beats: Beats) -> None:
+    def __init__(self, transport: Transport, address_book: AddressBook, resolver: Resolver, beats: Beats) -> None:
         self.transport = transport
-        self._switchboard = switchboard
+        self._address_book = address_book
         self._resolver = resolver
         self._beats = beats
         self._held: dict[bytes, HeldMessages] = {}
@@ -62,7 +62,7 @@ class Outbox:
 
     def send(self, message: Outgoing, now: float) -> None:
         try:
-            target = self._switchboard.target_of(message)
+            target = self._address_book.target_of(message)
         except RemoteError:
             self.unknown_receivers += 1
             return
@@ -77,7 +77,7 @@ class Outbox:
         datagrams = 0
         for key in message.to:
             try:
-                target = self._switchboard.member(message.mesh, key)
+                target = self._address_book.member(message.mesh, key)
             except RemoteError:
                 self.unknown_receivers += 1
                 continue
@@ -92,7 +92,7 @@ class Outbox:
         return datagrams == len(message.to)
 
     def send_to_holders(self, message: m.SendToHolders, now: float) -> None:
-        self._switchboard.greeted(message)
+        self._address_book.greeted(message)
         target, channel = ConnectionTarget(message.curve, message.endpoints), m.Channel.TWINS
         if self._is_ready(target):
             self.transport.send_to_holders(target.curve, message.mesh, channel.value, message.payload)
@@ -103,7 +103,7 @@ class Outbox:
         """Send WireGuard packets over the gossip connection. They are never held back. Returns whether they were
         sent."""
         try:
-            target = self._switchboard.member(mesh, key)
+            target = self._address_book.member(mesh, key)
         except RemoteError:
             return False
         if self._is_ready(target):
@@ -160,7 +160,7 @@ class Outbox:
             self.dial(curve, held.endpoints, now)
         for curve in self.transport.dialled():
             if not self.transport.reaches(curve):
-                self.dial(curve, self._switchboard.endpoints_of(curve), now)
+                self.dial(curve, self._address_book.endpoints_of(curve), now)
 
     def resolve(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
         """The literal addresses of these endpoints, without the one of this daemon's own socket."""

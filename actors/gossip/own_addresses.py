@@ -10,7 +10,7 @@ from smeg.edges.netlink.host_watch import AddressWatch
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.underlay.addresses import local_addresses
 from smeg.local.own.discovery import Discovery
-from smeg.membership.switchboard import Switchboard
+from smeg.membership.address_book import AddressBook
 
 REFRESH_EVERY = 30.0
 """Seconds between two readings of this host's own addresses."""
@@ -21,15 +21,15 @@ REFRESH_SOON = 0.3
 class OwnAddresses:
     """`discovery` collects the addresses at which other members see this host. Times are monotonic seconds."""
 
-    def __init__(self, switchboard: Switchboard, now: float) -> None:
-        self._switchboard = switchboard
+    def __init__(self, address_book: AddressBook, now: float) -> None:
+        self._address_book = address_book
         self._watch = AddressWatch()
         self.descriptors = self._watch.descriptors
         self.discovery = Discovery()
         self.local = local_addresses()
         self.refresh_at = now + REFRESH_EVERY
         self._reported: tuple[tuple[str, ...], tuple[str, ...]] = self.local, ()
-        switchboard.is_near = read_local_networks().is_on_link
+        address_book.is_near = read_local_networks().is_on_link
 
     def check_kernel(self, now: float) -> None:
         """Refresh soon if the kernel reports that an address has changed."""
@@ -44,7 +44,7 @@ class OwnAddresses:
         # Another VPN may take over the default route. The address at which others know this host is still there, so it
         # stays.
         links = read_local_networks()
-        self._switchboard.is_near = links.is_on_link
+        self._address_book.is_near = links.is_on_link
         self.local = (
             *(each for each in before if links.is_own(each)),
             *(each for each in found if each not in before),
@@ -53,7 +53,7 @@ class OwnAddresses:
 
     def changes(self) -> Iterable[Message]:
         """Report the addresses at which this host seems to be reached, if they have changed."""
-        found = self.local, self.discovery.agreed(self._switchboard.curves, self.local)
+        found = self.local, self.discovery.agreed(self._address_book.curves, self.local)
         if found == self._reported:
             return []
         self._reported = found
@@ -61,7 +61,7 @@ class OwnAddresses:
 
     def ask_another(self) -> bool:
         """Whether to dial one more member, because the dialled ones do not agree on the address of this host."""
-        return self.discovery.ask_another(self._switchboard.curves, self.local)
+        return self.discovery.ask_another(self._address_book.curves, self.local)
 
     def close(self) -> None:
         self._watch.close()

@@ -21,7 +21,7 @@ from smeg.edges.gossip.targets import literal
 from smeg.edges.gossip.transport import Transport
 from smeg.edges.underlay.addresses import reachable
 from smeg.edges.underlay.resolver import Resolver
-from smeg.membership.switchboard import Switchboard
+from smeg.membership.address_book import AddressBook
 from smeg.messages import DialResult
 from smeg.schedule import Schedule
 
@@ -69,9 +69,9 @@ class _Search(Struct):
 
 
 class PeerSearch:
-    def __init__(self, own: NodeKey, switchboard: Switchboard, resolver: Resolver) -> None:
+    def __init__(self, own: NodeKey, address_book: AddressBook, resolver: Resolver) -> None:
         self._own = own
-        self._switchboard = switchboard
+        self._address_book = address_book
         self._resolver = resolver
         self._searches: dict[str, _Search] = {}
         """By mesh."""
@@ -105,7 +105,7 @@ class PeerSearch:
             return result
         if not reachable(event.endpoint):
             return DialResult.NO_ROUTE
-        return DialResult.OTHER_NETWORK if is_private(host) and not self._switchboard.is_near(host) else result
+        return DialResult.OTHER_NETWORK if is_private(host) and not self._address_book.is_near(host) else result
 
     def act(self, outbox: Outbox, schedule: Schedule) -> Iterator[m.PeersDialled]:
         """Dial the peers if a round is due. Yields the results so far."""
@@ -114,13 +114,13 @@ class PeerSearch:
                 search.round_at = schedule.now + DIAL_EVERY
                 search.peers = {
                     member.certified.curve: self._dial(mesh, member, search, outbox, schedule.now)
-                    for member in self._switchboard.best_peers(mesh, self._own, MAX_PEERS)
+                    for member in self._address_book.best_peers(mesh, self._own, MAX_PEERS)
                 }
             yield m.PeersDialled(mesh, tuple(each for peer in search.peers.values() for each in peer.dialled()))
 
     def _dial(self, mesh: str, member: Member, search: _Search, outbox: Outbox, now: float) -> _Peer:
         """Returns the peer with its present endpoints, and with the results that are still about them."""
-        target, transport = self._switchboard.member(mesh, member.key), outbox.transport
+        target, transport = self._address_book.member(mesh, member.key), outbox.transport
         before, peer = search.peers.get(target.curve) or _Peer(member.key), _Peer(member.key)
         for published in target.endpoints:
             addresses = filter(None, map(literal, outbox.resolve((published,), now)))

@@ -18,7 +18,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.member_rtts import MemberRtts
 from smeg.local.own.interruptions import Interruptions
-from smeg.membership.switchboard import Switchboard
+from smeg.membership.address_book import AddressBook
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.wire import PayloadKind, pack
 
@@ -85,8 +85,8 @@ class SimulatedGossip(Actor):
         self._station = station
         self._addresses = addresses
         self._interruptions = Interruptions(addresses, 0.0)
-        self._switchboard = Switchboard()
-        self._times = MemberRtts(self._switchboard)
+        self._address_book = AddressBook()
+        self._times = MemberRtts(self._address_book)
         self._random: Random = runtime.random(self.name)
         self._targets: dict[str, dict[NodeKey, tuple[Station, bool] | None]] = {}
         """By mesh and member: the station at which the member is reached, and whether the station can be dialled."""
@@ -120,11 +120,11 @@ class SimulatedGossip(Actor):
                 if target is not None:
                     self._transmit(target, message.mesh, message.channel, message.payload)
             case m.SendToHolders():
-                self._switchboard.greeted(message)
+                self._address_book.greeted(message)
                 for holder in self._network.holders(message.curve, message.endpoints, self._station):
                     self._transmit(holder, message.mesh, m.Channel.TWINS, message.payload)
             case m.MembersChanged():
-                self._switchboard.members_changed(message)
+                self._address_book.members_changed(message)
                 self._targets.clear()
                 self._senders.clear()
                 self._times.members_changed()
@@ -133,17 +133,17 @@ class SimulatedGossip(Actor):
                 self._times.measured(curve, line)
                 return self._times.changes()
             case m.MeshStopped():
-                self._switchboard.mesh_stopped(message.mesh)
+                self._address_book.mesh_stopped(message.mesh)
                 self._targets.clear()
                 self._senders.clear()
                 self._watched.pop(message.mesh, None)
                 self._watch()
             case m.Dial():
-                self._switchboard.dialled(message)
+                self._address_book.dialled(message)
                 if self._network.probe(self._station, message.curve, message.endpoints) is not State.LISTENING:
                     return [m.LinkFailed(message.mesh, message.curve, e, "refused") for e in message.endpoints]
             case m.MembersFoundAt():
-                self._switchboard.found_at(message)
+                self._address_book.found_at(message)
             case m.Watched():
                 self._watched[message.mesh] = message
                 self._watch()
@@ -181,7 +181,7 @@ class SimulatedGossip(Actor):
         ports = {
             key: port
             for other, port in self._network.tcp.served(mesh, self._station.name).items()
-            for of, key in self._switchboard.members_with(self._network.key_of(other))
+            for of, key in self._address_book.members_with(self._network.key_of(other))
             if of == mesh
         }
         served = {key: port for key, port in ports.items() if key not in begun}
@@ -200,7 +200,7 @@ class SimulatedGossip(Actor):
 
     def _target(self, mesh: str, to: NodeKey) -> tuple[Station, bool] | None:
         try:
-            line = self._switchboard.member(mesh, to)
+            line = self._address_book.member(mesh, to)
         except RemoteError:
             return None
         target = self._network.find(line.curve, line.endpoints, self._station)
@@ -220,7 +220,7 @@ class SimulatedGossip(Actor):
         if (sender := known.get(curve)) is not None:
             return m.Received(mesh, channel, sender, curve, payload)
         try:
-            received = self._switchboard.receive(curve, mesh, channel.value, payload)
+            received = self._address_book.receive(curve, mesh, channel.value, payload)
         except RemoteError:
             return None
         if received.sender is not None:
@@ -250,7 +250,7 @@ class SimulatedGossip(Actor):
 
     def _dial(self, curve: bytes) -> None:
         """Dial a watched member, and handle the result after the time that this takes."""
-        endpoints = self._switchboard.endpoints_of(curve)
+        endpoints = self._address_book.endpoints_of(curve)
         target = self._network.find(curve, endpoints, self._station)
         if target is None or target not in self._watched_stations:
             return
@@ -259,13 +259,13 @@ class SimulatedGossip(Actor):
         self._later(wait, Dialled(curve, state))
 
     def _dialled(self, message: Dialled) -> list[Message]:
-        target = self._network.find(message.curve, self._switchboard.endpoints_of(message.curve), self._station)
+        target = self._network.find(message.curve, self._address_book.endpoints_of(message.curve), self._station)
         if target not in self._watched_stations or message.state is State.LISTENING:
             return []
         if message.state is State.REFUSING:
             self._later(self._random.uniform(*DIAL_AGAIN), Reset(message.curve))
         kind = m.LinkRefused if message.state is State.REFUSING else m.LinkSilent
-        members = self._switchboard.members_with(message.curve)
+        members = self._address_book.members_with(message.curve)
         return [
             kind(mesh, key) for mesh, key in members if mesh in self._watched and key in self._watched[mesh].members
         ]

@@ -87,7 +87,7 @@ class QueueingGossip(SimulatedGossip):
         self._unread = UnreadMessages(ceil(DATAGRAMS_IN_BUFFER * size))
         self._batch = ceil(LIMITS.batch * size)
         self._is_readable_waiting = False
-        self._queue = SendQueue(self._switchboard.is_peer)
+        self._queue = SendQueue(self._address_book.is_peer)
         self._catch_ups = CatchUps(self._queue)
         self._last_arrivals: dict[bytes, float] = {}
         """When each connection last received data."""

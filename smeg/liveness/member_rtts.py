@@ -10,7 +10,7 @@ from collections import OrderedDict
 from math import ceil, log2
 
 from smeg import messages as m
-from smeg.membership.switchboard import Switchboard
+from smeg.membership.address_book import AddressBook
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
 SLOW = 0.25
@@ -23,8 +23,8 @@ REMEMBERED = 4096
 class MemberRtts:
     """There is one for each daemon. `curve` is always the CURVE key of the other end of a gossip connection."""
 
-    def __init__(self, switchboard: Switchboard) -> None:
-        self._switchboard = switchboard
+    def __init__(self, address_book: AddressBook) -> None:
+        self._address_book = address_book
         self._rtts: OrderedDict[bytes, RoundTrip] = OrderedDict()
         self._stale = False
 
@@ -50,8 +50,8 @@ class MemberRtts:
         all_slow = len(slow) == len(self._rtts)
         least = min(slow.values(), key=lambda rtt: rtt.smoothed) if slow and all_slow else UNKNOWN_RTT
         out = []
-        for mesh in self._switchboard.meshes():
-            holders = self._switchboard.holders(mesh, slow)
+        for mesh in self._address_book.meshes():
+            holders = self._address_book.holders(mesh, slow)
             members = {member.key: slow[curve] for curve, member in holders.items()}
             tunnels = {member.certified.wireguard: slow[curve] for curve, member in holders.items()}
             out.append(m.LinesMeasured(mesh, members, tunnels, least))

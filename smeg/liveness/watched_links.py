@@ -22,7 +22,7 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.membership.switchboard import Switchboard
+from smeg.membership.address_book import AddressBook
 from smeg.schedule import Schedule
 
 RETRY = (1.0, 2.0)
@@ -75,8 +75,8 @@ class _History(Struct):
 
 
 class WatchedLinks:
-    def __init__(self, switchboard: Switchboard, random: Random) -> None:
-        self._switchboard = switchboard
+    def __init__(self, address_book: AddressBook, random: Random) -> None:
+        self._address_book = address_book
         self._random = random
         self._watched: dict[str, frozenset[NodeKey]] = {}
         self._outages: dict[bytes, _Outage] = {}
@@ -93,7 +93,7 @@ class WatchedLinks:
         curves = set()
         for member in before - self._watched[message.mesh]:
             with suppress(RemoteError):
-                curves.add(self._switchboard.member(message.mesh, member).curve)
+                curves.add(self._address_book.member(message.mesh, member).curve)
         return curves
 
     def mesh_stopped(self, mesh: str) -> None:
@@ -107,14 +107,14 @@ class WatchedLinks:
     def _watched_as(self, curve: bytes) -> list[tuple[str, NodeKey]]:
         """The meshes in which the holder of this CURVE key is watched, and its node key there."""
         nobody: frozenset[NodeKey] = frozenset()
-        holders = self._switchboard.members_with(curve)
+        holders = self._address_book.members_with(curve)
         return [(mesh, member) for mesh, member in holders if member in self._watched.get(mesh, nobody)]
 
     # Connections.
 
     def disconnected(self, curve: bytes, now: float) -> None:
         """The last connection with this member has ended, and this node did not close it."""
-        if curve in self._outages or not self._watched_as(curve) or not self._switchboard.endpoints_of(curve):
+        if curve in self._outages or not self._watched_as(curve) or not self._address_book.endpoints_of(curve):
             return
         dialled_at = self._history(curve).dialled_at
         # Do not dial a member in a loop that accepts connections and drops them at once.
@@ -179,7 +179,7 @@ class WatchedLinks:
         """The members to dial now. Each comes again later, until it is reached or no longer watched."""
         found = []
         for curve in [curve for curve, outage in self._outages.items() if schedule.is_due(outage.retry_at)]:
-            endpoints = self._switchboard.endpoints_of(curve)
+            endpoints = self._address_book.endpoints_of(curve)
             if not endpoints or not self._watched_as(curve):
                 del self._outages[curve]
                 continue

@@ -12,7 +12,7 @@ from actors.gossip.heartbeats import HEARTBEAT, PAUSE_SECONDS, READS_A_SECOND, B
 from smeg import messages as m
 from smeg.edges.gossip.sealed_beats import name_of, seal
 from smeg.liveness.beat import Beat
-from smeg.membership.switchboard import Switchboard
+from smeg.membership.address_book import AddressBook
 from smeg.wire import PayloadKind, unpack
 from tests.edges.transports import HOST, free_port
 from tests.helpers.nodes import GENEROUS
@@ -22,10 +22,10 @@ BEAT = Beat(1, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
 
 
 def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
-    switchboard, sent, curve = Switchboard(), [], EVERYBODY[CLIENT].certified.curve
-    switchboard.members_changed(changed(EVERYBODY))
+    address_book, sent, curve = AddressBook(), [], EVERYBODY[CLIENT].certified.curve
+    address_book.members_changed(changed(EVERYBODY))
     transport = SimpleNamespace(port=free_port(), send=lambda *parts: sent.append(parts[-1]), mark_used=lambda *_: None)
-    with closing(Beats(switchboard)) as beats, socket.socket(type=socket.SOCK_DGRAM) as client:
+    with closing(Beats(address_book)) as beats, socket.socket(type=socket.SOCK_DGRAM) as client:
         beats.intercept(m.Received(MESH.id, HEARTBEAT, CLIENT, curve, BEAT), transport, HOST, 0.0)
         number, key = unpack(sent[0])[1]
 

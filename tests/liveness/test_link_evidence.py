@@ -15,7 +15,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.liveness.watched_links import QUICK_RETRIES, QUICK_RETRY, RETRY, Outcome, Redial, WatchedLinks
-from smeg.membership.switchboard import Switchboard
+from smeg.membership.address_book import AddressBook
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -30,7 +30,7 @@ Evidence = list[m.LinkRefused | m.LinkSilent]
 
 def core(*endpoints: Endpoint, node: Node = PEER) -> WatchedLinks:
     """The core of a node that watches `node`, whose record has these endpoints."""
-    made = Switchboard()
+    made = AddressBook()
     made.members_changed(members(HOME, {node: endpoints}))
     watching = WatchedLinks(made, random.Random(1))
     watching.set_watched(m.Watched(HOME.id, (node.key,)))
@@ -115,12 +115,12 @@ def test_a_refusal_is_no_evidence_while_there_is_another_connection() -> None:
 
 
 def test_evidence_goes_to_every_mesh_that_watches_the_key() -> None:
-    work, switchboard = MadeMesh("work"), Switchboard()
+    work, address_book = MadeMesh("work"), AddressBook()
     ((key, member),) = members(work, {work.founder("peer"): (A,)}).members.items()
     same = replace(member, certified=replace(member.certified, curve=KEY))
-    switchboard.members_changed(members(HOME, {PEER: (A,)}))
-    switchboard.members_changed(m.MembersChanged(work.id, Members.of({key: same})))
-    made = WatchedLinks(switchboard, random.Random(1))
+    address_book.members_changed(members(HOME, {PEER: (A,)}))
+    address_book.members_changed(m.MembersChanged(work.id, Members.of({key: same})))
+    made = WatchedLinks(address_book, random.Random(1))
     made.set_watched(m.Watched(HOME.id, (PEER.key,)))
     made.set_watched(m.Watched(work.id, (key,)))
     made.connected(KEY, A)

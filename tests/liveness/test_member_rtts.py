@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from smeg import messages as m
 from smeg.liveness.member_rtts import MemberRtts
-from smeg.membership.switchboard import Switchboard
+from smeg.membership.address_book import AddressBook
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 from tests.helpers.builders import MadeMesh, NodeLedger
 
@@ -21,14 +21,14 @@ def members() -> m.MembersChanged:
 
 
 def test_slow_lines_are_told_and_what_is_expected_of_others_is_the_fastest() -> None:
-    switchboard = Switchboard()
-    times = MemberRtts(switchboard)
+    address_book = AddressBook()
+    times = MemberRtts(address_book)
     known = members()
     near, far = (known.members[node.key].certified for node in (NEAR, FAR))
 
     times.measured(far.curve, SLOW_LINE)
     assert times.changes() == [], "of no mesh"
-    switchboard.members_changed(known)
+    address_book.members_changed(known)
     times.members_changed()
     by_node, by_tunnel = {FAR.key: SLOW_LINE}, {far.wireguard: SLOW_LINE}
     assert times.changes() == [m.LinesMeasured(MESH.id, by_node, by_tunnel, SLOW_LINE)]
@@ -42,8 +42,8 @@ def test_slow_lines_are_told_and_what_is_expected_of_others_is_the_fastest() -> 
 
 
 def test_fast_lines_are_left_out() -> None:
-    switchboard = Switchboard()
-    switchboard.members_changed(members())
-    times = MemberRtts(switchboard)
+    address_book = AddressBook()
+    address_book.members_changed(members())
+    times = MemberRtts(address_book)
     times.measured(b"somebody", QUICK_LINE)
     assert times.changes() == [m.LinesMeasured(MESH.id, {}, {}, UNKNOWN_RTT)]

@@ -11,7 +11,7 @@ from smeg.documents.tokens import Contact, Token, read_token, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
 from smeg.local.joining import JOIN_GIVE_UP_AFTER, Joining
-from smeg.membership.switchboard import Switchboard
+from smeg.membership.address_book import AddressBook
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
@@ -114,10 +114,10 @@ def test_a_peer_shows_its_certificates_only_to_the_holder_of_a_token() -> None:
 
 
 def test_a_host_that_has_proven_nothing_cannot_send_documents() -> None:
-    switchboard, curve = Switchboard(), x25519_public(PEER.curve)
-    switchboard.dialled(m.Dial(MESH.id, curve, (ADDRESS,), is_trusted=False))
-    assert switchboard.receive(curve, MESH.id, b"W", b"")
+    address_book, curve = AddressBook(), x25519_public(PEER.curve)
+    address_book.dialled(m.Dial(MESH.id, curve, (ADDRESS,), is_trusted=False))
+    assert address_book.receive(curve, MESH.id, b"W", b"")
     with pytest.raises(RemoteError):
-        switchboard.receive(curve, MESH.id, b"M", b"")
-    switchboard.dialled(m.Dial(MESH.id, curve, (ADDRESS,)))
-    assert switchboard.receive(curve, MESH.id, b"M", b"")
+        address_book.receive(curve, MESH.id, b"M", b"")
+    address_book.dialled(m.Dial(MESH.id, curve, (ADDRESS,)))
+    assert address_book.receive(curve, MESH.id, b"M", b"")

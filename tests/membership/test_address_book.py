@@ -15,7 +15,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.errors import RemoteError
-from smeg.membership.switchboard import FROM_THE_DIALLED, Switchboard
+from smeg.membership.address_book import FROM_THE_DIALLED, AddressBook
 from smeg.messages import Channel
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
@@ -34,8 +34,8 @@ def changed(mesh: str, *nodes: Node) -> m.MembersChanged:
     return m.MembersChanged(mesh, ledger_with(*nodes).members)
 
 
-def board() -> Switchboard:
-    made = Switchboard()
+def board() -> AddressBook:
+    made = AddressBook()
     made.members_changed(changed(HOME.id, FOUNDER, CLIENT))
     made.members_changed(changed(WORK.id, OTHER))
     return made
@@ -45,7 +45,7 @@ def curve(node: Node) -> bytes:
     return x25519_public(node.curve)
 
 
-def passes(made: Switchboard, key: bytes, mesh: str, channel: Channel) -> bool:
+def passes(made: AddressBook, key: bytes, mesh: str, channel: Channel) -> bool:
     try:
         received = made.receive(key, mesh, channel.value, b"payload")
     except RemoteError as error:
@@ -149,7 +149,7 @@ def test_of_two_members_who_claim_one_curve_key_the_lower_keeps_it() -> None:
     low, high = (message.members[node.key] for node in nodes)
     certified = replace(high.certified, curve=low.certified.curve)
     claimed = {low.key: low, high.key: type(high)(high.key, high.record, certified, high.address)}
-    made = Switchboard()
+    made = AddressBook()
     made.members_changed(m.MembersChanged(HOME.id, Members.of(claimed)))
     assert made.receive(curve(nodes[0]), HOME.id, b"M", b"").sender == low.key
 
@@ -165,7 +165,7 @@ def test_a_mesh_that_stopped_leaves_nothing_behind() -> None:
 
 
 def test_a_daemon_without_members_hears_greetings_only_from_the_witnesses_that_it_has_called() -> None:
-    made = Switchboard()
+    made = AddressBook()
     made.greeted(m.SendToHolders(HOME.id, curve(FOUNDER), ENDPOINTS, b"call"))
     assert {each for each in Channel if passes(made, curve(FOUNDER), HOME.id, each)} == {Channel.JOIN, Channel.TWINS}
     assert not passes(made, STRANGER, HOME.id, Channel.TWINS)

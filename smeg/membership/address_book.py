@@ -36,7 +36,7 @@ class ConnectionTarget(Struct, frozen=True):
     endpoints: tuple[Endpoint, ...]
 
 
-class Curves(Container[bytes]):
+class MemberCurveKeys(Container[bytes]):
     """The CURVE keys of all members of all meshes. This view only supports `in`."""
 
     def __init__(self, members: dict[str, Members]) -> None:
@@ -50,7 +50,7 @@ class Curves(Container[bytes]):
         return False
 
 
-class Switchboard:
+class AddressBook:
     def __init__(self) -> None:
         self._members: dict[str, Members] = {}
         self._dialled: dict[tuple[str, bytes], tuple[Endpoint, ...]] = {}
@@ -60,7 +60,7 @@ class Switchboard:
         """By mesh and CURVE key: the endpoint at which a short code of the member was answered."""
         self._witnesses: dict[str, set[bytes]] = {}
         """By mesh: the keys to which greetings were sent while no members were known."""
-        self.curves = Curves(self._members)
+        self.curves = MemberCurveKeys(self._members)
         """Always shows the current members."""
         self.is_near: Callable[[str], bool] = lambda host: False
         """Whether an address is in a network of this host."""
