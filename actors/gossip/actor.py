@@ -27,7 +27,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key, x25519_public
-from smeg.edges.gossip.connections import SLACK_SECONDS
+from smeg.edges.gossip.connections import TIMER_SLACK
 from smeg.edges.gossip.dial_back import DialBacks
 from smeg.edges.gossip.events import (
     AddressReported,
@@ -42,9 +42,9 @@ from smeg.edges.gossip.events import (
     TcpConnected,
 )
 from smeg.edges.gossip.key_queries import KeyQueries
-from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.transport import Inbound, Transport
 from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
+from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.edges.system.timer import suspended_seconds
 from smeg.edges.underlay.resolver import Resolver
 from smeg.errors import LocalError, Problem, RemoteError
@@ -217,7 +217,7 @@ class GossipActor(Actor):
 
     def settle(self, now: float) -> Iterable[Message]:
         self._send_slice(now)
-        is_deadline_far = now + SLACK_SECONDS < (self.next_deadline() or now)
+        is_deadline_far = now + TIMER_SLACK < (self.next_deadline() or now)
         if self._only_datagrams and is_deadline_far and not self._has_backlog():
             return self._beats.read(self.transport, now) if self._beats.is_polled else []
         # Read before `act`, so that an attempt whose answer has arrived does not time out.
@@ -296,7 +296,7 @@ class GossipActor(Actor):
             self._watched.host_moved()
         self._resolver.network_changed()
         self.outbox.name_resolved(now)
-        self.transport.stop_waiting(now)
+        self.transport.reset_backoff(now)
         self._search.begin_again(now)
         return [message]
 
@@ -320,7 +320,7 @@ class GossipActor(Actor):
     def _read_and_send(self, now: float) -> list[Message]:
         """One batch only: the actors that wait for its messages and answers get them when this returns."""
         out: list[Message] = []
-        self._catch_ups.have_sent(self.transport.fair_round(), now)
+        self._catch_ups.have_sent(self.transport.fair_queue_round(), now)
         batch = self.transport.receive(now)
         self._has_received |= bool(batch.messages)
         for inbound in batch.messages:
@@ -370,7 +370,7 @@ class GossipActor(Actor):
             self._measure_at = now + MEASURE_EVERY
             for curve, line in self.transport.lines().items():
                 self._lines.measured(curve, line)
-        if schedule.is_due(self._count_at, SLACK_SECONDS):
+        if schedule.is_due(self._count_at, TIMER_SLACK):
             self._counted_at, self._count_at = now, now + QUIET_COUNT_SECONDS
             out.append(self._counters())
         if self._has_backlog():

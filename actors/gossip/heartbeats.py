@@ -7,9 +7,9 @@ from functools import partial
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.edges.gossip.beat_datagrams import BeatDatagrams, Way
+from smeg.edges.gossip.beat_datagrams import BeatDatagrams, Destination
 from smeg.edges.gossip.dial_back import Resolve
-from smeg.edges.gossip.sealed_beats import name_of
+from smeg.edges.gossip.sealed_beats import mesh_hash
 from smeg.edges.gossip.transport import Transport
 from smeg.errors import RemoteError
 from smeg.membership.address_book import AddressBook, ConnectionTarget
@@ -66,7 +66,7 @@ class Beats:
     def read_now(self, transport: Transport, now: float) -> list[m.BeatsReceived]:
         """Like `read`, but also during a pause."""
         datagrams = self._datagrams.receive()
-        meshes = {name_of(mesh): mesh for mesh in self._address_book.meshes()} if datagrams else {}
+        meshes = {mesh_hash(mesh): mesh for mesh in self._address_book.meshes()} if datagrams else {}
         senders: dict[tuple[str, bytes, float | None], list[NodeKey]] = {}
         for each in datagrams:
             transport.mark_used(each.curve, now)
@@ -84,7 +84,7 @@ class Beats:
         pauses = bool(senders) and (was_paused or not self._reads.take(now))
         self.paused_until = now + PAUSE_SECONDS if pauses else None
         if pauses != was_paused:
-            self._datagrams.set_reported(not pauses)
+            self._datagrams.set_polling_enabled(not pauses)
         return [m.BeatsReceived(mesh, beat, tuple(keys), at) for (mesh, beat, at), keys in senders.items()]
 
     def send(
@@ -99,10 +99,10 @@ class Beats:
         transport.mark_used(target.curve, now)
         return True
 
-    def _ways(self, target: ConnectionTarget, resolve: Resolve, now: float) -> list[Way]:
+    def _ways(self, target: ConnectionTarget, resolve: Resolve, now: float) -> list[Destination]:
         """Only clients are reached by the way back. Between two peers it may be unused for long, and then closes."""
         is_client = not self._address_book.endpoints_of(target.curve)
-        return [*(self._datagrams.ways_back(target.curve) if is_client else ()), *resolve(target.endpoints, now)]
+        return [*(self._datagrams.return_paths(target.curve) if is_client else ()), *resolve(target.endpoints, now)]
 
     def disconnected(self, curve: bytes) -> None:
         """A connection with the holder of this CURVE key has ended."""

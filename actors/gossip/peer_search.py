@@ -17,7 +17,7 @@ from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.edges.gossip.events import ConnectFailed, Reason
-from smeg.edges.gossip.targets import literal
+from smeg.edges.gossip.targets import canonical_endpoint
 from smeg.edges.gossip.transport import Transport
 from smeg.edges.underlay.addresses import reachable
 from smeg.edges.underlay.resolver import Resolver
@@ -123,7 +123,7 @@ class PeerSearch:
         target, transport = self._address_book.member(mesh, member.key), outbox.transport
         before, peer = search.peers.get(target.curve) or _Peer(member.key), _Peer(member.key)
         for published in target.endpoints:
-            addresses = filter(None, map(literal, outbox.resolve((published,), now)))
+            addresses = filter(None, map(canonical_endpoint, outbox.resolve((published,), now)))
             peer.published |= dict.fromkeys(addresses, published) or {published: published}
         peer.results = {each: result for each, result in before.results.items() if each in peer.published}
         peer.results |= dict.fromkeys(self._resolver.unresolved(target.endpoints), DialResult.NAME_NOT_FOUND)

@@ -24,7 +24,7 @@ from typing import Any, Protocol
 from actors.runtimes.virtual import VirtualRuntime
 from scenarios.simulated.tcp_lines import TcpLines
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.sealed_beats import KEY, NUMBER, name_of, seal
+from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, mesh_hash, seal
 from smeg.liveness.beat import BEAT_BYTES
 from smeg.liveness.member_rtts import SLOW
 from smeg.messages import Channel
@@ -38,7 +38,7 @@ SIGMA = 0.5
 OVERHEAD = 80
 """Bytes of TCP, IP, CURVE and ZMTP that a message needs in addition to its payload."""
 BEAT = PayloadKind.BEAT.value
-DATAGRAM = 28 + len(seal(bytes(NUMBER), bytes(KEY), 0, [(name_of(""), BEAT + bytes(BEAT_BYTES - 1))]))
+DATAGRAM = 28 + len(seal(bytes(KEY_ID_BYTES), bytes(MAC_KEY_BYTES), 0, [(mesh_hash(""), BEAT + bytes(BEAT_BYTES - 1))]))
 """Bytes of a heartbeat with the headers of IP and UDP. Like every message here, it is not sent again if it is lost."""
 HANDSHAKE = 4.0
 """One-way trips until messages leave on a new connection, for the handshakes of TCP and CURVE."""

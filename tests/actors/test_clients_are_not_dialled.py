@@ -16,7 +16,7 @@ from smeg.documents.keys import x25519_public
 from smeg.edges.gossip import dial_back
 from smeg.edges.gossip.frames import MAX_FRAME
 from smeg.edges.gossip.proven_endpoints import ProvenEndpoints
-from smeg.edges.gossip.routers import open_monitor
+from smeg.edges.gossip.zmq_sockets import open_monitor
 from smeg.edges.system.sockets import is_readable
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, Observer, Processes, at, members
 from tests.actors.watched_peers import processes as processes

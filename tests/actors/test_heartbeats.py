@@ -10,7 +10,7 @@ from types import SimpleNamespace
 
 from actors.gossip.heartbeats import HEARTBEAT, PAUSE_SECONDS, READS_A_SECOND, Beats
 from smeg import messages as m
-from smeg.edges.gossip.sealed_beats import name_of, seal
+from smeg.edges.gossip.sealed_beats import mesh_hash, seal
 from smeg.liveness.beat import Beat
 from smeg.membership.address_book import AddressBook
 from smeg.wire import PayloadKind, unpack
@@ -30,7 +30,7 @@ def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
         number, key = unpack(sent[0])[1]
 
         def send(counter: int) -> None:
-            client.sendto(seal(number, key, counter, [(name_of(MESH.id), BEAT)]), (HOST, transport.port))
+            client.sendto(seal(number, key, counter, [(mesh_hash(MESH.id), BEAT)]), (HOST, transport.port))
 
         def read(now: float) -> int:
             assert select([beats.descriptor], [], [], GENEROUS)[0]

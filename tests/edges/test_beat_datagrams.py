@@ -21,11 +21,11 @@ from smeg.edges.gossip.beat_datagrams import (
     MAX_ATTEMPTS,
     OFFER_FIRST_WAIT,
     OFFER_MAX_WAIT,
-    WAY_BACK_EVERY,
+    RETURN_PATH_KEEPALIVE_EVERY,
     BeatDatagrams,
 )
 from smeg.edges.gossip.lost_beats import PINGS_UNTIL_FALLBACK
-from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, NUMBER, name_of, seal, unseal
+from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, MAX_BEATS, mesh_hash, seal, unseal
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.model.tunnels.interface import DIRECT_MARK
@@ -38,8 +38,8 @@ BEAT = PayloadKind.BEAT.value + bytes(BEAT_BYTES - 1)
 OTHER = Beat(7, b"x" * 8, 7, 0.0).pack(PayloadKind.BEAT.value)
 STALLED = Beat(0, bytes(8), 0, 6.0).pack(PayloadKind.BEAT.value)
 PATIENCE = 60.0
-FULL = len(seal(bytes(NUMBER), bytes(KEY), 0, [(name_of("home"), BEAT)]))
-BRIEF = len(seal(bytes(NUMBER), bytes(KEY), 0, [(name_of("home"), BEAT)], brief=True))
+FULL = len(seal(bytes(KEY_ID_BYTES), bytes(MAC_KEY_BYTES), 0, [(mesh_hash("home"), BEAT)]))
+BRIEF = len(seal(bytes(KEY_ID_BYTES), bytes(MAC_KEY_BYTES), 0, [(mesh_hash("home"), BEAT)], brief=True))
 
 
 class Pair:
@@ -80,7 +80,7 @@ class Pair:
     def agree(self) -> None:
         assert not self.beat()
         assert not self.beat()
-        assert self.heard() == [(name_of("home"), BEAT)]
+        assert self.heard() == [(mesh_hash("home"), BEAT)]
 
 
 @pytest.fixture
@@ -93,7 +93,7 @@ def test_beats_go_by_datagram_once_one_has_arrived(pair: Pair) -> None:
     pair.agree()
     for _ in range(3):
         assert pair.beat()
-        assert pair.heard() == [(name_of("home"), BEAT)]
+        assert pair.heard() == [(mesh_hash("home"), BEAT)]
 
 
 @pytest.mark.slow
@@ -113,7 +113,7 @@ def sizes(pair: Pair, beat: bytes, repeats: int) -> list[int]:
     for _ in range(repeats):
         before = pair.sender.counts["bytes-out"]
         assert pair.beat(beat=beat)
-        assert pair.heard() == [(name_of("home"), beat)]
+        assert pair.heard() == [(mesh_hash("home"), beat)]
         found.append(pair.sender.counts["bytes-out"] - before)
     return found
 
@@ -212,16 +212,16 @@ def test_the_datagrams_of_many_clients_wait_until_they_are_read_in_one_go(pair: 
     for _ in range(400):
         assert pair.sender.send(RECEIVER, "home", BEAT, list, pair.now)
     assert pair.sender.send(RECEIVER, "home", OTHER, list, pair.now)
-    assert pair.heard() == [(name_of("home"), OTHER)], "only the newest is verified"
+    assert pair.heard() == [(mesh_hash("home"), OTHER)], "only the newest is verified"
 
 
 def test_a_change_is_not_lost_if_only_brief_datagrams_have_followed_it(pair: Pair) -> None:
     pair.agree()
     for _ in range(FULL_REPEATS + 2):
         assert pair.beat(beat=OTHER)
-    assert pair.heard() == [(name_of("home"), OTHER)]
+    assert pair.heard() == [(mesh_hash("home"), OTHER)]
     assert pair.beat(beat=OTHER)
-    assert pair.heard() == [(name_of("home"), OTHER)]
+    assert pair.heard() == [(mesh_hash("home"), OTHER)]
 
 
 def test_one_datagram_serves_all_meshes(pair: Pair) -> None:
@@ -236,7 +236,7 @@ def test_one_datagram_serves_all_meshes(pair: Pair) -> None:
         assert pair.beat("work", OTHER)
         pair.now -= 0.2 * BEAT_EVERY
     assert pair.sender.counts["messages-out"] - before <= 11
-    assert sorted(pair.heard()[-2:]) == sorted([(name_of("home"), BEAT), (name_of("work"), OTHER)])
+    assert sorted(pair.heard()[-2:]) == sorted([(mesh_hash("home"), BEAT), (mesh_hash("work"), OTHER)])
 
 
 beats = st.lists(
@@ -244,15 +244,15 @@ beats = st.lists(
     min_size=1,
     max_size=MAX_BEATS,
 ).map(lambda items: [(name, PayloadKind.BEAT.value + beat) for name, beat in items])
-keys = st.binary(min_size=KEY, max_size=KEY)
+keys = st.binary(min_size=MAC_KEY_BYTES, max_size=MAC_KEY_BYTES)
 
 
 @given(beats, keys, st.integers(0, 2**32 - 1))
 def test_a_sealed_datagram_is_unsealed_as_it_was(sealed: Any, key: bytes, counter: int) -> None:
-    full = seal(bytes(NUMBER), key, counter, sealed)
+    full = seal(bytes(KEY_ID_BYTES), key, counter, sealed)
     assert unseal(full, key)[::2] == (counter, sealed)
     known = unseal(full, key)[1]
-    assert unseal(seal(bytes(NUMBER), key, counter, sealed, brief=True), key, known)[::2] == (counter, sealed)
+    assert unseal(seal(bytes(KEY_ID_BYTES), key, counter, sealed, brief=True), key, known)[::2] == (counter, sealed)
 
 
 @given(beats, beats, keys)
@@ -260,15 +260,15 @@ def test_a_brief_datagram_proves_nothing_to_a_receiver_that_knows_other_beats(
     sealed: Any, known: Any, key: bytes
 ) -> None:
     assume(sealed != known)
-    body = unseal(seal(bytes(NUMBER), key, 1, known), key)[1]
+    body = unseal(seal(bytes(KEY_ID_BYTES), key, 1, known), key)[1]
     for each in (body, b""):
         with pytest.raises(RemoteError):
-            unseal(seal(bytes(NUMBER), key, 2, sealed, brief=True), key, each)
+            unseal(seal(bytes(KEY_ID_BYTES), key, 2, sealed, brief=True), key, each)
 
 
 @given(beats, keys, st.data())
 def test_nothing_in_a_datagram_can_be_changed(sealed: Any, key: bytes, data: st.DataObject) -> None:
-    datagram = bytearray(seal(bytes(NUMBER), key, 7, sealed))
+    datagram = bytearray(seal(bytes(KEY_ID_BYTES), key, 7, sealed))
     datagram[data.draw(st.integers(0, len(datagram) - 1))] ^= data.draw(st.integers(1, 255))
     with pytest.raises(RemoteError):
         unseal(bytes(datagram), key)
@@ -339,7 +339,7 @@ class Behind:
 
     def down(self) -> bool:
         """One heartbeat of the peer arrives. Returns whether it went by datagram only."""
-        is_enough = self.peer.send(SENDER, "home", BEAT, lambda: self.peer.ways_back(SENDER), 0.0)
+        is_enough = self.peer.send(SENDER, "home", BEAT, lambda: self.peer.return_paths(SENDER), 0.0)
         self.router.let_in()
         assert deliver(self.client, self.peer, SENDER) == 1
         return is_enough
@@ -371,7 +371,7 @@ def test_a_client_uses_the_way_back_often_enough_to_keep_it_open_and_too_rarely_
     stack: ExitStack,
 ) -> None:
     behind = Behind(stack)
-    ports = [behind.up()[1] for _ in range(3 * WAY_BACK_EVERY)]
+    ports = [behind.up()[1] for _ in range(3 * RETURN_PATH_KEEPALIVE_EVERY)]
     assert ports.count(behind.way_back) == 3
     behind.offer_to_peer(OFFER_FIRST_WAIT)
     assert not behind.down()
@@ -380,7 +380,9 @@ def test_a_client_uses_the_way_back_often_enough_to_keep_it_open_and_too_rarely_
 
 def test_a_replayed_or_forged_datagram_is_not_counted_and_redirects_nothing(stack: ExitStack) -> None:
     behind = Behind(stack)
-    forged = seal(behind.first[:NUMBER], bytes(KEY), 5 * WAY_BACK_EVERY, [(name_of("home"), BEAT)])
+    forged = seal(
+        behind.first[:KEY_ID_BYTES], bytes(MAC_KEY_BYTES), 5 * RETURN_PATH_KEEPALIVE_EVERY, [(mesh_hash("home"), BEAT)]
+    )
     for datagram in (behind.first, forged):
         behind.router.new_port().sendto(datagram, (HOST, behind.port))
         assert deliver(behind.peer, behind.client, RECEIVER) == 0
@@ -395,7 +397,7 @@ def test_fresh_datagrams_from_another_port_do_not_move_a_way_back_that_the_clien
     behind = Behind(stack)
     confirmed = dict(behind.router.outside)
     behind.router.outside.clear()
-    for _ in range(WAY_BACK_EVERY):
+    for _ in range(RETURN_PATH_KEEPALIVE_EVERY):
         behind.up()
     behind.router.outside = confirmed
     assert behind.down()

@@ -6,7 +6,7 @@ import socket
 
 import pytest
 
-from smeg.edges.gossip.descriptors import measure, own_address, round_trip, source
+from smeg.edges.gossip.descriptors import own_address, round_trip, source, tcp_info
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
@@ -18,7 +18,7 @@ def test_the_kernel_reports_both_ends_of_a_connection_and_its_received_bytes(hos
         with one, other:
             one.sendall(b"12345")
             other.recv(5, socket.MSG_WAITALL)
-            measured = measure(other.fileno())
+            measured = tcp_info(other.fileno())
             assert measured is not None
             assert measured.received == 5
             assert 0 < round_trip(one.fileno()).smoothed < 1
@@ -30,5 +30,5 @@ def test_a_descriptor_that_was_opened_anew_as_something_else_tells_nothing() -> 
     one, other = socket.socketpair()
     with one, other, socket.socket(socket.AF_NETLINK, socket.SOCK_RAW) as netlink, open("/dev/null") as file:
         for descriptor in (one.fileno(), file.fileno(), 9999):
-            assert (measure(descriptor), own_address(descriptor), source(descriptor)) == (None, "", "")
-        assert (measure(netlink.fileno()), source(netlink.fileno())) == (None, "")
+            assert (tcp_info(descriptor), own_address(descriptor), source(descriptor)) == (None, "", "")
+        assert (tcp_info(netlink.fileno()), source(netlink.fileno())) == (None, "")

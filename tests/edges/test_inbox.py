@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import zmq
 
-from smeg.edges.gossip.routers import RouterInbox
+from smeg.edges.gossip.zmq_sockets import RouterInbox
 from tests.helpers.nodes import wait_for
 
 

@@ -17,7 +17,7 @@ import pytest
 from smeg.documents.keys import new_secret, x25519_public
 from smeg.edges.gossip import zap
 from smeg.edges.gossip.events import Connected, InboundOpened, Reason
-from smeg.edges.gossip.routers import Limits
+from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.replacing import replace
 from tests.edges.transports import MESH, QUICK, Outside, server_address, until
 from tests.helpers.nodes import GENEROUS, wait_for
@@ -46,7 +46,7 @@ def test_the_queues_of_finished_handshakes_are_freed_and_connections_go_on(outsi
     if (mallinfo := getattr(ctypes.CDLL(None), "mallinfo2", None)) is None:
         pytest.skip("this C library does not count allocated memory")
     mallinfo.restype = MallocInfo
-    monkeypatch.setattr(zap, "HANDSHAKES_A_SOCKET", 41)
+    monkeypatch.setattr(zap, "HANDSHAKES_PER_SOCKET", 41)
     server, members = outside.node(), []
 
     def add_member() -> None:
@@ -179,7 +179,7 @@ def test_two_clients_that_claim_one_routing_id_are_both_ignored(outside: Outside
 CLAIMS_OF_IDS_TO_COME = """
 import os, random, time
 import zmq
-from smeg.edges.gossip.routers import Limits
+from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.edges.gossip.transport import Transport
 from smeg.documents.keys import new_secret, x25519_public
 

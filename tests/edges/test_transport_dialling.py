@@ -27,8 +27,8 @@ from smeg.edges.gossip.events import (
     Reason,
     TcpConnected,
 )
-from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.targets import RETRIED_WITHIN
+from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.errors import LocalError
 from smeg.schedule import Schedule
 from tests.edges.transports import HOST, MESH, Outside, free_port, until
@@ -137,7 +137,7 @@ UNREACHED = """
 import random, sys, time
 import zmq
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.gossip.routers import Limits
+from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.schedule import Schedule
 from smeg.edges.gossip.transport import Transport
 from smeg.documents.keys import Secret
@@ -200,7 +200,7 @@ def test_in_a_new_network_the_wait_between_attempts_ends(outside: Outside) -> No
         if client.deadline > now + 10:
             break
     assert client.deadline > now + 10
-    client.transport.stop_waiting(now)
+    client.transport.reset_backoff(now)
     client.step(now)
     assert client.deadline <= now + patient.retry_first
 

@@ -19,7 +19,7 @@ from smeg.edges.gossip.connections import SWEEP_ALL_EVERY, Connections
 from smeg.edges.gossip.events import Connected
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.listener import SILENT_FLOOD_SHOWN_FOR
-from smeg.edges.gossip.routers import Limits
+from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.edges.transports import MESH, QUICK, Node, Outside, drained, resident, server_address, until
@@ -104,12 +104,12 @@ def test_connections_are_measured_in_turn_and_first_after_a_message(outside: Out
     monkeypatch.setattr(connections, "MAX_MEASURED", 2)
     server = outside.node(Limits())
     members = members_of(server, outside, 6)
-    turns = [server.transport.lines() for _ in range(3)]
+    turns = [server.transport.rtts() for _ in range(3)]
     assert {key for turn in turns for key in turn} == outside.members
     assert {len(turn) for turn in turns} == {2}
     members[0].send_multipart([MESH.encode(), b"M", b"y"])
     assert until(lambda: len(server.messages) == 7, server)
-    assert server.messages[0].curve in server.transport.lines()
+    assert server.messages[0].curve in server.transport.rtts()
 
 
 def test_each_member_of_a_crowd_has_its_turn_to_be_cut_for_a_message_without_end(outside: Outside, monkeypatch) -> None:

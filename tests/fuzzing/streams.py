@@ -13,7 +13,7 @@ import dns.message
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.dns.dns_forwarder import DnsForwarder, is_refused, is_resolved
 from smeg.edges.gossip.beat_datagrams import MAX_ATTEMPTS, OFFER_MAX_WAIT, BeatDatagrams
-from smeg.edges.gossip.sealed_beats import KEY, NUMBER, seal
+from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, seal
 from smeg.edges.gossip.wireguard_over_tcp import TunnelSockets
 from smeg.edges.serving.dns_server import MAX_QUERY_BYTES, DnsServer
 from smeg.errors import RemoteError
@@ -100,7 +100,9 @@ class UdpHeartbeats(Target):
         heard = ("sealed", (1).to_bytes(4) + beats), ("brief", (MAX_ATTEMPTS + 1).to_bytes(4) + beats), ("raw", beats)
         offer, acknowledgement, short = (
             ("negotiation", pack(kind, items))
-            for kind, items in zip(self._KINDS, ([bytes(NUMBER), bytes(KEY)], [(1).to_bytes(4)], []), strict=True)
+            for kind, items in zip(
+                self._KINDS, ([bytes(KEY_ID_BYTES), bytes(MAC_KEY_BYTES)], [(1).to_bytes(4)], []), strict=True
+            )
         )
         own = "own beat", b""
         yield as_steps(self.STEPS, *heard)
@@ -134,7 +136,7 @@ class UdpHeartbeats(Target):
         return is_heard
 
     def _ways(self):
-        return [*self._node.ways_back(MEMBER), Endpoint(*self._member.getsockname())]
+        return [*self._node.return_paths(MEMBER), Endpoint(*self._member.getsockname())]
 
     def _is_heard(self, datagram):
         self._member.sendto(datagram, self._at)

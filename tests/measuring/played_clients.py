@@ -34,7 +34,7 @@ import zmq
 from smeg.documents.keys import NodeKey, Secret, x25519_public
 from smeg.edges.gossip.descriptors import own_address
 from smeg.edges.gossip.frames import HELLO_ANSWER, HELLO_FRAMES
-from smeg.edges.gossip.routers import monitor_events, open_monitor
+from smeg.edges.gossip.zmq_sockets import monitor_events, open_monitor
 from smeg.liveness.beat import Beat
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.membership.clocks import time_payload

@@ -9,7 +9,15 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from smeg.edges.gossip.beat_datagrams import MAX_ATTEMPTS, OFFER_FIRST_WAIT, OFFER_MAX_WAIT
-from smeg.edges.gossip.sealed_beats import KEY, MAX_DATAGRAM_BYTES, NUMBER, name_of, number_of, seal, unseal
+from smeg.edges.gossip.sealed_beats import (
+    KEY_ID_BYTES,
+    MAC_KEY_BYTES,
+    MAX_DATAGRAM_BYTES,
+    key_id_of,
+    mesh_hash,
+    seal,
+    unseal,
+)
 from smeg.edges.system.sockets import set_receive_buffer
 from smeg.errors import RemoteError
 from smeg.wire import PayloadKind, pack
@@ -38,7 +46,7 @@ class _ClientsOffer:
 
 class PlayedDatagrams:
     def __init__(self, mesh: str, peer: tuple[str, int]) -> None:
-        self._mesh_name, self._peer = name_of(mesh), peer
+        self._mesh_name, self._peer = mesh_hash(mesh), peer
         self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         set_receive_buffer(self._socket, RECEIVE_BUFFER)
         self._of_peer: dict[int, _PeersOffer] = {}
@@ -64,8 +72,8 @@ class PlayedDatagrams:
         if before is not None and now < before.made_at + before.wait:
             return []
         wait = OFFER_FIRST_WAIT if before is None or before.contents else min(OFFER_MAX_WAIT, 2 * before.wait)
-        offer = self._of_clients[client] = _ClientsOffer(os.urandom(KEY), now, wait)
-        items = [client.to_bytes(NUMBER), offer.key]
+        offer = self._of_clients[client] = _ClientsOffer(os.urandom(MAC_KEY_BYTES), now, wait)
+        items = [client.to_bytes(KEY_ID_BYTES), offer.key]
         return [pack(PayloadKind.UDP_BEAT_OFFER, items), pack(PayloadKind.UDP_BEAT_SHORT, [])]
 
     def receive(self) -> Iterator[tuple[int, bytes, bytes | None]]:
@@ -75,7 +83,7 @@ class PlayedDatagrams:
                 datagram = self._socket.recv(MAX_DATAGRAM_BYTES, socket.MSG_DONTWAIT)
             except BlockingIOError:
                 return
-            client = int.from_bytes(number_of(datagram))
+            client = int.from_bytes(key_id_of(datagram))
             offer = self._of_clients[client]
             try:
                 counter, offer.contents, beats = unseal(datagram, offer.key, offer.contents)

@@ -13,7 +13,7 @@ from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord
-from smeg.edges.gossip.wireguard_over_tcp import SERVED_FOR
+from smeg.edges.gossip.wireguard_over_tcp import RESPONDER_IDLE_TIMEOUT
 from smeg.interface.handshakes import HIGHER_KEY_WAIT
 from smeg.model.tunnels.interface import PeerStats, Quality
 from smeg.model.tunnels.path_state import LOCALHOST, Agreement
@@ -66,7 +66,9 @@ class Mesh(Cores):
             endpoint = Endpoint(LOCALHOST, PORT) if self.by_tcp(own, key) else None
             stats[self.nodes[key].wireguard_key] = PeerStats(endpoint, 1.0, 0, 0)
         begun = dict.fromkeys(sorted(self.reports[own].by_tcp), PORT)
-        self._served |= {(own, key): self.now + SERVED_FOR for key in self.keys if own in self.reports[key].by_tcp}
+        self._served |= {
+            (own, key): self.now + RESPONDER_IDLE_TIMEOUT for key in self.keys if own in self.reports[key].by_tcp
+        }
         served = {key: PORT for key in self.keys if self._served.get((own, key), self.now) > self.now}
         restored = frozenset(key for key in begun if not {own, key} & self.blocked)
         since = min((silence.since for silence in silent.values()), default=0.0)

@@ -9,6 +9,6 @@ A node has a message for a member to which it has no connection. The cores know 
    repair makes up for it.
 4. The receiver checks its form (`frames.py`), and that this key may send so much on this channel (`message_filter.py`).
 
-Two sockets serve all meshes: one accepts connections, the other makes them. `routers.py` has their limits. The Gossip
-actor polls both, and also answers libzmq's authentication requests (ZAP). So the list of members needs no lock.
+Two sockets serve all meshes: one accepts connections, the other makes them. `zmq_sockets.py` has their limits. The
+Gossip actor polls both, and also answers libzmq's authentication requests (ZAP). So the list of members needs no lock.
 """

@@ -30,7 +30,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.beat_sockets import BeatSockets, Origin
 from smeg.edges.gossip.frames import count_traffic
 from smeg.edges.gossip.lost_beats import LostBeats
-from smeg.edges.gossip.sealed_beats import KEY, MAX_BEATS, NUMBER, name_of, number_of, seal, unseal
+from smeg.edges.gossip.sealed_beats import KEY_ID_BYTES, MAC_KEY_BYTES, MAX_BEATS, key_id_of, mesh_hash, seal, unseal
 from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.messages import Channel
@@ -47,7 +47,7 @@ OFFER_FIRST_WAIT = 5.0
 OFFER_MAX_WAIT = 600.0
 """Seconds until the next offer to a member whose datagrams do not arrive. The wait begins with `OFFER_FIRST_WAIT` and
 doubles each time, up to `OFFER_MAX_WAIT`."""
-WAY_BACK_EVERY = 20
+RETURN_PATH_KEEPALIVE_EVERY = 20
 """Every so many datagrams, one keeps the way back open. Many NATs count only outgoing packets as use. Both ends have to
 agree on this number."""
 FULL_REPEATS = 3
@@ -56,7 +56,7 @@ this node may have got none of them, so the count starts again."""
 PIGGYBACK_TIME = 0.6 * BEAT_EVERY
 """Seconds for which a heartbeat is not sent again if it has already gone along with one of another mesh."""
 
-Way = Endpoint | Origin
+Destination = Endpoint | Origin
 """Where datagrams go: to an endpoint of the member, or back to where its own datagram came from."""
 
 
@@ -93,9 +93,9 @@ class _Outbound(Struct):
     number: bytes
     key: bytes
     counter: int = 0
-    tried: dict[int, Way] = field(default_factory=dict)
+    tried: dict[int, Destination] = field(default_factory=dict)
     """The way that each datagram took, by its counter."""
-    way: Way | None = None
+    way: Destination | None = None
     """The way by which datagrams arrive, once it is known."""
     beats: dict[bytes, tuple[bytes, float]] = field(default_factory=dict)
     """The newest heartbeat of each mesh and when it was handed in, by the name of the mesh."""
@@ -127,9 +127,9 @@ class BeatDatagrams:
         """Readable when datagrams have come."""
         return self._sockets.descriptor
 
-    def set_reported(self, is_reported: bool) -> None:
+    def set_polling_enabled(self, is_reported: bool) -> None:
         """Set whether `descriptor` reports the datagrams that wait."""
-        self._sockets.set_reported(is_reported)
+        self._sockets.set_polling_enabled(is_reported)
 
     def close(self) -> None:
         self._sockets.close()
@@ -150,8 +150,8 @@ class BeatDatagrams:
         wait = OFFER_FIRST_WAIT if before is None or before.newest else min(OFFER_MAX_WAIT, 2 * before.wait)
         if before is not None:
             del self._inbound[offered]
-        number = os.urandom(NUMBER)
-        inbound = self._inbound[number] = _Inbound(curve, os.urandom(KEY), now, wait)
+        number = os.urandom(KEY_ID_BYTES)
+        inbound = self._inbound[number] = _Inbound(curve, os.urandom(MAC_KEY_BYTES), now, wait)
         self._offered[curve] = number
         if len(self._inbound) > MAX_SENDERS:
             _, oldest = self._inbound.popitem(last=False)
@@ -162,7 +162,7 @@ class BeatDatagrams:
         """The newest valid datagram of each member. So a node that is behind has less work for each datagram."""
         found: dict[bytes, Arrival] = {}
         for datagram, origin, age in reversed(list(self._sockets.read())):
-            if (number := number_of(datagram)) in found:
+            if (number := key_id_of(datagram)) in found:
                 continue
             if (inbound := self._inbound.get(number)) is None:
                 self.counts["dropped-datagram"] += 1
@@ -184,7 +184,7 @@ class BeatDatagrams:
             found[number] = Arrival(inbound.curve, beats, acknowledgement, age)
         return list(reversed(found.values()))
 
-    def ways_back(self, curve: bytes) -> list[Way]:
+    def return_paths(self, curve: bytes) -> list[Destination]:
         """The way back to a member, if its datagrams have opened any."""
         inbound = self._inbound.get(self._offered.get(curve, b""))
         return [] if inbound is None or inbound.way_back is None else [inbound.way_back]
@@ -195,7 +195,7 @@ class BeatDatagrams:
         """A member offers to receive datagrams, reports which one has arrived, or says that it understands brief ones.
         Raises `RemoteError`."""
         if kind is PayloadKind.UDP_BEAT_OFFER:
-            number, key = expect(items, NUMBER, KEY)
+            number, key = expect(items, KEY_ID_BYTES, MAC_KEY_BYTES)
             self._outbound[curve] = _Outbound(number, key)
             return
         outbound = self._outbound.get(curve)
@@ -208,13 +208,13 @@ class BeatDatagrams:
             outbound.way = outbound.tried.get(int.from_bytes(counter, "big"))
             outbound.counter, outbound.repeats = MAX_ATTEMPTS, 0
 
-    def send(self, curve: bytes, mesh: str, beat: bytes, ways: Callable[[], Iterable[Way]], now: float) -> bool:
+    def send(self, curve: bytes, mesh: str, beat: bytes, ways: Callable[[], Iterable[Destination]], now: float) -> bool:
         """Send a heartbeat to a member that receives datagrams. Returns whether it need not go over the connection.
         `ways` gives the ways to try while none is known to work."""
         outbound = self._outbound.get(curve)
         if outbound is None:
             return False
-        name = name_of(mesh)
+        name = mesh_hash(mesh)
         if outbound.way is None:
             if outbound.counter >= MAX_ATTEMPTS:
                 return False
@@ -248,7 +248,7 @@ class BeatDatagrams:
         offer."""
         self._outbound.pop(curve, None)
 
-    def _send(self, outbound: _Outbound, way: Way, beats: list[tuple[bytes, bytes]]) -> None:
+    def _send(self, outbound: _Outbound, way: Destination, beats: list[tuple[bytes, bytes]]) -> None:
         outbound.counter += 1
         if beats != outbound.last:
             outbound.last, outbound.repeats = beats, 0
@@ -266,4 +266,4 @@ class BeatDatagrams:
 
 
 def _opens_way_back(counter: int) -> bool:
-    return counter <= MAX_ATTEMPTS or counter % WAY_BACK_EVERY == 0
+    return counter <= MAX_ATTEMPTS or counter % RETURN_PATH_KEEPALIVE_EVERY == 0

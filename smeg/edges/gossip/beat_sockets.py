@@ -22,11 +22,11 @@ from smeg.edges.gossip.listener import ANY
 from smeg.edges.gossip.sealed_beats import MAX_DATAGRAM_BYTES
 from smeg.edges.system.sockets import IP_PKTINFO, set_receive_buffer, set_send_buffer, underlay_socket
 
-DATAGRAMS_A_SECOND = 4096
-RECEIVE_BUFFER = DATAGRAMS_A_SECOND * 1024
+DATAGRAMS_PER_SECOND = 4096
+RECEIVE_BUFFER = DATAGRAMS_PER_SECOND * 1024
 """In bytes. The kernel counts nearly a kilobyte for each datagram and doubles this number, so the heartbeats of two
 seconds fit."""
-MAX_WAITING = 3 * DATAGRAMS_A_SECOND
+MAX_WAITING = 3 * DATAGRAMS_PER_SECOND
 """More datagrams than the buffer holds. One read takes all that wait, and still ends during a flood."""
 SEND_BUFFER = RECEIVE_BUFFER
 """A peer sends to all its clients at once."""
@@ -70,7 +70,7 @@ class BeatSockets:
         """Readable when datagrams have come."""
         return self._epoll.fileno()
 
-    def set_reported(self, is_reported: bool) -> None:
+    def set_polling_enabled(self, is_reported: bool) -> None:
         """Set whether `descriptor` reports the datagrams that wait."""
         for each in filter(None, (self._listening, self._return)):
             self._epoll.modify(each, select.EPOLLIN if is_reported else 0)

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from smeg.edges.gossip.routers import Limits
+from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.messages import Channel
 from smeg.rate_limits import TokenBuckets
 
 _TUNNEL = Channel.TUNNEL.value
 
 
-class Budget:
+class MemberRateLimiter:
     """Each member has its own budget, so a member that sends too much does not slow down the others."""
 
     def __init__(self, limits: Limits) -> None:

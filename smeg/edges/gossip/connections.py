@@ -19,18 +19,18 @@ from itertools import islice
 from msgspec import Struct
 
 from smeg.edges.gossip.descriptors import (
-    answer,
-    end,
     is_backing_off,
-    measure,
     own_address,
     remote_address,
     round_trip,
+    shut_down,
     source,
+    tcp_info,
+    write_raw_reply,
 )
 from smeg.edges.gossip.frames import MAX_PAYLOAD_BYTES
 from smeg.edges.gossip.key_queries import GREETING_BYTES, QUERY
-from smeg.edges.gossip.routers import Limits
+from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
@@ -42,9 +42,9 @@ MAX_SWEPT = 512
 """Connections of members that one check looks at. If there are more, they take turns."""
 MAX_MEASURED = 128
 """Connections whose round-trip times are read at once."""
-SLACK_SECONDS = 0.6
+TIMER_SLACK = 0.6
 """Regular work, like that check, may wait this long for a heartbeat, which wakes the Gossip actor anyway."""
-FEW_SILENT = 8
+FLOOD_THRESHOLD = 8
 """Silent connections of one address that are no flood. Several hosts behind a NAT may connect at the same moment."""
 _PING_BYTES_RATE = 64.0
 """Bytes a second that may arrive without being delivered: the ZeroMQ pings and pongs of older versions never are."""
@@ -60,7 +60,7 @@ class _Connection(Struct):
     """Also known from its first message on."""
 
 
-class Ended(Struct, frozen=True):
+class ClosedConnection(Struct, frozen=True):
     """A connection that had proved a key has ended, and this node did not cut it."""
 
     curve: bytes
@@ -121,7 +121,7 @@ class Connections:
         self._by_key: dict[bytes, list[int]] = {}
         """The open connections of each key, the oldest first."""
         self._to_measure: OrderedDict[int, None] = OrderedDict()
-        """The connections that have proved a key, in the order in which `lines` reads them."""
+        """The connections that have proved a key, in the order in which `rtts` reads them."""
         self._to_sweep: list[int] = []
         """The connections that have not had their turn in the current round of checks."""
         self._of_strangers: set[int] = set()
@@ -140,7 +140,7 @@ class Connections:
         """The time at which that happened."""
         self.full_at = -math.inf
         """When a connection was last cut for lack of room, although no address held many silent ones."""
-        self.ended: list[Ended] = []
+        self.ended: list[ClosedConnection] = []
         """The connections that have ended since the owner last emptied this list."""
 
     def __len__(self) -> int:
@@ -160,7 +160,7 @@ class Connections:
         return len(self._open) - len(self._silent)
 
     @property
-    def of_members(self) -> int:
+    def member_count(self) -> int:
         """The number of connections that have proved a member's key."""
         return len(self._open) - len(self._of_strangers)
 
@@ -182,7 +182,7 @@ class Connections:
         is_flood = surplus is not None
         if surplus is None and len(self._open) > self._max_open:
             surplus, origin = self._silent.oldest_of_busiest()
-            is_flood = self._silent.count(origin) > FEW_SILENT
+            is_flood = self._silent.count(origin) > FLOOD_THRESHOLD
         if surplus is None:
             return
         if is_flood:
@@ -191,7 +191,7 @@ class Connections:
             self.full_at = now
         self.cut(surplus)
 
-    def lines(self) -> Iterator[tuple[bytes, RoundTrip]]:
+    def rtts(self) -> Iterator[tuple[bytes, RoundTrip]]:
         """The current round-trip time of at most `MAX_MEASURED` connections that have proved a key, with that key.
         Those on which a message has just arrived come first, and the others take turns."""
         for descriptor in list(islice(self._to_measure, MAX_MEASURED)):
@@ -201,7 +201,7 @@ class Connections:
     def closed(self, descriptor: int) -> None:
         connection = self._forget(descriptor)
         if connection is not None and connection.curve:
-            self.ended.append(Ended(connection.curve, connection.routing_id))
+            self.ended.append(ClosedConnection(connection.curve, connection.routing_id))
 
     def _forget(self, descriptor: int) -> _Connection | None:
         connection = self._open.pop(descriptor, None)
@@ -253,7 +253,7 @@ class Connections:
     def sweep(self, schedule: Schedule) -> None:
         """Cut the connections that buffer too much, and those that stay too long without being a member's."""
         now = schedule.now
-        check_members = bool(self._open) and schedule.is_due(self._all_swept_at + SWEEP_ALL_EVERY, SLACK_SECONDS)
+        check_members = bool(self._open) and schedule.is_due(self._all_swept_at + SWEEP_ALL_EVERY, TIMER_SLACK)
         if check_members:
             self._all_swept_at = now
         elif not (self._of_strangers and schedule.is_due(self._strangers_swept_at + SWEEP_STRANGERS_EVERY)):
@@ -262,15 +262,15 @@ class Connections:
         for descriptor in self._of_strangers.union(self._next_to_sweep() if check_members else ()):
             connection, is_stranger = self._open[descriptor], descriptor in self._of_strangers
             age = now - connection.since
-            measured = measure(descriptor)
+            measured = tcp_info(descriptor)
             if measured is None:
                 self.closed(descriptor)
                 continue
             # libzmq reports a connection before its own thread has sent the greeting, which the answer has to follow.
             if measured.received == len(QUERY) and measured.sent >= GREETING_BYTES and not connection.delivered:
-                answer(descriptor, len(QUERY), self.key_answer())
+                write_raw_reply(descriptor, len(QUERY), self.key_answer())
                 self._forget(descriptor)
-                end(descriptor)
+                shut_down(descriptor)
                 continue
             is_buffering = measured.received - connection.delivered - age * _PING_BYTES_RATE > self._max_undelivered
             if is_buffering or (is_stranger and age > self._stranger_timeout(connection, measured.round_trip)):
@@ -281,29 +281,29 @@ class Connections:
         self._to_sweep = waiting[MAX_SWEPT:]
         return [descriptor for descriptor in waiting[:MAX_SWEPT] if descriptor in self._open]
 
-    def _stranger_timeout(self, connection: _Connection, line: RoundTrip) -> float:
+    def _stranger_timeout(self, connection: _Connection, rtt: RoundTrip) -> float:
         """Seconds that the connection of a stranger may stay. Before its first message, that is only as long as a
         handshake may take."""
         stay = self._limits.stranger_seconds
-        return stay if connection.delivered else min(stay, self._limits.first_message_timeout(line))
+        return stay if connection.delivered else min(stay, self._limits.first_message_timeout(rtt))
 
     def addresses_lost(self, addresses: Collection[str]) -> None:
         """This host has lost these addresses. End the connections to them, because nothing else reports that they are
         dead."""
         for descriptor in [descriptor for descriptor in self._open if own_address(descriptor) in addresses]:
             self.closed(descriptor)
-            end(descriptor)
+            shut_down(descriptor)
 
     def end_backing_off(self, curves: Container[bytes]) -> None:
         """End the connections of these keys on which TCP is backing off."""
         for descriptor in [each for each, open_one in self._open.items() if open_one.curve in curves]:
             if is_backing_off(descriptor):
                 self.closed(descriptor)
-                end(descriptor)
+                shut_down(descriptor)
 
     def cut(self, descriptor: int) -> None:
         """End a connection. To libzmq it looks as if the other side had closed it."""
         if self._forget(descriptor) is None:
             return
         self.cuts += 1
-        end(descriptor)
+        shut_down(descriptor)

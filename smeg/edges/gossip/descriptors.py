@@ -38,7 +38,7 @@ _LINK_BITS = 64
 """An IPv6 host may use all addresses that begin with the same 64 bits."""
 
 
-class Measured(Struct, frozen=True):
+class TcpInfo(Struct, frozen=True):
     """The kernel's figures about a connection. They are zero if it has none."""
 
     round_trip: RoundTrip = UNKNOWN_RTT
@@ -48,7 +48,7 @@ class Measured(Struct, frozen=True):
     """The bytes that have been sent, with those that were sent again."""
 
 
-def measure(descriptor: int) -> Measured | None:
+def tcp_info(descriptor: int) -> TcpInfo | None:
     """None if this is not a TCP connection, or no longer one."""
     try:
         with _borrowed(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
@@ -56,18 +56,18 @@ def measure(descriptor: int) -> Measured | None:
     except OSError:
         return None
     if len(info) < _INFO.size:
-        return Measured()
+        return TcpInfo()
     smoothed, variation, received, sent = _INFO.unpack(info)
-    return Measured(RoundTrip(smoothed * _MICROSECOND, variation * _MICROSECOND), received, sent)
+    return TcpInfo(RoundTrip(smoothed * _MICROSECOND, variation * _MICROSECOND), received, sent)
 
 
 def round_trip(descriptor: int) -> RoundTrip:
     """The round-trip time of a connection, or `UNKNOWN_RTT`."""
-    measured = measure(descriptor)
+    measured = tcp_info(descriptor)
     return measured.round_trip if measured is not None else RoundTrip()
 
 
-def silence(descriptor: int) -> float | None:
+def receive_idle_time(descriptor: int) -> float | None:
     """Seconds for which no data has arrived although it could have, whether earlier data was read or not. None if the
     connection has ended, or the descriptor is -1."""
     try:
@@ -128,13 +128,13 @@ def set_user_timeout(descriptor: int, seconds: float) -> None:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(seconds * 1000))
 
 
-def answer(descriptor: int, received: int, data: bytes) -> None:
+def write_raw_reply(descriptor: int, received: int, data: bytes) -> None:
     """Write to a connection past libzmq, if exactly `received` bytes have arrived on it. The descriptor is duplicated
     first, so the connection that is checked is the one that is written to."""
     with suppress(OSError):
         own = os.dup(descriptor)
         try:
-            measured = measure(own)
+            measured = tcp_info(own)
             if measured is not None and measured.received == received:
                 with _borrowed(own) as connection:
                     connection.send(data, socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)
@@ -142,7 +142,7 @@ def answer(descriptor: int, received: int, data: bytes) -> None:
             os.close(own)
 
 
-def end(descriptor: int) -> None:
+def shut_down(descriptor: int) -> None:
     """End a connection. To libzmq it looks as if the other side had closed it."""
     with suppress(OSError), _borrowed(descriptor) as connection:
         connection.shutdown(socket.SHUT_RDWR)

@@ -19,7 +19,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.frames import MAX_FRAME
 from smeg.edges.gossip.proven_endpoints import proven_endpoints, read_local_network
-from smeg.edges.gossip.routers import HANDSHAKE, monitor_events, open_monitor
+from smeg.edges.gossip.zmq_sockets import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.edges.underlay.pings import Echo
 from smeg.errors import RemoteError

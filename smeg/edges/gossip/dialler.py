@@ -27,8 +27,8 @@ from smeg.edges.gossip.events import (
     TcpConnected,
 )
 from smeg.edges.gossip.frames import HELLO_FRAMES
-from smeg.edges.gossip.routers import Limits, MonitorEvent, make_router, monitor_events, open_monitor, set_keepalive
-from smeg.edges.gossip.targets import Attempt, Target, literal
+from smeg.edges.gossip.targets import Attempt, Target, canonical_endpoint
+from smeg.edges.gossip.zmq_sockets import Limits, MonitorEvent, make_router, monitor_events, open_monitor, set_keepalive
 from smeg.edges.system.sockets import parse_address
 from smeg.errors import RemoteError
 from smeg.model.tunnels.round_trip import RoundTrip
@@ -96,7 +96,7 @@ class Dialler:
         """The number of connections that were answered and are still open."""
         return sum(1 for target in self._targets.values() if target.attempt and target.attempt.answered_at is not None)
 
-    def lines(self) -> Iterator[tuple[bytes, RoundTrip]]:
+    def rtts(self) -> Iterator[tuple[bytes, RoundTrip]]:
         """The current round-trip time of each open connection, with the key that was dialled."""
         for target in self._targets.values():
             if target.attempt and target.attempt.answered_at is not None and target.attempt.descriptor is not None:
@@ -148,7 +148,7 @@ class Dialler:
             else:
                 self._reconnect(target, attempt, now)
 
-    def stop_waiting(self, now: float) -> None:
+    def reset_backoff(self, now: float) -> None:
         """This host may be in another network now, so earlier failures mean nothing. Every key without a connection is
         dialled again at once, also if an attempt still waits for its host to answer."""
         self.read_monitor(now)
@@ -192,7 +192,7 @@ class Dialler:
         """Returns None if the target is new and has no usable endpoint, or if there are too many."""
         usable = []
         for endpoint in endpoints[: self._limits.endpoints]:
-            if address := literal(endpoint):
+            if address := canonical_endpoint(endpoint):
                 usable.append(address)
             else:
                 self._events.append(ConnectFailed(curve, endpoint, Reason.BAD_ENDPOINT))
@@ -238,8 +238,8 @@ class Dialler:
             self._connecting.pop(target.attempt.address, None)
             if target.attempt.descriptor is not None:
                 # By now the kernel has measured several round trips.
-                target.line = round_trip(target.attempt.descriptor)
-                set_user_timeout(target.attempt.descriptor, max(self._unacknowledged, target.line.time_for(2)))
+                target.rtt = round_trip(target.attempt.descriptor)
+                set_user_timeout(target.attempt.descriptor, max(self._unacknowledged, target.rtt.time_for(2)))
             self._events.append(Connected(target.curve, target.attempt.endpoint))
 
     def used(self, routing_id: bytes, now: float) -> None:
@@ -269,9 +269,9 @@ class Dialler:
                 attempt.has_started = True
                 attempt.descriptor = event.value
                 attempt.connected_at = now
-                attempt.line = target.line = round_trip(event.value)
+                attempt.rtt = target.rtt = round_trip(event.value)
                 target.was_accepted = True
-                self._events.append(TcpConnected(target.curve, attempt.line))
+                self._events.append(TcpConnected(target.curve, attempt.rtt))
             case zmq.EVENT_HANDSHAKE_SUCCEEDED:
                 attempt.handshake_done = True
             case zmq.EVENT_CLOSED if attempt.has_started and attempt.descriptor is None:
@@ -322,7 +322,9 @@ class Dialler:
     def _attempt(self, endpoint: Endpoint, target: Target, now: float, is_redial: bool = False) -> Attempt:
         routing_id = b"\x01" + next(self._numbers).to_bytes(8, "big")
         timeout = target.connect_timeout(self._limits)
-        return Attempt(routing_id, endpoint, f"tcp://{endpoint}", now, timeout, is_redial, patience=target.patience)
+        return Attempt(
+            routing_id, endpoint, f"tcp://{endpoint}", now, timeout, is_redial, timeout_factor=target.timeout_factor
+        )
 
     def _try(self, target: Target, attempt: Attempt, now: float) -> None:
         if not self.may_dial(target.curve):

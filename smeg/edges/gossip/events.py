@@ -35,14 +35,14 @@ class TcpConnected(Struct, frozen=True):
     """A host has accepted a TCP connection to the holder of `curve`. The handshake takes some more round trips."""
 
     curve: bytes
-    line: RoundTrip
+    rtt: RoundTrip
 
 
 class InboundOpened(Struct, frozen=True):
     """The holder of `curve` has sent its first message over a connection that it made to this node."""
 
     curve: bytes
-    line: RoundTrip
+    rtt: RoundTrip
 
 
 class Connected(Struct, frozen=True):

@@ -18,7 +18,7 @@ import zmq
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import Secret
 from smeg.edges.gossip.connections import Connections
-from smeg.edges.gossip.routers import Limits, make_server, monitor_events, open_monitor
+from smeg.edges.gossip.zmq_sockets import Limits, make_server, monitor_events, open_monitor
 from smeg.edges.system.own_process import OPEN_FILES
 from smeg.errors import LocalError, Problem
 from smeg.problems.daemon import (
@@ -34,7 +34,7 @@ from smeg.problems.kind import USUAL
 from smeg.schedule import Schedule
 
 ANY = "*"
-SEGMENT = 1220
+MSS = 1220
 """Bytes of TCP data in one packet, in both directions. Such packets fit through every link that carries IPv6. Some
 links silently drop larger ones, and then a connection would stall until each side thinks that the other is
 dead."""
@@ -188,7 +188,7 @@ class Listener:
 def _keep_packets_small(descriptor: int) -> None:
     """Limit the packets of all connections that a listening socket accepts from now on."""
     with contextlib.suppress(OSError), socket.socket(fileno=os.dup(descriptor)) as listening:
-        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, SEGMENT)
+        listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, MSS)
 
 
 def _literal(address: str) -> str:

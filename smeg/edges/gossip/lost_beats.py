@@ -15,7 +15,7 @@ from smeg.model.timeouts import member_timeout
 
 PINGS_UNTIL_FALLBACK = 3
 """So many pings in a row show that the datagrams are lost."""
-LEAST_PATIENCE = 1.25 * BEAT_EVERY
+MIN_PING_DELAY = 1.25 * BEAT_EVERY
 """Seconds after a heartbeat at which a member pings, unless the heartbeat has reported a stall."""
 
 
@@ -25,7 +25,7 @@ class LostBeats:
     __slots__ = ("_patience", "_pinged_at", "_pings", "_sent_at", "_series_ends_at")
 
     def __init__(self) -> None:
-        self._patience = LEAST_PATIENCE
+        self._patience = MIN_PING_DELAY
         """Seconds for which the member waits for the next heartbeat."""
         self._sent_at = self._pinged_at = self._series_ends_at = -inf
         self._pings = 0
@@ -35,7 +35,7 @@ class LostBeats:
         if now > self._sent_at + self._patience:
             self._pings = 0
         self._sent_at = now
-        patience = max(LEAST_PATIENCE, MISSED_AFTER * member_timeout(0.0, stall))
+        patience = max(MIN_PING_DELAY, MISSED_AFTER * member_timeout(0.0, stall))
         # A member that misses the datagrams does not learn that the stall is over.
         self._patience = max(patience, self._patience) if now < self._series_ends_at else patience
 

@@ -11,10 +11,10 @@ from collections.abc import Container
 import zmq
 
 from smeg.documents.keys import KEY_BYTES
-from smeg.edges.gossip.budget import Budget
+from smeg.edges.gossip.budget import MemberRateLimiter
 from smeg.edges.gossip.frames import FROM_STRANGER, FROM_UNKNOWN_SERVER, HELLO, HELLO_ANSWER
-from smeg.edges.gossip.routers import Limits
 from smeg.edges.gossip.zap import AccessPolicy
+from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.errors import RemoteError
 from smeg.rate_limits import TokenBucket, TokenBuckets
 
@@ -60,7 +60,7 @@ class MessageFilter:
             TokenBucket(limits.all_strangers_messages_rate, limits.all_strangers_messages_burst),
             limits.max_inbound_for_strangers,
         )
-        self._members = Budget(limits)
+        self._members = MemberRateLimiter(limits)
         self._stranger_message = limits.stranger_message_bytes
 
     def check_inbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:

@@ -20,11 +20,11 @@ from smeg.errors import RemoteError
 from smeg.liveness.beat import BEAT_BYTES
 from smeg.wire import PayloadKind
 
-NUMBER = 4
-KEY = 16
+KEY_ID_BYTES = 4
+MAC_KEY_BYTES = 16
 MAX_BEATS = 32
 """Heartbeats in one datagram."""
-_HEAD = struct.Struct(f">{NUMBER}sI")
+_HEAD = struct.Struct(f">{KEY_ID_BYTES}sI")
 _TAG = 8
 _NAME = 4
 _BEAT = BEAT_BYTES - 1
@@ -32,7 +32,7 @@ MAX_DATAGRAM_BYTES = _HEAD.size + _TAG + MAX_BEATS * (_NAME + _BEAT)
 
 
 @lru_cache(maxsize=1024)
-def name_of(mesh: str) -> bytes:
+def mesh_hash(mesh: str) -> bytes:
     """The name of a mesh in a datagram."""
     return blake2b(mesh.encode(), digest_size=_NAME).digest()
 
@@ -45,8 +45,8 @@ def seal(number: bytes, key: bytes, counter: int, beats: Iterable[tuple[bytes, b
     return head + _tag(key, head + body) + (b"" if brief else body)
 
 
-def number_of(datagram: bytes) -> bytes:
-    return datagram[:NUMBER]
+def key_id_of(datagram: bytes) -> bytes:
+    return datagram[:KEY_ID_BYTES]
 
 
 def unseal(datagram: bytes, key: bytes, previous: bytes = b"") -> tuple[int, bytes, list[tuple[bytes, bytes]]]:

@@ -11,10 +11,10 @@ from collections.abc import Iterable, Sequence
 
 import zmq
 
-from smeg.edges.gossip.budget import Budget
+from smeg.edges.gossip.budget import MemberRateLimiter
 from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.frames import count_traffic, pack
-from smeg.edges.gossip.routers import NO_WAIT, Limits
+from smeg.edges.gossip.zmq_sockets import NO_WAIT, Limits
 from smeg.errors import RemoteError
 
 _MORE_FOLLOWS = NO_WAIT | int(zmq.SNDMORE)
@@ -32,7 +32,7 @@ class Sender:
         """The routing id of the newest connection that the holder of each key made to this node."""
         # The same budget as the other end has for receiving. It also limits members that make small requests for large
         # answers.
-        self._budget = Budget(limits)
+        self._budget = MemberRateLimiter(limits)
 
     def reaches(self, curve: bytes) -> bool:
         """Whether there is a connection to this key."""

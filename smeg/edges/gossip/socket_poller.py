@@ -11,7 +11,7 @@ from collections.abc import Iterable
 
 import zmq
 
-from smeg.edges.gossip.routers import RouterInbox, readable
+from smeg.edges.gossip.zmq_sockets import RouterInbox, readable
 
 
 class SocketPoller:

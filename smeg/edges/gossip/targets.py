@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.gossip.events import Reason
-from smeg.edges.gossip.routers import Limits
+from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.model.timeouts import handshake_factor
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
@@ -33,12 +33,12 @@ class Attempt(Struct):
     """When the attempt failed before there was a connection. It was refused, unless libzmq reports that it retries."""
     descriptor: int | None = None
     connected_at: float = 0.0
-    line: RoundTrip = UNKNOWN_RTT
+    rtt: RoundTrip = UNKNOWN_RTT
     """The round-trip time, measured when the connection was made."""
     handshake_done: bool = False
     answered_at: float | None = None
     used_at: float = 0.0
-    patience: int = 1
+    timeout_factor: int = 1
     """The factor by which the handshake may take longer than usual."""
 
     def deadline(self, limits: Limits) -> float:
@@ -49,7 +49,7 @@ class Attempt(Struct):
             return self.failed_at + RETRIED_WITHIN
         if self.descriptor is None:
             return self.started_at + self.connect_timeout
-        seconds = self.patience * limits.handshake_timeout(self.line, self.handshake_done)
+        seconds = self.timeout_factor * limits.handshake_timeout(self.rtt, self.handshake_done)
         return self.connected_at + min(seconds, limits.longest_handshake)
 
     def timeout_reason(self) -> Reason:
@@ -76,9 +76,9 @@ class Target(Struct):
     failures: int = 0
     was_accepted: bool = False
     """Whether a host has accepted a connection in this round of endpoints."""
-    line: RoundTrip = UNKNOWN_RTT
+    rtt: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the last connection."""
-    patience: int = 1
+    timeout_factor: int = 1
     """The patience of the next attempt."""
 
     @property
@@ -89,7 +89,7 @@ class Target(Struct):
         """Seconds in which a host has to answer at all. It has twice as long when all endpoints were tried, because the
         link may be slow."""
         tried_all = self.failures >= len(self.endpoints)
-        return max(limits.connect * (2 if tried_all else 1), self.line.time_for(1))
+        return max(limits.connect * (2 if tried_all else 1), self.rtt.time_for(1))
 
     def deadline(self, limits: Limits) -> float:
         """When the `Dialler` has to do something about this target."""
@@ -102,21 +102,21 @@ class Target(Struct):
         adds to its load, so it gets more time. Returns whether this attempt goes on, as no other endpoint is left."""
         if attempt.descriptor is None:
             return False
-        before, self.patience = attempt.patience, handshake_factor(self.patience)
-        attempt.patience = self.patience
-        return self.endpoints == (attempt.endpoint,) and attempt.patience > before
+        before, self.timeout_factor = attempt.timeout_factor, handshake_factor(self.timeout_factor)
+        attempt.timeout_factor = self.timeout_factor
+        return self.endpoints == (attempt.endpoint,) and attempt.timeout_factor > before
 
     def mark_answered(self, attempt: Attempt, now: float) -> None:
         """The holder of the key has answered this attempt. The next attempt will begin at the endpoint where
         it answered."""
         attempt.answered_at = attempt.used_at = now
-        self.patience = 1
+        self.timeout_factor = 1
         if attempt.is_redial and attempt.endpoint in self.endpoints:
             attempt.is_redial = False
             self.position = self.endpoints.index(attempt.endpoint)
 
 
-def literal(endpoint: Endpoint) -> Endpoint | None:
+def canonical_endpoint(endpoint: Endpoint) -> Endpoint | None:
     """The endpoint in the one spelling that libzmq's events use, or None if it is not an address to connect to.
 
     Names are refused because libzmq would look them up on its I/O thread, which serves all connections. IPv6 zones are

@@ -22,7 +22,7 @@ from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
-from smeg.edges.gossip.descriptors import round_trip, silence
+from smeg.edges.gossip.descriptors import receive_idle_time, round_trip
 from smeg.edges.gossip.dialler import Dialler
 from smeg.edges.gossip.events import (
     AddressReported,
@@ -43,10 +43,10 @@ from smeg.edges.gossip.frames import (
 from smeg.edges.gossip.key_queries import seal_answer
 from smeg.edges.gossip.listener import Listener
 from smeg.edges.gossip.message_filter import MessageFilter, peer_address, proved_key
-from smeg.edges.gossip.routers import ZAP_DOMAIN, Limits, RouterInbox, copy_small_messages
 from smeg.edges.gossip.sender import Sender
 from smeg.edges.gossip.socket_poller import SocketPoller
 from smeg.edges.gossip.zap import AccessPolicy, ZapHandler, ZapStatus
+from smeg.edges.gossip.zmq_sockets import ZAP_DOMAIN, Limits, RouterInbox, copy_small_messages
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 from smeg.rate_limits import TokenBucket
@@ -185,9 +185,9 @@ class Transport:
         self._poller.touched(self._listener.monitor, self._dialler.monitor)
         self._mark_touched()
 
-    def stop_waiting(self, now: float) -> None:
+    def reset_backoff(self, now: float) -> None:
         """Dial every key that has no connection at once, whatever failed before."""
-        self._dialler.stop_waiting(now)
+        self._dialler.reset_backoff(now)
         self._poller.touched(self._dialler.monitor)
         self._mark_touched()
 
@@ -269,7 +269,7 @@ class Transport:
         self._backlog_since = min(self._backlog_since, now) if is_more else inf
         return Batch(tuple(messages), self._take_events(), is_more)
 
-    def fair_round(self) -> int:
+    def fair_queue_round(self) -> int:
         """After so many messages from each socket, every connection with a waiting message has had its turn, and every
         waiting handshake is answered."""
         return max(len(self._listener.connections), len(self._dialler)) + _UNNOTICED_MESSAGES
@@ -288,11 +288,11 @@ class Transport:
             self._mark_touched()
         return self._take_events()
 
-    def lines(self) -> dict[bytes, RoundTrip]:
-        """The current round-trip time to the keys that have a connection: see `Connections.lines`. Of two connections,
+    def rtts(self) -> dict[bytes, RoundTrip]:
+        """The current round-trip time to the keys that have a connection: see `Connections.rtts`. Of two connections,
         the slower one counts: the other may have been idle since the link became slow."""
-        lines = (*self._listener.connections.lines(), *self._dialler.lines())
-        return dict(sorted(lines, key=lambda line: line[1].smoothed))
+        rtts = (*self._listener.connections.rtts(), *self._dialler.rtts())
+        return dict(sorted(rtts, key=lambda line: line[1].smoothed))
 
     def counters(self) -> dict[str, int]:
         """Totals of messages, payload bytes, drops by reason and handshakes by verdict, and the current number of
@@ -323,7 +323,7 @@ class Transport:
         self._listener.read_monitor(now)
         connections = self._listener.connections
         self._policy.active_connections = connections.active
-        self._policy.member_connections = connections.of_members
+        self._policy.member_connections = connections.member_count
         for ended in connections.ended:
             self._sender.forget(ended.curve, ended.routing_id)
             if remaining := connections.routing_ids(ended.curve):
@@ -398,7 +398,7 @@ class Transport:
         count_traffic(self._counts, "in", frames.channel, len(frames.payload))
         message = Inbound(curve, frames.mesh, frames.channel, frames.payload)
         if self._now > self._backlog_since + BACKLOG_SECONDS:
-            seconds = silence(descriptor)
+            seconds = receive_idle_time(descriptor)
             arrived_at = self._backlog_since if seconds is None else time.monotonic() - seconds
             message = replace(message, arrived_at=min(self._now, arrived_at))
         if frames.channel == DIAL_BACK:

@@ -29,7 +29,7 @@ from smeg.wire import MAX_PAYLOAD, PayloadKind, pack, unpack
 
 MAX_SOCKETS = 256
 """Members for which a daemon may have sockets at the same time."""
-SERVED_FOR = 180.0
+RESPONDER_IDLE_TIMEOUT = 180.0
 """Seconds without a packet after which a socket is closed that was opened for another node. WireGuard's sessions last
 as long."""
 LINGER = 2.0
@@ -64,7 +64,7 @@ class _MemberSocket(Struct):
     def expires_at(self) -> float | None:
         if self.ends_at is not None or self.is_own_choice:
             return self.ends_at
-        return self.used_at + SERVED_FOR
+        return self.used_at + RESPONDER_IDLE_TIMEOUT
 
 
 class TunnelSockets:

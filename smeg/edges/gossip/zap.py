@@ -16,13 +16,13 @@ from enum import Enum
 import zmq
 
 from smeg.documents.keys import KEY_BYTES
-from smeg.edges.gossip.routers import RouterInbox
 from smeg.edges.gossip.socket_poller import SocketPoller
+from smeg.edges.gossip.zmq_sockets import RouterInbox
 from smeg.rate_limits import TokenBucket
 
 ENDPOINT = "inproc://zeromq.zap.01"
 VERSION = b"1.0"
-HANDSHAKES_A_SOCKET = 256
+HANDSHAKES_PER_SOCKET = 256
 """libzmq joins each connection to the handler's socket by two queues of 16 KiB, and frees them only when the connection
 or that socket is closed. So after this many handshakes, a new socket takes over."""
 
@@ -98,7 +98,7 @@ class ZapHandler:
         self.counts: Counter[ZapStatus] = Counter()
         self._domain = domain
         self._decide = decide
-        self._renew_at_count = HANDSHAKES_A_SOCKET
+        self._renew_at_count = HANDSHAKES_PER_SOCKET
 
     @property
     def socket(self) -> zmq.Socket[bytes]:
@@ -113,7 +113,7 @@ class ZapHandler:
         """Let a new socket take over, if it is time. While neither socket is bound, libzmq refuses handshakes."""
         if self.counts.total() < self._renew_at_count:
             return
-        self._renew_at_count = self.counts.total() + HANDSHAKES_A_SOCKET
+        self._renew_at_count = self.counts.total() + HANDSHAKES_PER_SOCKET
         try:
             successor = RouterInbox(self._make_socket())
         except zmq.ZMQError:

@@ -109,15 +109,15 @@ class Limits(Struct, frozen=True):
     accept_pause: float = 1.0
     """Time for which no connections are accepted after the file descriptors ran out."""
 
-    def handshake_timeout(self, line: RoundTrip, handshake_done: bool) -> float:
+    def handshake_timeout(self, rtt: RoundTrip, handshake_done: bool) -> float:
         """Seconds that a connection made by this node has until its handshake is over or, after that, until its
         hello is answered."""
         least = self.answer if handshake_done else self.handshake
-        return max(least, min(self.longest_handshake, line.time_for(HANDSHAKE + handshake_done)))
+        return max(least, min(self.longest_handshake, rtt.time_for(HANDSHAKE + handshake_done)))
 
-    def first_message_timeout(self, line: RoundTrip) -> float:
+    def first_message_timeout(self, rtt: RoundTrip) -> float:
         """Seconds that a connection made by others has until its first message."""
-        return max(self.silent, min(self.longest_handshake, line.time_for(HANDSHAKE)))
+        return max(self.silent, min(self.longest_handshake, rtt.time_for(HANDSHAKE)))
 
     def within(self, files: int) -> Limits:
         """These limits, or lower ones if this process may open only this many files.
