@@ -108,7 +108,7 @@ class Since:
 
     RETIRED_TOKENS: Final = 8
     """While a member is older, admins retire no tokens, and nobody drops the documents of retired ones, because that
-    member would send them back: `smeg/local/admin/retiring_tokens.py`, `smeg/membership/ledger.py`."""
+    member would send them back: `smeg/local/admin/retiring_tokens.py`, `smeg/membership/document_store.py`."""
     TUNNEL_TESTS: Final = 8
     """Older members are not asked why their tunnel is silent, and cannot be asked to forget a peer whose clock went
     back: `smeg/interface/diagnoser.py`. They are not told that their requests have old numbers, either:

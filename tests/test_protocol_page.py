@@ -22,18 +22,18 @@ EAST = ([LAPTOP.record(5).raw], [PI.leave(2).raw], PRINTER.documents())
 
 
 def after(*messages: list[bytes]) -> NodeLedger:
-    ledger = ledger_with(HUB, NAS, LAPTOP, PI)
+    store = ledger_with(HUB, NAS, LAPTOP, PI)
     for message in messages:
-        assert ledger.take(message).changed
-    return ledger
+        assert store.take(message).changed
+    return store
 
 
-def row(title: str, ledger: NodeLedger) -> str:
-    clock, replica = ledger.replica.clock(), ledger.replica
+def row(title: str, store: NodeLedger) -> str:
+    clock, replica = store.replica.clock(), store.replica
     removes = [f"evict {node.label}" for node in NODES if replica.evictions(node.key)]
     removes += [f"{node.label} leaves at {leave.counter}" for node in NODES if (leave := replica.leaves.get(node.key))]
     counters = ", ".join(str(clock.get(node.key, 0)) for node in NODES)
-    members = ", ".join(node.label for node in NODES if node.key in ledger.members)
+    members = ", ".join(node.label for node in NODES if node.key in store.members)
     return f"| {title} | [{counters}] | {'; '.join(removes) or 'empty'} | {members} |"
 
 

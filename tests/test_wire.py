@@ -16,7 +16,7 @@ from smeg.documents.keys import NodeKey, possession, x25519_public
 from smeg.errors import RemoteError
 from smeg.membership.address_book import AddressBook
 from smeg.membership.core import Membership
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.range_digest import DIGEST_BYTES, FAN_OUT
 from smeg.messages import Channel
 from smeg.wire import MAX_ITEMS, MAX_PAYLOAD, PayloadKind, chunks, expect, pack, unpack
@@ -84,7 +84,7 @@ def core(node: Node, documents: Iterable[bytes], seed: int = 1) -> Membership:
         node.key,
         node.identity,
         node.curve,
-        Ledger(node.mesh, VERIFIER),
+        DocumentStore(node.mesh, VERIFIER),
         Random(seed),
         lambda: WALL,
         1.0,
@@ -165,7 +165,7 @@ class Line:
 
     def equal(self) -> bool:
         first, *others = [membership for _, membership in self.cores.values()]
-        return all(other.ledger.replica == first.ledger.replica for other in others)
+        return all(other.store.replica == first.store.replica for other in others)
 
 
 PAIR = (universe().mesh.founder("watcher"), universe().mesh.founder("other watcher"))
@@ -190,8 +190,8 @@ def test_two_cores_over_a_bad_line_come_to_the_same(one: list[int], two: list[in
     line = Line(random, loss, cores, frozenset(node.key for node in universe().nodes))
     assert line.run(300.0, until_equal=True) < 300.0
     first, second = (membership for _, membership in cores.values())
-    assert first.ledger.roster.members == second.ledger.roster.members
-    assert set(first.ledger.roster.quarantined) == set(second.ledger.roster.quarantined)
+    assert first.store.roster.members == second.store.roster.members
+    assert set(first.store.roster.quarantined) == set(second.store.roster.quarantined)
 
 
 def crowd(count: int) -> list[Node]:
@@ -207,7 +207,7 @@ def test_a_crowd_of_which_each_knows_only_the_founder_comes_together(loss: float
     }
     line = Line(Random(3), loss, cores)
     assert line.run(120.0, until_equal=True) < 60.0
-    assert all(len(membership.ledger.roster.members) == 12 for _, membership in cores.values())
+    assert all(len(membership.store.roster.members) == 12 for _, membership in cores.values())
 
 
 def test_one_update_among_equals_spreads_as_a_rumour_and_then_there_is_silence() -> None:
@@ -219,7 +219,7 @@ def test_one_update_among_equals_spreads_as_a_rumour_and_then_there_is_silence()
     publish = m.Publish(MESH.id, (update.raw,))
     line.sent(nodes[5].key, cores[nodes[5].key][1].handle(publish, line.now))
     assert line.run(10.0, until_equal=True) < 1.0
-    held = {membership.ledger.replica.records[nodes[5].key].document.raw for _, membership in cores.values()}
+    held = {membership.store.replica.records[nodes[5].key].document.raw for _, membership in cores.values()}
     assert held == {update.raw}
     line.run(3.0)
     line.delivered.clear()
@@ -230,7 +230,7 @@ def test_one_update_among_equals_spreads_as_a_rumour_and_then_there_is_silence()
 def test_an_invalid_message_causes_no_outbound_byte_and_no_change() -> None:
     membership = core(FOUNDER, [raw for node in crowd(3) for raw in node.documents()])
     membership.begin(0.0)
-    before = membership.ledger.replica.digest.of()
+    before = membership.store.replica.digest.of()
     unchanged = m.DigestChanged(MESH.id, before)
     sender = crowd(3)[1]
     altered = bytearray(sender.record(9).raw)
@@ -245,7 +245,7 @@ def test_an_invalid_message_causes_no_outbound_byte_and_no_change() -> None:
             received = m.Received(MESH.id, channel, who, x25519_public(sender.curve), payload)
             out = [*membership.handle(received, 0.0), *membership.settle(0.0)]
             assert [message for message in out if channel is Channel.MEMBERSHIP and message != unchanged] == []
-    assert membership.ledger.replica.digest.of() == before
+    assert membership.store.replica.digest.of() == before
 
 
 PAYLOADS = st.binary(max_size=100) | st.builds(

@@ -22,7 +22,7 @@ from smeg.gossip_versions import VERSION
 from smeg.interface.interface import OpenBackend
 from smeg.interface.underlay import Underlay
 from smeg.local.settings import Keys
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
 
 MakeEdge = Callable[[Keys], Actor]
@@ -52,8 +52,8 @@ class ActorInsteadOfResolved(OptionalActor, frozen=True, kw_only=True):
     """Whether it ran in an earlier daemon. Then it also runs until the first report, and cleans up when it ends."""
 
 
-def new_ledger(mesh: str) -> Ledger:
-    return Ledger(mesh, Verifier())
+def new_ledger(mesh: str) -> DocumentStore:
+    return DocumentStore(mesh, Verifier())
 
 
 class ActorEnvironment(Struct, frozen=True):
@@ -65,7 +65,7 @@ class ActorEnvironment(Struct, frozen=True):
     underlay: Callable[[], Underlay]
     verifier: Callable[[], Verifier] = Verifier
     """Makes a verifier for each actor that verifies documents. In the simulator, all nodes share one."""
-    ledger: Callable[[str], Ledger] = new_ledger
+    store: Callable[[str], DocumentStore] = new_ledger
     """Makes the first ledger of a mesh from the mesh id. In the simulator, it has what all nodes of the mesh know."""
     device: type[WireGuardDeviceActor] = WireGuardDeviceActor
     optional: Mapping[ActorKind, OptionalActor] = field(default_factory=dict)

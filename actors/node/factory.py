@@ -123,15 +123,15 @@ class ActorFactory:
 
     def _membership(self, stored: StoredMesh, origin: Origin) -> Membership:
         runtime, keys = self._runtime, self._keys
-        ledger = self.environment.ledger(stored.id)
+        store = self.environment.store(stored.id)
         random = runtime.random(f"membership@{stored.id}")
         interval = self.config.repair_interval
         curve = x25519_public(keys.curve)
         has_others = origin is Origin.JOINED or any(contact.curve != curve for contact in stored.contacts)
         own = self._own, keys.identity, keys.curve
-        recovery = Recovery(ledger, stored.name, stored.manifest)
+        recovery = Recovery(store, stored.name, stored.manifest)
         return Membership(
-            stored.id, *own, ledger, random, runtime.wall, interval, stored.documents, has_others, recovery
+            stored.id, *own, store, random, runtime.wall, interval, stored.documents, has_others, recovery
         )
 
     def _heartbeat(self, stored: StoredMesh) -> Heartbeat:

@@ -28,7 +28,7 @@ from smeg.documents.keys import NodeKey, x25519_public
 from smeg.errors import LocalError
 from smeg.host.dry_run import DryRunRulesTable
 from smeg.local.settings import Keys
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import Backend, InterfaceSpec
 from smeg.replacing import replace
@@ -111,7 +111,7 @@ class SimulatedHost(Host):
             optional[ActorKind.PROBER] = OptionalActor(self._prober)
         if self.has_rules:
             optional[ActorKind.RULES] = OptionalActor(self._rules)
-        environment = replace(super()._environment(settings), ledger=self._ledger, optional=optional)
+        environment = replace(super()._environment(settings), store=self._ledger, optional=optional)
         return environment if self._underlay is None else replace(environment, underlay=self._underlay)
 
     def attach(self, wireguard: WireGuard) -> None:
@@ -125,8 +125,8 @@ class SimulatedHost(Host):
     def addresses(self) -> tuple[str, ...]:
         return self.internet.sites[self.name].addresses if self.internet is not None else (self.address,)
 
-    def _ledger(self, mesh: str) -> Ledger:
-        return self.world.ledger(mesh) if self.has_documents else Ledger(mesh, self.world.verifier)
+    def _ledger(self, mesh: str) -> DocumentStore:
+        return self.world.store(mesh) if self.has_documents else DocumentStore(mesh, self.world.verifier)
 
     def add_processor(self, usual_share: float) -> None:
         """Call this before the daemon starts. The host has a whole core until `throttle` is called."""

@@ -30,7 +30,7 @@ from smeg.documents.verifier import Verifier
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.tunnels.interface import Backend, InterfaceSpec
 
@@ -101,7 +101,7 @@ class Host:
             self._open_backend,
             LiteralUnderlay,
             lambda: world.verifier,
-            world.ledger,
+            world.store,
             self._device,
             ml_kem=SimulatedMlKem(self._runtime.entropy),
             **special,
@@ -184,18 +184,18 @@ class World:
         self.verifier = Verifier(10**6, 2**32)
         # As in a daemon whose interfaces are only planned, nothing shakes hands.
         self.settings = {"handshake_interval": 0.0, **settings}
-        self._ledgers: dict[str, Ledger] = {}
+        self._ledgers: dict[str, DocumentStore] = {}
         self.hosts = [self.make_host(number) for number in range(1, hosts + 1)]
 
     def know(self, mesh: str, documents: Iterable[bytes]) -> None:
         """Set the documents that all nodes of a mesh know from the start."""
-        self._ledgers[mesh] = Ledger(mesh, self.verifier)
+        self._ledgers[mesh] = DocumentStore(mesh, self.verifier)
         self._ledgers[mesh].accept_documents(documents, WALL_START)
 
-    def ledger(self, mesh: str) -> Ledger:
+    def store(self, mesh: str) -> DocumentStore:
         """The ledger with which a node starts."""
         known = self._ledgers.get(mesh)
-        return known.fork() if known is not None else Ledger(mesh, self.verifier)
+        return known.fork() if known is not None else DocumentStore(mesh, self.verifier)
 
     def make_host(self, number: int) -> Host:
         return Host(self, number)

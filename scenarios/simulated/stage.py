@@ -33,7 +33,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
 from smeg.gossip_versions import Since
 from smeg.membership.core import Membership
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.tunnels.interface import InterfaceState
@@ -252,12 +252,12 @@ class SimulatedStage:
         return self.hosts[host].mesh_views.get(self.ids[mesh]) or MeshReports()
 
     def seen(self, host: str, mesh: str) -> DaemonView | None:
-        reports, ledger = self.hosts[host].mesh_views.get(self.ids[mesh]), self.ledger(host, mesh)
-        if reports is None or ledger is None:
+        reports, store = self.hosts[host].mesh_views.get(self.ids[mesh]), self.store(host, mesh)
+        if reports is None or store is None:
             return None
         leader = self._names.get(reports.leader) if reports.leader is not None else None
         # Equal documents should also lead to equal lists of members.
-        return DaemonView((ledger.replica.digest.of(), reports.list_tag), self._named(reports.silent), leader)
+        return DaemonView((store.replica.digest.of(), reports.list_tag), self._named(reports.silent), leader)
 
     def _named(self, keys: frozenset[NodeKey]) -> frozenset[str]:
         """The names of these members. The last result is kept, because most hosts think the same members dead."""
@@ -265,11 +265,11 @@ class SimulatedStage:
             self._silent = keys, frozenset(self._names[key] for key in keys)
         return self._silent[1]
 
-    def ledger(self, host: str, mesh: str) -> Ledger | None:
+    def store(self, host: str, mesh: str) -> DocumentStore | None:
         """None unless the daemon is up and in this mesh."""
         actors = self.hosts[host].actors(ActorKind.MEMBERSHIP) if self.hosts[host].console is not None else ()
         core = next((getattr(actor, "core", None) for actor in actors if actor.mesh == self.ids[mesh]), None)
-        return core.ledger if isinstance(core, Membership) else None
+        return core.store if isinstance(core, Membership) else None
 
     def members(self, host: str, mesh: str) -> Mapping[str, str]:
         return {self._names[key]: str(member.address) for key, member in self._reports(host, mesh).members.items()}
@@ -278,8 +278,8 @@ class SimulatedStage:
         return self.hosts[name].key in self._reports(host, mesh).members
 
     def has_record(self, host: str, mesh: str, name: str) -> bool:
-        ledger = self.ledger(host, mesh)
-        return ledger is not None and self.hosts[name].key in ledger.replica.records
+        store = self.store(host, mesh)
+        return store is not None and self.hosts[name].key in store.replica.records
 
     def succession(self, mesh: str) -> tuple[str, ...]:
         tables = (self._reports(host, mesh).members for host in (self._script.founders(self._nodes)[mesh], *self.hosts))

@@ -19,8 +19,8 @@ from smeg.documents.keys import from_base64
 from smeg.documents.verifier import Verifier
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.history import history_as_json
-from smeg.membership.ledger import Ledger
 
 KIND = "history"
 """The value of the field `smegmesh` in an exported file."""
@@ -80,12 +80,12 @@ def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
         raise LocalError("bad-history", f"{source} is not the history of a mesh", hint) from None
     if mesh is not None and not mesh_id.startswith(mesh):
         raise LocalError("other-mesh", f"{source} is about the mesh {mesh_id}", "with --verify, MESH is an id")
-    ledger = Ledger(mesh_id, Verifier())
+    store = DocumentStore(mesh_id, Verifier())
     wall = int(time.time())
     # A document waits if it came before the certificate of its signer, so those get a second pass.
-    waiting = ledger.accept_documents(documents, wall).waiting
-    invalid = len(ledger.accept_documents(waiting, wall).waiting) + sum(ledger.refused.values())
-    return history_as_json(ledger), invalid
+    waiting = store.accept_documents(documents, wall).waiting
+    invalid = len(store.accept_documents(waiting, wall).waiting) + sum(store.refused.values())
+    return history_as_json(store), invalid
 
 
 def _show_history(result: History, more: _FileFields) -> None:

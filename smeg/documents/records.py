@@ -1,7 +1,7 @@
 """Records, in which nodes describe themselves, and members as the other nodes see them.
 
 Only the node itself writes its record, and a counter orders the versions. Reading checks form and bounds, and
-`smeg/membership/ledger.py` decides whether a record counts.
+`smeg/membership/document_store.py` decides whether a record counts.
 
 A new field goes into `OwnRecord` and `seal_record`, which write it, and into `Record` and `read_record`. It needs a
 default, because older releases do not write it. `smeg/local/record.py` fills in this node's `OwnRecord`.

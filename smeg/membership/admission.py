@@ -29,7 +29,7 @@ from smeg.documents.token_facts import TokenFacts
 from smeg.documents.tokens import token_proof_message
 from smeg.documents.verifier import check_mesh
 from smeg.errors import RemoteError
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.model.settings.enforced_rules import SETTING
 from smeg.wire import PayloadKind, chunks, expect, pack
 
@@ -50,12 +50,12 @@ class MembershipEnded(RemoteError):
 class Admission:
     """`identity` is this node's seed, `curve` its CURVE secret key, and `wall` returns seconds since 1970."""
 
-    def __init__(self, ledger: Ledger, identity: Secret, curve: Secret, wall: Callable[[], int]) -> None:
-        self._chain = ledger.chain
-        self._replica = ledger.replica
-        self._roster = ledger.roster
-        self._past = ledger.past
-        self._verifier = ledger.verifier
+    def __init__(self, store: DocumentStore, identity: Secret, curve: Secret, wall: Callable[[], int]) -> None:
+        self._chain = store.chain
+        self._replica = store.replica
+        self._roster = store.roster
+        self._past = store.past
+        self._verifier = store.verifier
         self._identity = identity
         self._curve = curve
         self._wall = wall

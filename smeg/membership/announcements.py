@@ -9,8 +9,8 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.membership.clocks import Clocks
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.first_state import FirstState
-from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.roster import Verdict
@@ -32,15 +32,15 @@ class Announcements:
     def __init__(
         self,
         own: NodeKey,
-        ledger: Ledger,
+        store: DocumentStore,
         first_state: FirstState,
         recovery: Recovery,
         clocks: Clocks,
         wall: Callable[[], int],
     ) -> None:
-        self._mesh = ledger.mesh
+        self._mesh = store.mesh
         self._own = own
-        self._ledger = ledger
+        self._store = store
         self._first_state = first_state
         self._recovery = recovery
         self._wall = wall
@@ -59,10 +59,10 @@ class Announcements:
         self._announced_basis: tuple[object, ...] | None = None
         """The versions and states from which the last `MembersChanged` was made."""
         self._last = m.FactsChanged(
-            ledger.mesh,
-            MeshFacts.without_documents(ledger.mesh),
-            m.AuthorityChanged(ledger.mesh, {}, ()),
-            m.MembersChanged(ledger.mesh, self.members),
+            store.mesh,
+            MeshFacts.without_documents(store.mesh),
+            m.AuthorityChanged(store.mesh, {}, ()),
+            m.MembersChanged(store.mesh, self.members),
         )
 
     def announce(self, schedule: Schedule) -> list[Message]:
@@ -71,7 +71,7 @@ class Announcements:
         return out
 
     def _announce_facts(self, schedule: Schedule) -> list[Message]:
-        last, wall, annexes = self._last, self._wall(), self._ledger.replica.annexes
+        last, wall, annexes = self._last, self._wall(), self._store.replica.annexes
         settings = self._settings(schedule)
         authority = self._authority(settings)
         members = self._members_snapshot()
@@ -87,29 +87,29 @@ class Announcements:
 
     def _settings(self, schedule: Schedule) -> SettingsInForce:
         """Like `_authority` and `_members_snapshot`, this returns the last announced object if nothing has changed."""
-        documents, last = self._ledger.replica.admin_documents, self._last.facts.settings
+        documents, last = self._store.replica.admin_documents, self._last.facts.settings
         clock = self._settings_watch.read(documents, len(self.members), schedule)
         is_same = documents is last.documents and (clock, self._recovery.loss) == (last.clock, last.loss)
         return last if is_same else SettingsInForce(self._mesh, documents, clock, self._recovery.loss)
 
     def _authority(self, settings: SettingsInForce) -> m.AuthorityChanged:
-        chain, tallies, last = self._ledger.chain, self._ledger.past.tallies, self._last.authority
+        chain, tallies, last = self._store.chain, self._store.past.tallies, self._last.authority
         is_same = chain.credentials is last.credentials and tallies == last.tallies
         if is_same and settings is self._last.facts.settings and not self.have_admins_signed():
             return last
-        admins = self._ledger.roster.admins.current()
+        admins = self._store.roster.admins.current()
         return m.AuthorityChanged(
-            self._mesh, chain.issuers, admins, chain.credentials, tallies, self._ledger.replica.records
+            self._mesh, chain.issuers, admins, chain.credentials, tallies, self._store.replica.records
         )
 
     def have_admins_signed(self) -> bool:
         """Whether the certificates or other documents of admins have changed since the last announcement."""
         issuers, documents = self._last.authority.issuers, self._last.facts.settings.documents
-        return self._ledger.chain.issuers is not issuers or self._ledger.replica.admin_documents is not documents
+        return self._store.chain.issuers is not issuers or self._store.replica.admin_documents is not documents
 
     def certain_members(self) -> Members:
         """The members, without those whose removals may still be on their way, or are lost."""
-        members, announced = self._recovery.without_evicted(self._ledger.roster.members), self.members
+        members, announced = self._recovery.without_evicted(self._store.roster.members), self.members
         if not self._first_state.is_misleading:
             return members
         certain = {key: members.get(key) for key in (self._own, *self._first_state.senders())}
@@ -117,7 +117,7 @@ class Announcements:
         return announced.change(changed) if changed else announced
 
     def _members_snapshot(self) -> m.MembersChanged:
-        roster, state = self._ledger.roster, self._first_state
+        roster, state = self._store.roster, self._first_state
         basis = roster.version, state.arrival, state.is_misleading, state.numbers is None, self.hidden, self.has_ended
         if (basis, self._recovery.loss) == self._announced_basis:
             return self._last.members
@@ -141,5 +141,5 @@ class Announcements:
         return snapshot
 
     def _announce_digest(self) -> list[Message]:
-        digest = self.lagging_digest or self._ledger.replica.digest.of()
+        digest = self.lagging_digest or self._store.replica.digest.of()
         return [m.DigestChanged(self._mesh, digest)] if digest != EMPTY else []

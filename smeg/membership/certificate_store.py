@@ -43,7 +43,7 @@ class CertificateStore:
         """The raw documents that were stored since the last `pop_new`."""
 
     def copy_from(self, other: Self) -> None:
-        """Start from the state of another store: see `Ledger.fork`."""
+        """Start from the state of another store: see `DocumentStore.fork`."""
         self.issuers = other.issuers
         self.credentials = other.credentials
         self._countersignatures = other._countersignatures

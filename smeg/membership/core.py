@@ -1,7 +1,7 @@
 """The Membership core: what happens from the arrival of a signed document until the other actors know its effects.
 
 1. A document arrives by gossip (`Received`), or this node has signed and saved it (`Publish`).
-2. `ledger.py` verifies and stores it, and `roster.py` works out who is a member now.
+2. `document_store.py` verifies and stores it, and `roster.py` works out who is a member now.
 3. If the document is new, it goes to the Store actor (`Learned`), and to the neighbours on the rings (`rumours.py`). An
    eviction also goes directly to the evicted node.
 4. When the inbox is empty, `announcements.py` sends the other actors a snapshot of all that has changed. After an
@@ -39,6 +39,7 @@ from smeg.membership.admission import Admission, refusal_payloads
 from smeg.membership.announcements import Announcements
 from smeg.membership.answer_limits import MAX_ASKERS, AnswerLimits
 from smeg.membership.clocks import Clocks, time_payload
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.double_counters import DoubleCounterAlarm
 from smeg.membership.first_state import FirstState, Part, read_numbers, read_part
 from smeg.membership.introductions import (
@@ -50,12 +51,11 @@ from smeg.membership.introductions import (
     proof_of_removal,
 )
 from smeg.membership.join_bursts import JoinBursts
-from smeg.membership.ledger import Ledger
-from smeg.membership.ledger_changes import LedgerChanges
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.repair_rounds import RepairRounds
 from smeg.membership.rumours import ClientRumours, Rumours, goes_to_peers
+from smeg.membership.store_changes import StoreChanges
 from smeg.membership.upkeep import Upkeep
 from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule, Scheduled
@@ -69,7 +69,7 @@ FLOOD_ANSWER_INTERVAL = 5.0
 
 class Membership(Scheduled):
     """`identity` and `curve` are this node's secret keys, `wall` returns seconds since 1970, and `documents` were on
-    disk. Only this core may change `ledger`. `has_others`: whether the mesh is known to have had other members."""
+    disk. Only this core may change `store`. `has_others`: whether the mesh is known to have had other members."""
 
     def __init__(
         self,
@@ -77,7 +77,7 @@ class Membership(Scheduled):
         own: NodeKey,
         identity: Secret,
         curve: Secret,
-        ledger: Ledger,
+        store: DocumentStore,
         random: Random,
         wall: Callable[[], int],
         repair_interval: float,
@@ -89,9 +89,9 @@ class Membership(Scheduled):
         self._own = own
         self._wall = wall
         self._from_disk = list(documents)
-        self.ledger = ledger
-        self._recovery = recovery or Recovery(ledger, mesh)
-        self._admission = Admission(ledger, identity, curve, wall)
+        self.store = store
+        self._recovery = recovery or Recovery(store, mesh)
+        self._admission = Admission(store, identity, curve, wall)
         self._clocks = Clocks()
         self._is_overloaded = False
         self._peer_limits = AnswerLimits(self._count_refusal)
@@ -99,20 +99,20 @@ class Membership(Scheduled):
         self._introduction_limits = AnswerLimits(self._count_refusal)
         self._flood_answers = TokenBuckets(1 / FLOOD_ANSWER_INTERVAL, 1.0, None, MAX_ASKERS)
         self._has_others = has_others
-        self._first_state = FirstState(own, ledger)
-        self._peer_rumours = Rumours(ledger)
-        self._client_rumours = ClientRumours(ledger)
+        self._first_state = FirstState(own, store)
+        self._peer_rumours = Rumours(store)
+        self._client_rumours = ClientRumours(store)
         self._do_own_documents_wait = False
         """Whether the next batch for the clients has documents that this node has published."""
         self._bursts = JoinBursts()
-        self._rounds = RepairRounds(own, ledger, random, repair_interval)
+        self._rounds = RepairRounds(own, store, random, repair_interval)
         self._offline: frozenset[NodeKey] = frozenset()
         """Members that are thought dead, or whose daemons are down."""
         self._day = wall() // DAY
         """In days since 1970, as of the last repair round."""
         self._double_counters = DoubleCounterAlarm()
-        self._upkeep = Upkeep(own, ledger, self._clocks, wall, random)
-        self._announced = Announcements(own, ledger, self._first_state, self._recovery, self._clocks, wall)
+        self._upkeep = Upkeep(own, store, self._clocks, wall, random)
+        self._announced = Announcements(own, store, self._first_state, self._recovery, self._clocks, wall)
 
     def begin(self, now: float) -> list[Message]:
         """Load the documents from disk. They are verified again, but not passed on."""
@@ -120,10 +120,10 @@ class Membership(Scheduled):
         while self._from_disk:
             batch = self._from_disk[:LOAD_BATCH]
             del self._from_disk[:LOAD_BATCH]
-            waiting = self.ledger.accept_documents([*waiting, *batch], self._wall()).waiting
+            waiting = self.store.accept_documents([*waiting, *batch], self._wall()).waiting
         # A member with an expired certificate stays if others have seen it. Only now are all their records known.
-        self.ledger.roster.expire(self._wall())
-        if self._has_others and all(node == self._own for node in self.ledger.replica.records):
+        self.store.roster.expire(self._wall())
+        if self._has_others and all(node == self._own for node in self.store.replica.records):
             self._first_state.expect()
         self._rounds.start(now)
         return list(self.settle(now))
@@ -134,7 +134,7 @@ class Membership(Scheduled):
                 try:
                     return self._receive(message, now)
                 except RemoteError as error:
-                    self.ledger.refused[error.problem.code] += 1
+                    self.store.refused[error.problem.code] += 1
             case m.Publish():
                 return self._publish(message, now)
             case m.DigestDiffers(_, member) if member in self._announced.members:
@@ -151,13 +151,13 @@ class Membership(Scheduled):
                 self._clocks.host_woke(now)
             case m.DocumentsLost():
                 self._recovery.save_again()
-                return [m.Learned(self._mesh, tuple(self.ledger.documents()))]
+                return [m.Learned(self._mesh, tuple(self.store.documents()))]
             case m.HistoryAsked():
-                return [m.HistoryKnown(self._mesh, history.listed_ids(history.entries(self.ledger)))]
+                return [m.HistoryKnown(self._mesh, history.listed_ids(history.entries(self.store)))]
             case m.Request(ticket, ACCEPT_LOSS.name):
                 return [self._recovery.accept_loss(ticket, self._wall())]
             case m.Request(ticket, _, arguments):
-                return [m.Reply(ticket, history.answer(self.ledger, arguments.get("documents") is True))]
+                return [m.Reply(ticket, history.answer(self.store, arguments.get("documents") is True))]
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -173,8 +173,8 @@ class Membership(Scheduled):
             out += [] if self._first_state.arrival.is_awaited else self._upkeep.poll(self._offline, schedule.now)
             members = self._announced.members
             out += self._rounds.begin_round(members, self._offline, self._wall(), schedule.now, self._announced.hidden)
-        self._double_counters.act(self.ledger.replica.records, schedule)
-        if certificates := self.ledger.chain.pop_new():
+        self._double_counters.act(self.store.replica.records, schedule)
+        if certificates := self.store.chain.pop_new():
             # These come from requests to join. `_react` sends all other documents to the Store actor.
             out.append(m.Learned(self._mesh, tuple(certificates)))
         out += self._recovery.update()
@@ -188,7 +188,7 @@ class Membership(Scheduled):
         return list(filter(None, (self._double_counters.problem, self._clocks.problem, self._recovery.problem)))
 
     def _poll_wall_clock(self) -> list[Message]:
-        self.ledger.roster.expire(self._wall())
+        self.store.roster.expire(self._wall())
         today = self._wall() // DAY
         if today == self._day:
             return []
@@ -203,11 +203,11 @@ class Membership(Scheduled):
             self._announced.replies.append(message.answer)
         if message.number:
             self._announced.replies.append(m.Published(self._mesh, message.number))
-        changes = self.ledger.accept_documents(message.documents, self._wall())
+        changes = self.store.accept_documents(message.documents, self._wall())
         if self._announced.have_admins_signed():
-            documents = self.ledger.replica.admin_documents.values()
+            documents = self.store.replica.admin_documents.values()
             revoked = {document.invite for document in documents if isinstance(document, Revocation)}
-            changes.obsolete += self.ledger.chain.drop_expired_invites(self._wall(), revoked)
+            changes.obsolete += self.store.chain.drop_expired_invites(self._wall(), revoked)
         return self._react(changes, None, now) + self._spread(changes, None, now, is_own=True)
 
     def _receive(self, message: m.Received, now: float) -> list[Message]:
@@ -240,12 +240,12 @@ class Membership(Scheduled):
 
     def _receive_documents(self, items: list[bytes], sender: NodeKey | None, now: float) -> list[Message]:
         """Any sender will do: documents are signed, and a joining node does not know the members yet."""
-        changes = self.ledger.accept_documents(items, self._wall(), now)
+        changes = self.store.accept_documents(items, self._wall(), now)
         out = self._react(changes, sender, now) + self._spread(changes, sender, now)
         if changes.flooded and sender is not None and self._flood_answers.take(sender, now):
             # Repairs do not find credentials that no record names. If those have filled the room here, the sender needs
             # them to come to the same choice.
-            credentials = partial(self.ledger.repair.credentials_of, min(changes.flooded))
+            credentials = partial(self.store.repair.credentials_of, min(changes.flooded))
             out += self._send(sender, self._limits_for(sender).answer(sender, credentials, now))
         return out + self._announce_first_members(now)
 
@@ -256,7 +256,7 @@ class Membership(Scheduled):
         # The members so far are certain, and the next ones will be held back.
         out = self._announced.announce(Schedule(now)) if state.may_mislead(part) and not state.is_misleading else []
         early = state.pop_early(sender, part) if part is not None else []
-        changes = self.ledger.accept_documents([*items, *early], self._wall(), now)
+        changes = self.store.accept_documents([*items, *early], self._wall(), now)
         out += self._react(changes, message.sender, now)
         if part is not None:
             state.add_part(sender, part, changes.waiting, now)
@@ -273,25 +273,23 @@ class Membership(Scheduled):
             else []
         )
 
-    def _react(self, changes: LedgerChanges, sender: NodeKey | None, now: float) -> list[Message]:
+    def _react(self, changes: StoreChanges, sender: NodeKey | None, now: float) -> list[Message]:
         """Raise alarms, request missing certificates, notify evicted nodes, and have the new documents saved."""
         out: list[Message] = []
         for alarm in changes.alarms:
             self._double_counters.add(alarm, now)
         if changes.incomplete and sender is not None:
-            out += self._send(sender, [self.ledger.repair.need(sorted(changes.incomplete))])
+            out += self._send(sender, [self.store.repair.need(sorted(changes.incomplete))])
         statements = [statement for of_node in changes.changed.values() for statement in of_node]
         for statement in statements:
             if isinstance(statement, NodeEviction) and statement.node != self._own:
-                out += notice_of_eviction(self.ledger, statement)
+                out += notice_of_eviction(self.store, statement)
         documents = (*changes.certificates, *(each.raw for each in (*statements, *changes.annexes)))
         if documents or changes.obsolete:
             out.append(m.Learned(self._mesh, documents, tuple(changes.obsolete)))
         return out
 
-    def _spread(
-        self, changes: LedgerChanges, sender: NodeKey | None, now: float, is_own: bool = False
-    ) -> list[Message]:
+    def _spread(self, changes: StoreChanges, sender: NodeKey | None, now: float, is_own: bool = False) -> list[Message]:
         """Pass new documents on to the neighbours: immediately, unless the last rumour was sent a moment ago."""
         if not changes.changed and not changes.annexes:
             return []
@@ -319,7 +317,7 @@ class Membership(Scheduled):
         return self._peer_limits if self._announced.members.rings.is_peer(member) else self._client_limits
 
     def _count_refusal(self) -> None:
-        self.ledger.refused["answer-rate"] += 1
+        self.store.refused["answer-rate"] += 1
 
     def _open_repair(self, member: NodeKey, now: float) -> list[Message]:
         """Heartbeats have shown that the replica of a member differs."""
@@ -328,8 +326,8 @@ class Membership(Scheduled):
         if awaits_batch or not self._limits_for(member).may_begin_repair(member, now):
             return []
         # The member may not believe the horizon, because its clock is behind.
-        time = [time_payload(self._wall())] if self.ledger.past.horizon.before else []
-        return self._send(member, [*time, self.ledger.repair.opening()])
+        time = [time_payload(self._wall())] if self.store.past.horizon.before else []
+        return self._send(member, [*time, self.store.repair.opening()])
 
     def _answer_repair(self, member: NodeKey, kind: PayloadKind, items: list[bytes], now: float) -> list[Message]:
         """Raises `RemoteError`."""
@@ -337,14 +335,14 @@ class Membership(Scheduled):
         self._recovery.compare(kind, items)
         if kind is PayloadKind.ROOT_DIGEST:
             (digest,) = expect(items, DIGEST_BYTES)
-            if digest == self.ledger.replica.digest.of():
+            if digest == self.store.replica.digest.of():
                 if not self._first_state.arrival.is_awaited:
                     self._first_state.completed()
                 return []
             awaits_batch = limits is self._client_limits and digest == self._client_rumours.lagging_digest
             if awaits_batch or not limits.may_begin_repair(member, now):
                 return []
-        return self._send(member, limits.answer(member, lambda: self.ledger.repair.answer(kind, items), now))
+        return self._send(member, limits.answer(member, lambda: self.store.repair.answer(kind, items), now))
 
     # Requests of nodes that may not be known as members.
 
@@ -357,7 +355,7 @@ class Membership(Scheduled):
             self._admission.tokens_since = self._recovery.admits_tokens_since()
             answer = self._admission.answer(kind, items, curve)
         except RemoteError as error:
-            self.ledger.refused[error.problem.code] += 1
+            self.store.refused[error.problem.code] += 1
             return self._send_to_curve(curve, m.Channel.WELCOME, refusal_payloads(error))
         return self._send_to_curve(curve, m.Channel.WELCOME, answer)
 
@@ -365,20 +363,20 @@ class Membership(Scheduled):
         self, message: m.Received, digest: bytes, documents: list[bytes], now: float
     ) -> list[Message]:
         sender, curve, limits = message.sender, message.curve, self._introduction_limits
-        known = self.ledger.roster.members.get(sender) if sender is not None else None
+        known = self.store.roster.members.get(sender) if sender is not None else None
         if known is not None and digest != EMPTY and documents[-1:] == [known.record.raw]:
             # The member has opened a repair in the same round, and the repair finds the differences.
             return []
-        changes = self.ledger.accept_documents(documents, self._wall(), now)
+        changes = self.store.accept_documents(documents, self._wall(), now)
         if changes.changed:
             # A newcomer expects that the member which has admitted it knows it at once.
             self._bursts.hurry()
         out = self._react(changes, sender, now) + self._spread(changes, sender, now)
-        records = current_records(self.ledger, documents)
-        answer = proof_of_removal(self.ledger, records, curve, self._wall())
+        records = current_records(self.store, documents)
+        answer = proof_of_removal(self.store, records, curve, self._wall())
         if changes.has_ended:
-            answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_end(self.ledger)], now)
-        member, replica = introduced_member(self.ledger, records, curve), self.ledger.replica
+            answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_end(self.store)], now)
+        member, replica = introduced_member(self.store, records, curve), self.store.replica
         if member is not None and digest == EMPTY:
             state = limits.answer(curve, lambda: self._first_state.payloads_for(member), now)
             # Making the list reads all annexes, so the limit for repairs applies to it, too.
@@ -386,7 +384,7 @@ class Membership(Scheduled):
                 state = self._first_state.taken_numbers(member)
             answer += state
         elif member is not None and known is None and digest != replica.digest.of():
-            answer += limits.answer(curve, lambda: self.ledger.repair.documents(replica), now)
+            answer += limits.answer(curve, lambda: self.store.repair.documents(replica), now)
         return out + self._send_to_curve(curve, m.Channel.MEMBERSHIP, answer)
 
     def _send(self, to: NodeKey, payloads: Iterable[bytes]) -> list[Message]:

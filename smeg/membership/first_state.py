@@ -19,7 +19,7 @@ from smeg.documents.records import Member
 from smeg.documents.signing import MAX_DOCUMENT
 from smeg.errors import RemoteError
 from smeg.gossip_versions import Since
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.range_digest import DIGEST_BYTES
 from smeg.model.addressing import ipv4
 from smeg.model.membership.initial_sync import Arrival
@@ -82,9 +82,9 @@ class _Transfer(Struct):
 class FirstState:
     """Sends the state of the node `own`, and follows the arrival of its own. Senders are named by their CURVE keys."""
 
-    def __init__(self, own: NodeKey, ledger: Ledger) -> None:
+    def __init__(self, own: NodeKey, store: DocumentStore) -> None:
         self._own = own
-        self._ledger = ledger
+        self._store = store
         self.arrival = Arrival.COMPLETE
         self.is_misleading = False
         """Whether the roster may have members whose removals are still to come."""
@@ -98,13 +98,13 @@ class FirstState:
 
     def payloads_for(self, asker: Member) -> list[bytes]:
         """All documents of the mesh."""
-        ledger = self._ledger
-        of_members, others = ledger.repair.full_state((self._own, asker.key), ledger.roster.members, _PART.size + 2)
+        store = self._store
+        of_members, others = store.repair.full_state((self._own, asker.key), store.roster.members, _PART.size + 2)
         payloads = [*of_members, *others]
         if asker.record.protocol < Since.STATE_PARTS or len(payloads) > _MOST_PARTS:
             return payloads
         counts = 0 if self.is_misleading else len(of_members), 0 if self.arrival.is_awaited else len(payloads)
-        state = ledger.replica.digest.of()
+        state = store.replica.digest.of()
         parts = [Part(state, index, *counts).with_documents(payload) for index, payload in enumerate(payloads)]
         return [*self.taken_numbers(asker), *parts] if len(parts) > 1 else parts
 
@@ -115,7 +115,7 @@ class FirstState:
         A sender that is too busy to send the state sends only this list, so that the asker goes on waiting."""
         if self.arrival is not Arrival.COMPLETE or asker.record.protocol < Since.STATE_PARTS:
             return []
-        published = ipv4.published(self._ledger.replica.annexes)
+        published = ipv4.published(self._store.replica.annexes)
         if asker.key in published or len(published) > _MOST_NUMBERS:
             return []
         return [pack(PayloadKind.TAKEN_NUMBERS, [struct.pack(f">{len(published)}H", *sorted(published.values()))])]
@@ -134,7 +134,7 @@ class FirstState:
 
     def senders(self) -> list[NodeKey]:
         """The members that are sending their state."""
-        holders = map(self._ledger.roster.members.holder, self._transfers)
+        holders = map(self._store.roster.members.holder, self._transfers)
         return [holder for holder in holders if holder is not None]
 
     def add_numbers(self, numbers: frozenset[int], now: float) -> None:
@@ -201,7 +201,7 @@ class FirstState:
     def act(self, schedule: Schedule) -> None:
         """Notice that nothing comes. The time runs from when this node has a record, because only then it can ask."""
         if self.arrival is Arrival.UNDER_WAY:
-            if self._interrupted_at is None and self._own in self._ledger.replica.records:
+            if self._interrupted_at is None and self._own in self._store.replica.records:
                 self._note_progress(schedule.now)
             if schedule.is_due(self._interrupted_at):
                 self.arrival = Arrival.INTERRUPTED

@@ -33,7 +33,7 @@ from smeg.documents.removes import (
 from smeg.documents.signed_settings import versions
 from smeg.documents.signing import document_hash
 from smeg.membership.admins import is_founder
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.model.addressing.ipv4 import plain
 from smeg.model.settings.setting_kinds import kind_of_setting
 
@@ -74,59 +74,59 @@ class HistoryEntry(Struct, frozen=True):
         return blake2b(self.what.encode() + b"\0" + self.about + by, digest_size=PREFIX_BYTES).digest()
 
 
-def entries(ledger: Ledger) -> list[HistoryEntry]:
+def entries(store: DocumentStore) -> list[HistoryEntry]:
     """All entries, the oldest first."""
-    unsorted = [*_node_entries(ledger), *_admin_entries(ledger), *_setting_entries(ledger)]
+    unsorted = [*_node_entries(store), *_admin_entries(store), *_setting_entries(store)]
     return sorted(
         unsorted, key=lambda entry: (entry.at, entry.what, entry.about, entry.version, entry.by, entry.detail)
     )
 
 
-def _node_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
+def _node_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
     """The entries for nodes that were admitted, were changed, or left."""
-    for node in ledger.replica.records:
-        certified = ledger.roster.certified(node)
+    for node in store.replica.records:
+        certified = store.roster.certified(node)
         if certified is None:
             continue
-        admin = ledger.chain.issuers[certified.admin]
-        credential = ledger.verifier.read(certified.raw_certificates[-1])
+        admin = store.chain.issuers[certified.admin]
+        credential = store.verifier.read(certified.raw_certificates[-1])
         at = credential.at if isinstance(credential, Countersignature) else certified.serial
         ephemeral = certified.grant.ephemeral
         yield HistoryEntry(at, HistoryEvent.ADMITTED, node, certified.countersigner or admin.key, ephemeral=ephemeral)
-        renewal = ledger.chain.node_certificate(certified).renewal
+        renewal = store.chain.node_certificate(certified).renewal
         if renewal is not None:
             detail = _describe_grant(certified.grant) + (", new WireGuard key" if renewal.former is not None else "")
             yield HistoryEntry(renewal.at, HistoryEvent.CHANGED, node, admin.key, detail)
-        if (leave := ledger.replica.leaves.get(node)) is not None:
+        if (leave := store.replica.leaves.get(node)) is not None:
             yield HistoryEntry(leave.at, HistoryEvent.LEFT, node, node, ephemeral=ephemeral)
 
 
-def _admin_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
+def _admin_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
     """The entries for documents that admins and the root key have signed."""
     appointed = set()
-    for document in ledger.replica.admin_documents.values():
-        entry = _admin_entry(ledger, document)
+    for document in store.replica.admin_documents.values():
+        entry = _admin_entry(store, document)
         if entry is not None:
             yield entry
             if entry.what is HistoryEvent.ADMIN_ADDED:
                 appointed.add(entry.about)
-    for admin in ledger.chain.issuers.values():
+    for admin in store.chain.issuers.values():
         if isinstance(admin, AdminCertificate) and admin.key != admin.root and admin.key not in appointed:
             # The first admin was not appointed by an admin change, but came with the mesh.
             appointed.add(admin.key)
             yield HistoryEntry(admin.serial, HistoryEvent.ADMIN_ADDED, admin.key, admin.root)
 
 
-def _admin_entry(ledger: Ledger, document: AdminDocument) -> HistoryEntry | None:
+def _admin_entry(store: DocumentStore, document: AdminDocument) -> HistoryEntry | None:
     """None if the history does not list this document. Of a change with several parts, it lists only the first."""
-    by = ledger.chain.issuer(document.by)
+    by = store.chain.issuer(document.by)
     signer = by.key if by is not None else b""
     match document:
-        case AdminChange(part=0) if (about := ledger.chain.issuer(document_hash(document.admin))) is not None:
+        case AdminChange(part=0) if (about := store.chain.issuer(document_hash(document.admin))) is not None:
             event = HistoryEvent.ADMIN_ADDED if document.appoints else HistoryEvent.ADMIN_REMOVED
             return HistoryEntry(document.at or about.serial, event, about.key, signer)
         case InviteEnd():
-            invite = ledger.chain.issuer(document.invite)
+            invite = store.chain.issuer(document.invite)
             detail = "it had expired" if isinstance(invite, InviteCertificate) and is_expiry(document, invite) else ""
             token = document.invite[:PREFIX_BYTES]
             ephemeral = document.token is not None
@@ -136,18 +136,18 @@ def _admin_entry(ledger: Ledger, document: AdminDocument) -> HistoryEntry | None
     return None
 
 
-def _setting_entries(ledger: Ledger) -> Iterator[HistoryEntry]:
+def _setting_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
     """The entries for all kinds of settings. An entry about the whole mesh has the key of its signer in `about`."""
 
     def member_name(node: NodeKey) -> str:
-        record = ledger.replica.records.get(node)
+        record = store.replica.records.get(node)
         return record.name if record is not None else node_id(node)[:ID_SHOWN]
 
-    for name, settings in versions(ledger.replica.admin_documents.values()).items():
+    for name, settings in versions(store.replica.admin_documents.values()).items():
         if (kind := kind_of_setting(name)) is None:
             continue
         for line in kind.history(settings, member_name):
-            if (by := ledger.chain.issuer(line.signed_in.by)) is not None:
+            if (by := store.chain.issuer(line.signed_in.by)) is not None:
                 at, version = line.change or (line.signed_in.at, line.signed_in.version)
                 yield HistoryEntry(at, kind.event, line.about or by.key, by.key, line.detail, version, name=line.name)
 
@@ -168,49 +168,49 @@ def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
     return frozenset(entry.id for entry in history if entry.what in listed and not entry.ephemeral)
 
 
-def _signed_lists(ledger: Ledger) -> list[HistoryList]:
+def _signed_lists(store: DocumentStore) -> list[HistoryList]:
     """The lists of entries that the current admins have signed."""
-    admins = ledger.roster.admins.current()
+    admins = store.roster.admins.current()
     keys = (history_list_key(admin.key, part) for admin in admins for part in range(1, HISTORY_LISTS + 1))
-    return [each for each in map(ledger.replica.admin_documents.get, keys) if isinstance(each, HistoryList)]
+    return [each for each in map(store.replica.admin_documents.get, keys) if isinstance(each, HistoryList)]
 
 
-def _founder(ledger: Ledger, admin: AdminCertificate) -> str:
+def _founder(store: DocumentStore, admin: AdminCertificate) -> str:
     """The name of the node that created the mesh, if `admin` is the admin key that it made. Otherwise empty."""
-    if admin.key == admin.root or NodeKey(admin.key) in ledger.replica.records:
+    if admin.key == admin.root or NodeKey(admin.key) in store.replica.records:
         return ""
-    nodes = ((record.name, ledger.roster.certified(node)) for node, record in ledger.replica.records.items())
+    nodes = ((record.name, store.roster.certified(node)) for node, record in store.replica.records.items())
     names = [name for name, certified in nodes if certified is not None and is_founder(certified, admin)]
     return names[0] if len(names) == 1 else ""
 
 
-def documents(ledger: Ledger) -> list[bytes]:
+def documents(store: DocumentStore) -> list[bytes]:
     """All documents from which the history follows. Issuers' certificates come before what they issued."""
-    replica = ledger.replica
+    replica = store.replica
     signers = [record.credential for record in replica.records.values()]
     signers += [document.by for document in replica.admin_documents.values()]
     statements = (*replica.records.values(), *replica.admin_documents.values(), *replica.leaves.values())
-    return [*ledger.chain.ancestry(signers), *(statement.raw for statement in statements)]
+    return [*store.chain.ancestry(signers), *(statement.raw for statement in statements)]
 
 
-def answer(ledger: Ledger, with_documents: bool) -> History:
+def answer(store: DocumentStore, with_documents: bool) -> History:
     """The answer to the command `history`."""
-    found = history_as_json(ledger)
+    found = history_as_json(store)
     if with_documents:
-        found["documents"] = [base64(raw) for raw in documents(ledger)]
+        found["documents"] = [base64(raw) for raw in documents(store)]
     return found
 
 
-def history_as_json(ledger: Ledger) -> History:
+def history_as_json(store: DocumentStore) -> History:
     """The history as JSON values. `missing` counts the entries that admins have listed and that this ledger lacks.
     `listed` is the time of the newest list, or 0."""
-    history = entries(ledger)
-    lists = _signed_lists(ledger)
+    history = entries(store)
+    lists = _signed_lists(store)
     missing = {entry for each in lists for entry in each.entries} - {entry.id for entry in history}
     listed_at = max((each.at for each in lists), default=0)
-    records = ledger.replica.records
-    admins = [admin for admin in ledger.chain.issuers.values() if isinstance(admin, AdminCertificate)]
-    key_names: dict[bytes, str] = {admin.key: _founder(ledger, admin) or "an admin key" for admin in admins}
+    records = store.replica.records
+    admins = [admin for admin in store.chain.issuers.values() if isinstance(admin, AdminCertificate)]
+    key_names: dict[bytes, str] = {admin.key: _founder(store, admin) or "an admin key" for admin in admins}
     key_names |= {admin.root: "the root key" for admin in admins}
 
     def name_of(key: bytes) -> str:
@@ -229,4 +229,4 @@ def history_as_json(ledger: Ledger) -> History:
         }
         for entry in history
     ]
-    return {"mesh": ledger.mesh, "entries": rows, "missing": len(missing), "listed": listed_at, "documents": []}
+    return {"mesh": store.mesh, "entries": rows, "missing": len(missing), "listed": listed_at, "documents": []}

@@ -14,7 +14,7 @@ from smeg import messages as m
 from smeg.documents.records import Member, Record
 from smeg.documents.removes import NodeEviction
 from smeg.errors import RemoteError
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.range_digest import DIGEST_BYTES
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack
 
@@ -35,46 +35,46 @@ def introduction_payload(digest: bytes, certificates: list[bytes], own: Record) 
     return pack(PayloadKind.INTRODUCTION, [digest, *reversed(fitting), own.raw])
 
 
-def current_records(ledger: Ledger, documents: Iterable[bytes]) -> list[Record]:
+def current_records(store: DocumentStore, documents: Iterable[bytes]) -> list[Record]:
     """The records among these documents that are the newest of their nodes."""
     records = []
     for raw in documents:
         with suppress(RemoteError):
-            record = ledger.verifier.read(raw)
-            if isinstance(record, Record) and ledger.replica.records.get(record.node) == record:
+            record = store.verifier.read(raw)
+            if isinstance(record, Record) and store.replica.records.get(record.node) == record:
                 records.append(record)
     return records
 
 
-def proof_of_removal(ledger: Ledger, records: Iterable[Record], curve: bytes, wall: int) -> list[bytes]:
+def proof_of_removal(store: DocumentStore, records: Iterable[Record], curve: bytes, wall: int) -> list[bytes]:
     """The payloads that prove why the nodes of these records are not members. `curve` is the sender's CURVE key."""
     documents: list[bytes] = []
     for record in records:
-        for document in ledger.roster.proof_of_removal(record.node, curve):
-            documents += ledger.chain.with_issuers(document)
-        for witness in ledger.roster.proof_of_absence(record.node, wall):
-            documents += [*ledger.chain.ancestry([witness.credential]), witness.raw]
+        for document in store.roster.proof_of_removal(record.node, curve):
+            documents += store.chain.with_issuers(document)
+        for witness in store.roster.proof_of_absence(record.node, wall):
+            documents += [*store.chain.ancestry([witness.credential]), witness.raw]
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
 
 
-def notice_of_eviction(ledger: Ledger, eviction: NodeEviction) -> list[m.SendStranger]:
+def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.SendStranger]:
     """Sends an eviction to the evicted node, over a connection that still exists. Rumours only go to members."""
-    certified = ledger.roster.certified(eviction.node)
+    certified = store.roster.certified(eviction.node)
     if certified is None:
         return []
-    payload = pack(PayloadKind.DOCUMENTS, ledger.chain.with_issuers(eviction))
-    return [m.SendStranger(ledger.mesh, m.Channel.MEMBERSHIP, certified.curve, payload)]
+    payload = pack(PayloadKind.DOCUMENTS, store.chain.with_issuers(eviction))
+    return [m.SendStranger(store.mesh, m.Channel.MEMBERSHIP, certified.curve, payload)]
 
 
-def proof_of_end(ledger: Ledger) -> list[bytes]:
+def proof_of_end(store: DocumentStore) -> list[bytes]:
     """The payloads that show an ephemeral member why it was dropped: a record with the horizon (`past.py`)."""
-    signers = ledger.past.signers(ledger.past.horizon)[:1]
-    records = [ledger.replica.records[node] for node in signers if node in ledger.replica.records]
-    documents = (raw for each in records for raw in (*ledger.chain.ancestry([each.credential]), each.raw))
+    signers = store.past.signers(store.past.horizon)[:1]
+    records = [store.replica.records[node] for node in signers if node in store.replica.records]
+    documents = (raw for each in records for raw in (*store.chain.ancestry([each.credential]), each.raw))
     return list(chunks(PayloadKind.DOCUMENTS, documents))
 
 
-def introduced_member(ledger: Ledger, records: Iterable[Record], curve: bytes) -> Member | None:
+def introduced_member(store: DocumentStore, records: Iterable[Record], curve: bytes) -> Member | None:
     """The member that has introduced itself with one of these records. `curve` is the sender's CURVE key."""
-    members = (ledger.roster.members.get(record.node) for record in records)
+    members = (store.roster.members.get(record.node) for record in records)
     return next((member for member in members if member is not None and member.certified.curve == curve), None)

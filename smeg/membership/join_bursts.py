@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from math import inf
 
-from smeg.membership.ledger_changes import LedgerChanges
+from smeg.membership.store_changes import StoreChanges
 from smeg.rate_limits import TokenBucket
 from smeg.schedule import Schedule
 
@@ -34,7 +34,7 @@ class JoinBursts:
         self._announced_at = -inf
         self._is_announcement_urgent = False
 
-    def add(self, changes: LedgerChanges, now: float) -> float:
+    def add(self, changes: StoreChanges, now: float) -> float:
         """Count new documents. Returns the seconds that may lie between two batches of such news."""
         buckets = (
             self._single_joins if key in changes.newly_certified else self._single_changes for key in changes.changed

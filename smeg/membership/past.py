@@ -56,7 +56,7 @@ class Past:
         some."""
 
     def copy_from(self, other: Past) -> None:
-        """Start from the state of another object: see `Ledger.fork`."""
+        """Start from the state of another object: see `DocumentStore.fork`."""
         self.published = other.published
         self.believed = other.believed
         self.horizon = other.horizon

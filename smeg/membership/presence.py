@@ -51,7 +51,7 @@ class Presence:
         self._refreshed_day = 0
 
     def copy_from(self, other: Presence) -> None:
-        """Start from the state of another object: see `Ledger.fork`."""
+        """Start from the state of another object: see `DocumentStore.fork`."""
         self._sightings = other._sightings
         self._refreshed_records = other._refreshed_records
         self._refreshed_day = other._refreshed_day

@@ -23,7 +23,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.documents.removes import AdminChange, AdminDocument, InviteEnd, NodeEviction, SettingPart
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions
 from smeg.model.membership.members import Members
@@ -47,8 +47,8 @@ class Recovery:
     """`name` is that of the mesh, and `manifest` was on disk. The ledger has to have the documents from the disk before
     any method is called."""
 
-    def __init__(self, ledger: Ledger, name: str, manifest: Manifest | None = None) -> None:
-        self._ledger = ledger
+    def __init__(self, store: DocumentStore, name: str, manifest: Manifest | None = None) -> None:
+        self._store = store
         self._name = name
         self._manifest = manifest or Manifest()
         self._missing = self._manifest.entries or ()
@@ -80,14 +80,14 @@ class Recovery:
         if not self._may_save or self._manifest is self._saved:
             return []
         before, self._saved = self._saved, self._manifest
-        return [m.SaveManifest(self._ledger.mesh, self._manifest)] if before != self._manifest else []
+        return [m.SaveManifest(self._store.mesh, self._manifest)] if before != self._manifest else []
 
     def save_again(self) -> None:
         """Have the manifest saved, changed or not. Before the first call, the mesh may have no folder yet."""
         self._may_save, self._saved = True, None
 
     def _examine(self) -> None:
-        documents, manifest = self._ledger.replica.admin_documents, self._manifest
+        documents, manifest = self._store.replica.admin_documents, self._manifest
         if documents is self._examined:
             return
         self._examined = documents
@@ -117,12 +117,12 @@ class Recovery:
             self._loss = Loss(tuple(each for each in Topic if each in topics), denies)
         else:
             self._loss = None
-        self._ledger.repair.is_intact = self._loss is None
+        self._store.repair.is_intact = self._loss is None
 
     def _is_missing(self, entry: ManifestEntry) -> bool:
-        replica, key = self._ledger.replica, NodeKey(entry.key)
+        replica, key = self._store.replica, NodeKey(entry.key)
         found = (documents[key] for documents in (replica.admin_documents, replica.fallbacks) if key in documents)
-        is_retired = entry.token in self._ledger.roster.removals.retired
+        is_retired = entry.token in self._store.roster.removals.retired
         return not is_retired and all(each.serial < entry.serial for each in found)
 
     def without_evicted(self, members: Members) -> Members:
@@ -134,7 +134,7 @@ class Recovery:
 
     def compare(self, kind: PayloadKind, items: list[bytes]) -> None:
         """A member has sent this message of a repair."""
-        if self._manifest.was_damaged and self._ledger.repair.is_matched_by(kind, items):
+        if self._manifest.was_damaged and self._store.repair.is_matched_by(kind, items):
             self._change(replace(self._manifest, was_damaged=False))
 
     def accept_loss(self, ticket: int, wall: int) -> Message:
@@ -156,7 +156,7 @@ class Recovery:
             changed=loss is not None,
         )
         self._saved = self._manifest
-        return m.SaveManifest(self._ledger.mesh, self._manifest, m.Reply(ticket, answer))
+        return m.SaveManifest(self._store.mesh, self._manifest, m.Reply(ticket, answer))
 
     def _change(self, manifest: Manifest) -> None:
         self._manifest, self._examined = manifest, None

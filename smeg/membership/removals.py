@@ -41,7 +41,7 @@ class Removals:
         self._orphan_cache: Map[bytes, bool] = Map()
 
     def copy_from(self, other: Removals) -> None:
-        """Start from the state of another object: see `Ledger.fork`."""
+        """Start from the state of another object: see `DocumentStore.fork`."""
         self._admin_changes = other._admin_changes
         self._applied = other._applied
         self._confirmed = other._confirmed

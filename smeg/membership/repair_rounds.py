@@ -14,8 +14,8 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.gossip_versions import Since
 from smeg.membership.clocks import time_payload
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.introductions import introduction_payload
-from smeg.membership.ledger import Ledger
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import NOBODY
 
@@ -41,9 +41,9 @@ RECOVERY_INTERVAL = 2.0
 class RepairRounds:
     """`interval` is in seconds."""
 
-    def __init__(self, own: NodeKey, ledger: Ledger, random: Random, interval: float) -> None:
+    def __init__(self, own: NodeKey, store: DocumentStore, random: Random, interval: float) -> None:
         self._own = own
-        self._ledger = ledger
+        self._store = store
         self._random = random
         self._interval = interval
         self.due_at: float | None = None
@@ -61,27 +61,27 @@ class RepairRounds:
     ) -> list[Message]:
         """The messages that open a repair."""
         interval = self._interval
-        if not self._ledger.repair.is_intact:
+        if not self._store.repair.is_intact:
             interval, self.changed_at, self._started_at = min(interval, RECOVERY_INTERVAL), now, now
         interval *= METERED_FACTOR if self._own in members.metered else 1
         self.due_at = now + interval * self._random.uniform(0.75, 1.25)
         partner = self._choose_partner(members, offline, hidden, now)
         if partner is None:
             return []
-        ledger = self._ledger
-        other = ledger.roster.members.get(partner)
-        payloads = [ledger.repair.opening()]
+        store = self._store
+        other = store.roster.members.get(partner)
+        payloads = [store.repair.opening()]
         if other is not None and other.record.protocol >= Since.CLOCK:
             payloads.append(time_payload(wall))
-        out: list[Message] = [m.SendMember(ledger.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
-        own = ledger.roster.members.get(self._own)
+        out: list[Message] = [m.SendMember(store.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
+        own = store.roster.members.get(self._own)
         is_routine = self._random.random() < INTRODUCTION_SHARE and not self._exchanges_heartbeats(members, partner)
         if own is not None and (is_routine or partner in offline or 0 < own.record.ends < wall):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
             # a stranger and ignores the messages above.
-            certificates = ledger.chain.ancestry([own.record.credential])
-            payload = introduction_payload(ledger.replica.digest.of(), certificates, own.record)
-            out.append(m.SendMember(ledger.mesh, m.Channel.JOIN, partner, payload))
+            certificates = store.chain.ancestry([own.record.credential])
+            payload = introduction_payload(store.replica.digest.of(), certificates, own.record)
+            out.append(m.SendMember(store.mesh, m.Channel.JOIN, partner, payload))
         return out
 
     def _exchanges_heartbeats(self, members: Members, partner: NodeKey) -> bool:
@@ -108,5 +108,5 @@ class RepairRounds:
         return self._random.choice(candidates)
 
     def _is_peer(self, key: NodeKey) -> bool:
-        member = self._ledger.roster.members.get(key)
+        member = self._store.roster.members.get(key)
         return member is not None and member.role is Role.PEER

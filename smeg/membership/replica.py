@@ -1,4 +1,5 @@
-"""The replica: a CRDT with the newest documents about each node. It verifies nothing: `ledger.py` has done that.
+"""The replica: a CRDT with the newest documents about each node. It verifies nothing: `document_store.py` has done
+that.
 
 | Map | By node |
 |---|---|
@@ -80,7 +81,7 @@ class Replica:
         self._obsolete: list[bytes] = []
 
     def copy_from(self, other: Replica) -> None:
-        """Start from the state of another replica: see `Ledger.fork`."""
+        """Start from the state of another replica: see `DocumentStore.fork`."""
         self.records = other.records
         self.leaves = other.leaves
         self.admin_documents = other.admin_documents

@@ -4,7 +4,8 @@ An admin signs in an `ExpiredTokens`: of my tokens that expired before this time
 (`smeg/local/admin/retiring_tokens.py`). All its other tokens with such a deadline are *retired*:
 
 - Peers admit nobody with a retired token, and a node that turns up with one is orphaned (`removals.py`).
-- Each node drops the token's invitation, its tags and its `InviteEnd`, and refuses them afterwards (`ledger.py`).
+- Each node drops the token's invitation, its tags and its `InviteEnd`, and refuses them afterwards
+  (`document_store.py`).
 
 No clock has a say in this, so all replicas drop the same documents, and a clock that goes back revives no token.
 """

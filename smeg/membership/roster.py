@@ -84,7 +84,7 @@ class Roster:
         """By WireGuard or CURVE key: the nodes whose certificates name it."""
 
     def copy_from(self, other: Roster) -> None:
-        """Start from the state of another roster: see `Ledger.fork`."""
+        """Start from the state of another roster: see `DocumentStore.fork`."""
         self.removals.copy_from(other.removals)
         self._presence.copy_from(other._presence)
         self.members = other.members

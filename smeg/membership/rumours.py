@@ -16,8 +16,8 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record
 from smeg.documents.removes import Remove
-from smeg.membership.ledger import Ledger
-from smeg.membership.ledger_changes import LedgerChanges
+from smeg.membership.document_store import DocumentStore
+from smeg.membership.store_changes import StoreChanges
 from smeg.model.membership.rings import Rings
 from smeg.wire import PayloadKind, chunks
 
@@ -27,7 +27,7 @@ PAUSE_PER_CLIENT = 0.001
 """Seconds between two rumours to the clients of a peer, for each of these clients."""
 
 
-def goes_to_peers(changes: LedgerChanges, own: NodeKey, sender: NodeKey | None, rings: Rings) -> bool:
+def goes_to_peers(changes: StoreChanges, own: NodeKey, sender: NodeKey | None, rings: Rings) -> bool:
     """A client forwards only urgent news from one of its peers to the other, because peers tell each other. If they
     cannot, the digests in the client's heartbeats differ and cause a repair."""
     return rings.is_peer(own) or sender is None or not rings.is_peer(sender) or changes.are_urgent
@@ -36,8 +36,8 @@ def goes_to_peers(changes: LedgerChanges, own: NodeKey, sender: NodeKey | None, 
 class Rumours:
     """The documents that wait for one group of neighbours."""
 
-    def __init__(self, ledger: Ledger) -> None:
-        self._ledger = ledger
+    def __init__(self, store: DocumentStore) -> None:
+        self._store = store
         self._certificates: dict[bytes, None] = {}
         """The raw certificates that the neighbours need to verify `_statements`, issuers first."""
         self._statements: dict[tuple[NodeKey, type[Record | Remove | Annex], str], bytes] = {}
@@ -47,13 +47,13 @@ class Rumours:
         self.due_at: float | None = None
         """When to call `send`; None while there is nothing to send."""
 
-    def add(self, changes: LedgerChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
+    def add(self, changes: StoreChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
         """Queue the accepted documents. `sender` is None for this node and for strangers. The documents may wait until
         `pause` seconds after the last rumour."""
-        chain = self._ledger.chain
+        chain = self._store.chain
         for node, statements in changes.changed.items():
             if node in changes.newly_certified:
-                credential = self._ledger.replica.records[node].credential
+                credential = self._store.replica.records[node].credential
                 self._certificates.update(dict.fromkeys(chain.credential_with_issuers(credential)))
             for statement in statements:
                 *issuers, raw = chain.with_issuers(statement)
@@ -74,21 +74,21 @@ class Rumours:
         self._senders.clear()
         self._sent_at = now
         self.due_at = None
-        return [m.Spread(self._ledger.mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads] if to else []
+        return [m.Spread(self._store.mesh, m.Channel.MEMBERSHIP, to, payload) for payload in payloads] if to else []
 
 
 class ClientRumours(Rumours):
     """The documents that wait for the clients of this peer."""
 
-    def __init__(self, ledger: Ledger) -> None:
-        super().__init__(ledger)
+    def __init__(self, store: DocumentStore) -> None:
+        super().__init__(store)
         self._clients = 0
         """How many clients got the last rumour."""
         self._sent_digest: bytes | None = None
         self.lagging_digest: bytes | None = None
         """While a batch waits: the digest of the clients that have got all earlier batches."""
 
-    def add(self, changes: LedgerChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
+    def add(self, changes: StoreChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
         pause = max(pause, PAUSE_PER_CLIENT * self._clients) if self._clients else 0.0
         super().add(changes, sender, now, pause)
         if pause > RUMOUR_WINDOW:
@@ -96,5 +96,5 @@ class ClientRumours(Rumours):
 
     def send(self, neighbours: Sequence[NodeKey], now: float) -> list[Message]:
         self._clients = len(neighbours)
-        self._sent_digest, self.lagging_digest = self._ledger.replica.digest.of(), None
+        self._sent_digest, self.lagging_digest = self._store.replica.digest.of(), None
         return super().send(neighbours, now)

@@ -20,8 +20,8 @@ from smeg.documents.records import RECORD_TERM_SECONDS, Member
 from smeg.documents.removes import AdminDocument
 from smeg.documents.tallies import Tally
 from smeg.membership.clocks import ClockError, Clocks
-from smeg.membership.ledger import Ledger
-from smeg.membership.ledger_changes import LedgerChanges
+from smeg.membership.document_store import DocumentStore
+from smeg.membership.store_changes import StoreChanges
 
 STEP_SECONDS = 6 * 3600
 """Between two renewals of a record, and between two horizons."""
@@ -39,10 +39,12 @@ UNCHECKED_SECONDS = 600.0
 
 
 class Upkeep:
-    def __init__(self, own: NodeKey, ledger: Ledger, clocks: Clocks, wall: Callable[[], int], random: Random) -> None:
+    def __init__(
+        self, own: NodeKey, store: DocumentStore, clocks: Clocks, wall: Callable[[], int], random: Random
+    ) -> None:
         self._own = own
-        self._ledger = ledger
-        self._past = ledger.past
+        self._store = store
+        self._past = store.past
         self._clocks = clocks
         self._wall = wall
         self._random = random
@@ -57,7 +59,7 @@ class Upkeep:
         self._has_given_up = False
 
     def _error(self, now: float) -> ClockError:
-        return self._clocks.error(self._wall(), now, len(self._ledger.roster.members) - 1)
+        return self._clocks.error(self._wall(), now, len(self._store.roster.members) - 1)
 
     def likely_time(self, now: float) -> int:
         return self._wall() - self._error(now).likely
@@ -65,13 +67,13 @@ class Upkeep:
     @property
     def has_ended(self) -> bool:
         """Whether this node is ephemeral, and has been away for so long that it has to join again."""
-        record = self._ledger.replica.records.get(self._own)
+        record = self._store.replica.records.get(self._own)
         return self._has_given_up or (record is not None and self._past.has_ended(record))
 
-    def follow_horizon(self, now: float, has_polled: bool) -> LedgerChanges | None:
+    def follow_horizon(self, now: float, has_polled: bool) -> StoreChanges | None:
         """Drop the documents that lie behind the horizon. None if the horizon is the same as before."""
-        ledger, past = self._ledger, self._past
-        inputs = past.published, ledger.roster.members.with_older_release
+        store, past = self._store, self._past
+        inputs = past.published, store.roster.members.with_older_release
         if not (past.published or past.tallies) or (inputs == self._followed and not has_polled):
             return None
         self._followed = inputs
@@ -80,26 +82,26 @@ class Upkeep:
             past.clocks_agree_on(self._wall() - error.likely)
         if not past.choose_horizon(self._wall() - error.most):
             return None
-        return ledger.drop_past(self._own, self._wall())
+        return store.drop_past(self._own, self._wall())
 
-    def follow_retired_tokens(self) -> LedgerChanges | None:
+    def follow_retired_tokens(self) -> StoreChanges | None:
         """Drop the documents of retired tokens. None if nothing has changed since the last call."""
-        roster = self._ledger.roster
-        inputs = self._ledger.replica.admin_documents, roster.members.all_support_retiring
+        roster = self._store.roster
+        inputs = self._store.replica.admin_documents, roster.members.all_support_retiring
         if not roster.removals.retired or inputs == self._retired:
             return None
         self._retired = inputs
-        return self._ledger.drop_retired_tokens(self._wall())
+        return self._store.drop_retired_tokens(self._wall())
 
     def poll(self, offline: frozenset[NodeKey], now: float) -> list[Message]:
         """Call this at intervals, once this node has all documents."""
-        own = self._ledger.roster.members.get(self._own) or self._ledger.roster.quarantined.get(self._own)
+        own = self._store.roster.members.get(self._own) or self._store.roster.quarantined.get(self._own)
         if own is None or self.has_ended:
             return []
         ends = self._next_end(own, offline, now) if own.is_ephemeral else own.record.ends
         tally = self._next_tally(own, offline, now)
         is_same = ends == own.record.ends and tally is None
-        return [] if is_same else [m.RecordUpkeep(self._ledger.mesh, ends, tally)]
+        return [] if is_same else [m.RecordUpkeep(self._store.mesh, ends, tally)]
 
     # The end of this node's record.
 
@@ -119,15 +121,15 @@ class Upkeep:
         return ends if self._has_given_up else wanted
 
     def _is_alone(self, own: Member, offline: frozenset[NodeKey]) -> bool:
-        members = self._ledger.roster.members
+        members = self._store.roster.members
         partners = members.rings.peers if own.role is Role.CLIENT else members
         return all(key in offline for key in partners if key != self._own)
 
     def _can_only_join_again(self, own: Member) -> bool:
         """All peers that this node knew may be gone, while its token still leads to others. A clock that is beyond the
         token's end may be wrong, and joining would fail anyway."""
-        invite = self._ledger.chain.issuer(own.certified.joined_with or b"")
-        knew_peers = any(key != self._own for key in self._ledger.roster.members.rings.peers)
+        invite = self._store.chain.issuer(own.certified.joined_with or b"")
+        knew_peers = any(key != self._own for key in self._store.roster.members.rings.peers)
         if not isinstance(invite, InviteCertificate) or not knew_peers or not own.record.ends:
             return False
         return own.record.ends + KEPT_SECONDS < self._wall() < invite.deadline
@@ -136,7 +138,7 @@ class Upkeep:
 
     def _next_tally(self, own: Member, offline: frozenset[NodeKey], now: float) -> bytes | None:
         """The tally that this node's record should have. None if the record can stay as it is."""
-        members, error = self._ledger.roster.members, self._error(now)
+        members, error = self._store.roster.members, self._error(now)
         if own.role is not Role.PEER or self._own not in members or members.with_older_release or not error.is_checked:
             return None
         latest = _step_before(self._wall() - max(error.most, 0) - KEPT_SECONDS)

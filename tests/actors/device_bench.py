@@ -48,10 +48,10 @@ SETTLED = 60.0
 @cache
 def members(count: int, endpoint: Endpoint = HERE) -> Members:
     """This node and other members, `count` in total, all with the same endpoint."""
-    ledger = NodeLedger(HOME.id)
+    store = NodeLedger(HOME.id)
     for node in (OWN, OTHER):
-        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (endpoint,))).raw])
-    table = dict(ledger.members.items())
+        store.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (endpoint,))).raw])
+    table = dict(store.members.items())
     pattern = table[OTHER.key]
     for number in range(count - len(table)):
         # These members have no signed documents, because the WireGuard device actor does not check any.

@@ -109,14 +109,14 @@ def test_a_node_that_nobody_can_dial_soon_gives_up_a_connection_that_its_nat_has
     own_record, is_quick
 ) -> None:
     with ExitStack() as stack:
-        own, peer, ledger = Processes(stack).observer({}), Outside(stack).node(curve=PEER.curve), NodeLedger(HOME.id)
+        own, peer, store = Processes(stack).observer({}), Outside(stack).node(curve=PEER.curve), NodeLedger(HOME.id)
         port = peer.transport.port
         for node, record in {
             OBSERVER: OwnRecord("own", at(1), **own_record),
             PEER: OwnRecord("peer", at(port)),
         }.items():
-            ledger.take([*node.certificates, node.record(1, record).raw])
-        own.handle(m.MembersChanged(HOME.id, ledger.members))
+            store.take([*node.certificates, node.record(1, record).raw])
+        own.handle(m.MembersChanged(HOME.id, store.members))
         own.write_to(PEER)
         assert own.until(lambda: peer.step() or own.count("connections-out"))
         assert seconds_without_acknowledgement(port) == (CLIENT_LIMITS if is_quick else LIMITS).unacknowledged

@@ -56,11 +56,11 @@ while True:
 
 def members(mesh: MadeMesh, endpoints_of: dict[Node, tuple[Endpoint, ...]]) -> m.MembersChanged:
     """The members of a mesh, each with the endpoints that its record names."""
-    ledger = NodeLedger(mesh.id)
+    store = NodeLedger(mesh.id)
     for node, endpoints in endpoints_of.items():
         record = node.record(1, OwnRecord(node.label, endpoints))
-        ledger.take([*node.certificates, record.raw])
-    return m.MembersChanged(mesh.id, Members.of(ledger.members))
+        store.take([*node.certificates, record.raw])
+    return m.MembersChanged(mesh.id, Members.of(store.members))
 
 
 class Observer:

@@ -29,11 +29,11 @@ class FedDashboard:
     """A dashboard that has received the messages of its daemon's actors."""
 
     def __init__(self, *clients: Node) -> None:
-        ledger = NodeLedger(HOME.id)
+        store = NodeLedger(HOME.id)
         for node in (OWN, *OTHERS):
             record = OwnRecord(node.label, (GOSSIP,), (ENDPOINT,), client="tcp+udp" if node in clients else "")
-            ledger.take([*node.certificates, node.record(1, record).raw])
-        self.members = ledger.members
+            store.take([*node.certificates, node.record(1, record).raw])
+        self.members = store.members
         self.now = 0.0
         """The monotonic time at which messages arrive."""
         self.dashboard = Dashboard(OWN.key, "own", 0.0, RoutePolicy(), 25)

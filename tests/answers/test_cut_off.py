@@ -24,14 +24,14 @@ HERE, FORMER, FORMER_IPV6 = (
 
 def silent_mesh(*endpoints, **own):
     """The dashboard of a node that hears nobody. The server has these endpoints, and `own` are fields of a record."""
-    ledger = NodeLedger(HOME.id)
-    ledger.take([*OWN.certificates, OWN.record(1, OwnRecord("own", (HERE,), (HERE,), **own)).raw])
-    ledger.take(
+    store = NodeLedger(HOME.id)
+    store.take([*OWN.certificates, OWN.record(1, OwnRecord("own", (HERE,), (HERE,), **own)).raw])
+    store.take(
         [*SERVER.certificates, SERVER.record(1, OwnRecord("server", endpoints, (Endpoint(PUBLIC.host, 51821),))).raw]
     )
     dashboard = Dashboard(OWN.key, "own", 0.0, RoutePolicy(), 25)
     dashboard.update(m.MeshAnnounced(HOME.id, "home", "active"))
-    dashboard.update(m.MembersChanged(HOME.id, ledger.members))
+    dashboard.update(m.MembersChanged(HOME.id, store.members))
     dashboard.update(m.HearingChanged(HOME.id, True))
     return dashboard
 

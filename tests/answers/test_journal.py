@@ -131,9 +131,9 @@ def test_if_many_members_join_at_once_some_are_named_and_the_rest_are_counted(jo
 
 
 def members_of(mesh: MadeMesh, nodes: list[Node]) -> m.MembersChanged:
-    ledger = NodeLedger(mesh.id)
-    ledger.take([document for node in nodes for document in node.documents()])
-    return m.MembersChanged(mesh.id, ledger.members)
+    store = NodeLedger(mesh.id)
+    store.take([document for node in nodes for document in node.documents()])
+    return m.MembersChanged(mesh.id, store.members)
 
 
 EVENT = {"number": 7, "time": 0, "kind": "pruned", "mesh": "paris", "node": "n", "name": "ly\x1bon", "text": ""}

@@ -55,10 +55,10 @@ def test_with_a_second_admin_only_the_root_key_gets_a_note() -> None:
 def test_a_name_shared_with_a_living_member_gets_a_note() -> None:
     mesh = MadeMesh("home")
     one, two, three = (mesh.founder(label, serial=number) for number, label in enumerate(("a", "b", "c"), 1))
-    ledger = NodeLedger(mesh.id)
+    store = NodeLedger(mesh.id)
     for node, name in ((one, "debian"), (two, "debian"), (three, "web")):
-        ledger.take([*node.certificates, node.record(1, OwnRecord(name)).raw])
-    view = MeshView(mesh.id, "home", members=m.MembersChanged(mesh.id, ledger.members))
+        store.take([*node.certificates, node.record(1, OwnRecord(name)).raw])
+    view = MeshView(mesh.id, "home", members=m.MembersChanged(mesh.id, store.members))
     assert [len(shared_name(view, node.key)) for node in (one, two, three)] == [1, 1, 0]
     view.liveness = m.LivenessChanged(mesh.id, None, frozenset({two.key}))
     assert shared_name(view, one.key) == [], "a machine that was installed again may have its old name"
@@ -68,9 +68,9 @@ def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:
     mesh = MadeMesh("readable")
     founder = mesh.founder("peer")
     phone = mesh.joined("phone", mesh.invite("phone"), founder, given=grant(Role.CLIENT))
-    ledger = NodeLedger(mesh.id)
+    store = NodeLedger(mesh.id)
     for node in (founder, phone):
-        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
+        store.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
     view = MeshView(mesh.id, "home")
 
     def messages(members: Members) -> str:
@@ -78,8 +78,8 @@ def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:
         found = notes([view], m.KeysOnlyHere(frozenset()))
         return " ".join(note.message for note in found if note.code == "relays-can-read")
 
-    assert messages(ledger.members) == ""
-    assert messages(older(ledger.members, [phone.key])) == "relays in home can read what is sent to and from phone"
-    peer = ledger.members[founder.key]
-    unable = ledger.members.change({peer.key: replace(peer, record=replace(peer.record, relays=False))})
+    assert messages(store.members) == ""
+    assert messages(older(store.members, [phone.key])) == "relays in home can read what is sent to and from phone"
+    peer = store.members[founder.key]
+    unable = store.members.change({peer.key: replace(peer, record=replace(peer.record, relays=False))})
     assert messages(unable) == "relays in home can read the packets of clients, because of peer"

@@ -37,7 +37,7 @@ OFFERS = {
 
 
 def household(own, server="198.51.100.1", laptops_are_clients=True, services=(), renamed=()) -> Dashboard:
-    ledger = NodeLedger(HOME.id)
+    store = NodeLedger(HOME.id)
     for number, (name, node) in enumerate(NODES.items(), 10):
         host = server if name == "server" else f"192.168.1.{number}"
         record = OwnRecord(
@@ -47,9 +47,9 @@ def household(own, server="198.51.100.1", laptops_are_clients=True, services=(),
             client="tcp+udp" if name in LAPTOPS and laptops_are_clients else "",
             profile=NodeProfile(services=services if name == "nas" else ()),
         )
-        ledger.take([*node.certificates, node.record(1, record).raw])
+        store.take([*node.certificates, node.record(1, record).raw])
     board = Dashboard(NODES[own].key, own, 0.0, RoutePolicy(), 25)
-    for message in (m.MeshAnnounced(HOME.id, "home", "active"), m.MembersChanged(HOME.id, ledger.members)):
+    for message in (m.MeshAnnounced(HOME.id, "home", "active"), m.MembersChanged(HOME.id, store.members)):
         board.update(message)
     return board
 

@@ -18,10 +18,10 @@ OWN, OTHER = MESH.founder("own"), MESH.founder("other", serial=2)
 
 
 def view_with(other: OwnRecord) -> MeshView:
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*OWN.certificates, OWN.record(1, OwnRecord("own")).raw])
-    ledger.take([*OTHER.certificates, OTHER.record(1, other).raw])
-    return MeshView(MESH.id, "home", members=m.MembersChanged(MESH.id, ledger.members))
+    store = NodeLedger(MESH.id)
+    store.take([*OWN.certificates, OWN.record(1, OwnRecord("own")).raw])
+    store.take([*OTHER.certificates, OTHER.record(1, other).raw])
+    return MeshView(MESH.id, "home", members=m.MembersChanged(MESH.id, store.members))
 
 
 def column(view: MeshView, field: str) -> dict[str, object]:

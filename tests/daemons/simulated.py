@@ -43,7 +43,7 @@ def core(host: Host, name: str, kind: type[A]) -> A:
 
 
 def digests(hosts: Iterable[Host]) -> set[bytes]:
-    return {core(host, "membership@", Membership).ledger.replica.digest.of() for host in hosts}
+    return {core(host, "membership@", Membership).store.replica.digest.of() for host in hosts}
 
 
 def cut(made: World, one: Iterable[Host], other: Iterable[Host]) -> None:

@@ -21,14 +21,14 @@ def test_a_lost_database_comes_back_by_the_contacts_and_the_counter_goes_on_abov
     made = world(8)
     made.run(70.0)
     victim, other = made.hosts[3], made.hosts[0]
-    before = core(other, "membership@", Membership).ledger.replica.clock()[NodeKey(victim.key)]
+    before = core(other, "membership@", Membership).store.replica.clock()[NodeKey(victim.key)]
     victim.crash()
     victim.disk.corrupt()
     victim.start()
     assert made.run(10.0, lambda: bool(victim.dashboard.list_meshes()["meshes"]))
     assert made.run(20.0, lambda: len(victim.members("demo")) == 8)
     assert made.run(20.0, lambda: len(digests(made.hosts)) == 1)
-    after = core(other, "membership@", Membership).ledger.replica.clock()[NodeKey(victim.key)]
+    after = core(other, "membership@", Membership).store.replica.clock()[NodeKey(victim.key)]
     assert after > before
     assert after >= LOST_STEP
     made.run(5.0)

@@ -78,7 +78,7 @@ def test_a_leave_is_known_although_all_neighbours_die_at_that_moment() -> None:
     made.start()
     made.run(3.0)
     leaver = made.hosts[5]
-    rings = core(leaver, "membership@", Membership).ledger.roster.members.rings
+    rings = core(leaver, "membership@", Membership).store.roster.members.rings
     neighbours = set(rings.neighbours(leaver.key, frozenset()))
     for host in made.hosts:
         if host.key in neighbours:

@@ -108,9 +108,9 @@ def test_one_bit_flipped_anywhere_keeps_a_document_from_counting(document: Any) 
     for byte in range(len(document.raw)):
         altered = bytearray(document.raw)
         altered[byte] ^= 1 << byte % 8
-        ledger = NodeLedger(MESH.id, verifier)
-        ledger.take([*bundle[:at], bytes(altered), *bundle[at + 1 :]])
-        kept = ledger.everything()
+        store = NodeLedger(MESH.id, verifier)
+        store.take([*bundle[:at], bytes(altered), *bundle[at + 1 :]])
+        kept = store.everything()
         assert bytes(altered) not in kept
         assert document.raw not in kept
 
@@ -126,32 +126,32 @@ def test_a_signature_counts_for_its_own_kind_only(document: Any, kind: Kind) -> 
 def test_unknown_fields_and_odd_spelling_survive_as_they_were_signed() -> None:
     content = orjson.dumps({**body(JOINED.record(2).raw), "future": {"a": [1, None]}}, option=orjson.OPT_INDENT_2)
     raw = sign(JOINED.identity, signed_part(Kind.RECORD, content)) + content
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*JOINED.certificates, raw])
-    assert ledger.members[JOINED.key].record.document.raw == raw
+    store = NodeLedger(MESH.id)
+    store.take([*JOINED.certificates, raw])
+    assert store.members[JOINED.key].record.document.raw == raw
     second = NodeLedger(MESH.id)
-    second.take(ledger.everything())
+    second.take(store.everything())
     assert raw in second.everything()
-    assert second.replica == ledger.replica
+    assert second.replica == store.replica
 
 
 def test_a_certificate_with_unknown_fields_admits_and_is_relayed_as_it_was_signed() -> None:
     content = orjson.dumps({"future": 1, **body(INVITE.document.raw)})
     raw = sign(MESH.admin_seed, signed_part(Kind.INVITE, content)) + content
     joined = MESH.joined("joined", type(INVITE)(read(raw), INVITE.seed), FOUNDER)
-    ledger = NodeLedger(MESH.id)
-    ledger.take(joined.documents())
-    assert joined.key in ledger.members
-    assert raw in ledger.everything()
+    store = NodeLedger(MESH.id)
+    store.take(joined.documents())
+    assert joined.key in store.members
+    assert raw in store.everything()
 
 
 def test_documents_of_another_mesh_are_refused_one_by_one() -> None:
     other = MadeMesh("another")
     stranger = other.founder()
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*stranger.documents(), other.evict(stranger).raw, stranger.leave(5).raw])
-    assert ledger.ledger.refused == {"wrong-mesh": 5}
-    assert ledger.everything() == []
+    store = NodeLedger(MESH.id)
+    store.take([*stranger.documents(), other.evict(stranger).raw, stranger.leave(5).raw])
+    assert store.store.refused == {"wrong-mesh": 5}
+    assert store.everything() == []
 
 
 def test_a_document_that_only_claims_this_mesh_is_refused() -> None:
@@ -159,9 +159,9 @@ def test_a_document_that_only_claims_this_mesh_is_refused() -> None:
     fields = body(MESH.admin.raw)
     fields["root"] = body(MadeMesh("another").admin.raw)["root"]
     forged = seal(Kind.ADMIN, MESH.id, {k: v for k, v in fields.items() if k not in ("kind", "mesh")}, secret("x"))
-    ledger = NodeLedger(MESH.id)
-    ledger.take([forged.raw])
-    assert ledger.ledger.refused == {"wrong-root": 1}
+    store = NodeLedger(MESH.id)
+    store.take([forged.raw])
+    assert store.store.refused == {"wrong-root": 1}
 
 
 @pytest.mark.parametrize(
@@ -213,11 +213,11 @@ def sized(node: Node, room: int) -> bytes:
 
 
 def test_a_record_may_have_so_many_bytes_and_no_more() -> None:
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*FOUNDER.certificates, sized(FOUNDER, MAX_RECORD_BYTES + 1)])
-    assert ledger.members == {}
-    ledger.take([sized(FOUNDER, MAX_RECORD_BYTES)])
-    assert FOUNDER.key in ledger.members
+    store = NodeLedger(MESH.id)
+    store.take([*FOUNDER.certificates, sized(FOUNDER, MAX_RECORD_BYTES + 1)])
+    assert store.members == {}
+    store.take([sized(FOUNDER, MAX_RECORD_BYTES)])
+    assert FOUNDER.key in store.members
     with pytest.raises(RemoteError):
         VERIFIER.read(bytes(64) + orjson.dumps({"kind": "record", "mesh": "", "pad": "p" * MAX_DOCUMENT}))
 

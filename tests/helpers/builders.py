@@ -39,8 +39,8 @@ from smeg.documents.signing import Document
 from smeg.documents.verifier import Verifier
 from smeg.gossip_versions import Since
 from smeg.membership.admission import Admission
-from smeg.membership.ledger import Ledger
-from smeg.membership.ledger_changes import LedgerChanges
+from smeg.membership.document_store import DocumentStore
+from smeg.membership.store_changes import StoreChanges
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
@@ -297,22 +297,22 @@ class MadeMesh:
 class NodeLedger:
     """A ledger with its parts as attributes. `take` merges documents and works out what they change."""
 
-    def __init__(self, mesh: str, verifier: Verifier = VERIFIER, ledger: Ledger | None = None) -> None:
+    def __init__(self, mesh: str, verifier: Verifier = VERIFIER, store: DocumentStore | None = None) -> None:
         self.mesh = mesh
         self.verifier = verifier
-        self.ledger = ledger or Ledger(mesh, verifier)
-        self.replica, self.chain = self.ledger.replica, self.ledger.chain
-        self.roster = self.ledger.roster
+        self.store = store or DocumentStore(mesh, verifier)
+        self.replica, self.chain = self.store.replica, self.store.chain
+        self.roster = self.store.roster
 
-    def take(self, documents: Iterable[bytes], wall: int = WALL) -> LedgerChanges:
-        return self.ledger.accept_documents(documents, wall)
+    def take(self, documents: Iterable[bytes], wall: int = WALL) -> StoreChanges:
+        return self.store.accept_documents(documents, wall)
 
     def fork(self) -> NodeLedger:
-        return NodeLedger(self.mesh, self.verifier, self.ledger.fork())
+        return NodeLedger(self.mesh, self.verifier, self.store.fork())
 
     def admission(self, node: Node, wall: int = WALL) -> Admission:
         """The `Admission` with which `node` admits others. `node` has to be a member here."""
-        admission = Admission(self.ledger, node.identity, node.curve, lambda: wall)
+        admission = Admission(self.store, node.identity, node.curve, lambda: wall)
         admission.credential = node.credential
         return admission
 

@@ -38,11 +38,11 @@ class StandingMesh(World):
 
     def change_record(self, host: Host) -> None:
         """The host publishes a new record."""
-        before = self.membership(host).ledger.replica.records[host.key]
+        before = self.membership(host).store.replica.records[host.key]
         record_fields = OwnRecord(before.name, before.gossip, before.wireguard, before.keepalive + 1)
         record = seal_record(self.mesh, record_fields, before.counter + 1, before.credential, host.identity, host.key)
         self._actor(host).address.tell(m.Publish(self.mesh, (record.raw,)))
 
     def roots(self) -> set[bytes]:
         """The digests of all replicas. There is only one if all replicas are equal."""
-        return {self.membership(host).ledger.replica.digest.of() for host in self.hosts}
+        return {self.membership(host).store.replica.digest.of() for host in self.hosts}

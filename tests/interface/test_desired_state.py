@@ -43,11 +43,11 @@ def nodes() -> list[Node]:
 
 @cache
 def members() -> Members:
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for node in nodes():
-        ledger.take([*node.certificates, node.record(1).raw])
-    assert len(ledger.members) == len(nodes())
-    return ledger.members
+        store.take([*node.certificates, node.record(1).raw])
+    assert len(store.members) == len(nodes())
+    return store.members
 
 
 Behind = dict[int, list[IPv6Network]]

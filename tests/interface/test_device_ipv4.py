@@ -24,9 +24,9 @@ ADDRESS = ipv4.mapped(IPv4Network(ipv4.static_client_address(MESH.id, OLD.wiregu
 
 
 def test_neither_an_old_file_nor_a_share_gets_the_address_of_a_device() -> None:
-    ledger = NodeLedger(MESH.id)
-    ledger.take(document for node in (OWN, PEER, SHARER) for document in node.documents())
-    view = View(MESH.id, OWN.key, ledger.members, frozenset(), (Route(PREFIX, PEER.key, True),), 51820, 1420, 25)
+    store = NodeLedger(MESH.id)
+    store.take(document for node in (OWN, PEER, SHARER) for document in node.documents())
+    view = View(MESH.id, OWN.key, store.members, frozenset(), (Route(PREFIX, PEER.key, True),), 51820, 1420, 25)
     view = replace(view, static_clients=(OLD,), ipv4=(Route(ADDRESS, SHARER.key),), device_ipv4={PREFIX: ADDRESS})
 
     def tunnels(view: View) -> list[bytes]:

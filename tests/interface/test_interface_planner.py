@@ -21,13 +21,13 @@ DEAD, ALIVE = Endpoint("192.0.2.1", 51820), Endpoint("192.0.2.2", 51820)
 
 
 def new_planner(*worked: Endpoint, gossip: frozenset[str] = frozenset()) -> InterfacePlanner:
-    ledger = NodeLedger(HOME.id)
+    store = NodeLedger(HOME.id)
     for node in (OWN, OTHER):
-        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (DEAD, ALIVE))).raw])
+        store.take([*node.certificates, node.record(1, OwnRecord(node.label, (), (DEAD, ALIVE))).raw])
     view = View(HOME.id, OWN.key, Members(), frozenset(), (), 51820, 1420, 25)
     planner = InterfacePlanner(view, LiteralUnderlay(), lambda: WALL, worked)
     planner.handle(m.HostsReached(HOME.id, gossip))
-    planner.handle(m.MembersChanged(HOME.id, Members.of(dict(ledger.members.items()))))
+    planner.handle(m.MembersChanged(HOME.id, Members.of(dict(store.members.items()))))
     return planner
 
 
@@ -79,11 +79,11 @@ def test_wireguard_looks_first_where_a_code_of_the_member_was_answered() -> None
 def test_a_client_seeks_direct_paths_to_silent_peers_but_not_to_silent_clients() -> None:
     """Clients have no endpoints to probe, so they would count as silent for ever."""
     own, client = (HOME.founder(name, serial=3 + n, given=grant(Role.CLIENT)) for n, name in enumerate("ab"))
-    ledger = NodeLedger(HOME.id)
+    store = NodeLedger(HOME.id)
     for node in (own, client, OTHER):
-        ledger.take(node.documents())
+        store.take(node.documents())
     planner = InterfacePlanner(
-        View(HOME.id, own.key, ledger.members, frozenset(), (), 51820, 1420, 25), LiteralUnderlay(), lambda: WALL
+        View(HOME.id, own.key, store.members, frozenset(), (), 51820, 1420, 25), LiteralUnderlay(), lambda: WALL
     )
     planner.handle(m.TunnelsSeen(HOME.id, dict.fromkeys((client.key, OTHER.key), m.Silence(0.0, ()))))
     assert planner.view.silent_peers == {OTHER.key}

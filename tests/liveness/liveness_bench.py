@@ -37,12 +37,12 @@ SLOW = Detection(HB, fast=False)
 
 @cache
 def members(peers: int, clients: int = 0) -> Members:
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for number in range(peers):
-        ledger.take(MESH.founder(f"peer {number}").documents())
+        store.take(MESH.founder(f"peer {number}").documents())
     for number in range(clients):
-        ledger.take(MESH.founder(f"client {number}", given=grant(Role.CLIENT)).documents())
-    return Members.of(ledger.members)
+        store.take(MESH.founder(f"client {number}", given=grant(Role.CLIENT)).documents())
+    return Members.of(store.members)
 
 
 EVERYBODY = members(6, 1)

@@ -14,10 +14,10 @@ QUICK_LINE, SLOW_LINE = RoundTrip(0.02, 0.01), RoundTrip(1.0, 0.25)
 
 
 def members() -> m.MembersChanged:
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for node in (NEAR, FAR):
-        ledger.take(node.documents())
-    return m.MembersChanged(MESH.id, ledger.members)
+        store.take(node.documents())
+    return m.MembersChanged(MESH.id, store.members)
 
 
 def test_slow_lines_are_told_and_what_is_expected_of_others_is_the_fastest() -> None:

@@ -15,7 +15,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.annexes import seal_annex
 from smeg.documents.keys import NodeKey, new_secret, node_key
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.model.addressing import ipv4
 from smeg.model.membership.initial_sync import Arrival
 from smeg.model.routes.route_policy import RoutePolicy
@@ -37,7 +37,7 @@ class WatchedHost(Host):
         environment = super()._environment(settings)
         if self.has_documents:
             return environment
-        return replace(environment, ledger=lambda mesh: Ledger(mesh, self.world.verifier))
+        return replace(environment, store=lambda mesh: DocumentStore(mesh, self.world.verifier))
 
     def on_message(self, message: Message) -> None:
         super().on_message(message)
@@ -94,7 +94,7 @@ class AddressedMesh(World):
             host.draw_key(self._would_take_an_address)
 
     def add_documents(self, documents: Iterable[bytes]) -> None:
-        self.know(self.mesh, [*self.ledger(self.mesh).documents(), *documents])
+        self.know(self.mesh, [*self.store(self.mesh).documents(), *documents])
 
     def _would_take_an_address(self, key: NodeKey) -> bool:
         holder = self.holders.get(ipv4.choose(key, 0, ()))

@@ -122,10 +122,10 @@ class Node:
     """The stored contacts of this node, in a mesh with one other peer that publishes `endpoint`."""
 
     def __init__(self, endpoint: Endpoint) -> None:
-        ledger = NodeLedger(MESH.id)
+        store = NodeLedger(MESH.id)
         for node in (OWN, OTHERS[0]):
-            ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (endpoint,), ())).raw])
-        self._members = m.MembersChanged(MESH.id, ledger.members)
+            store.take([*node.certificates, node.record(1, OwnRecord(node.label, (endpoint,), ())).raw])
+        self._members = m.MembersChanged(MESH.id, store.members)
         context = context_of(MESH, OWN)
         context.directory.update(self._members)
         self.contacts = StoredContacts(context)

@@ -41,9 +41,9 @@ def tell(joining: Joining, curve: bytes, payload: bytes) -> None:
 
 
 def ledger_of(node: Node) -> NodeLedger:
-    ledger = NodeLedger(MESH.id)
-    ledger.take(node.documents())
-    return ledger
+    store = NodeLedger(MESH.id)
+    store.take(node.documents())
+    return store
 
 
 @pytest.mark.parametrize(("generations", "contacts"), [(1, (GONE,)), (1, ()), (80, (GONE,))])

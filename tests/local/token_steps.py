@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from scenarios.simulated.simulation import Host, World
 from smeg.membership.core import Membership
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from tests.daemons.simulated import core
 from tests.local.worlds import days_pass
 
 
-def ledger(host: Host) -> Ledger:
-    return core(host, "membership@", Membership).ledger
+def store(host: Host) -> DocumentStore:
+    return core(host, "membership@", Membership).store
 
 
 def invite(admin: Host, **arguments: object) -> str:

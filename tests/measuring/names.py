@@ -25,7 +25,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import new_secret, node_key, x25519_public
 from smeg.documents.verifier import Verifier
 from smeg.edges.serving.dns_server import DnsServer
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.model.mesh_facts import MeshFacts
 from smeg.names.dns_messages import Responder
 from smeg.names.zone import Zone
@@ -50,11 +50,11 @@ def serve(count: int, ready: Connection) -> None:
         certificate, credential = credentials.admit(node_key(own), *public, Role.PEER)
         record = credentials.record(f"node-{number}", "192.0.2.1", credential.hash, own, Role.PEER)
         documents += [certificate.raw, credential.raw, record]
-    ledger = Ledger(credentials.mesh.id, Verifier())
-    ledger.accept_documents(documents, wall)
+    store = DocumentStore(credentials.mesh.id, Verifier())
+    store.accept_documents(documents, wall)
     zone = Zone([HERE])
     zone.update(m.MeshStarted(credentials.mesh.id, MESH, "", ""))
-    mesh, members = credentials.mesh.id, ledger.roster.members
+    mesh, members = credentials.mesh.id, store.roster.members
     facts = replace(MeshFacts.without_documents(mesh), members=members)
     zone.update(m.FactsChanged(mesh, facts, m.AuthorityChanged(mesh, {}, ()), m.MembersChanged(mesh, members)))
     responder, server = Responder(zone), DnsServer(HERE, 0)

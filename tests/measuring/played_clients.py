@@ -362,7 +362,7 @@ class PlayedClients:
         client.root = self._known.root
 
     def _answer_repair(self, client: _Client, kind: PayloadKind, items: list[bytes]) -> None:
-        for answer in self._known.ledger.repair.answer(kind, items):
+        for answer in self._known.store.repair.answer(kind, items):
             self._send(client, answer, _MEMBERSHIP)
 
     def _introduce_newcomer(self, client: _Client) -> None:

@@ -15,7 +15,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.liveness.member_states import MemberStates, StateUpdate, read_update
 from smeg.liveness.refresh import Refresh, read
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.wire import unpack
 
 EPOCH_SECONDS = 5.0
@@ -27,7 +27,7 @@ class SharedKnowledge:
 
     def __init__(self, mesh: str, peer: NodeKey, documents: Iterable[bytes]) -> None:
         self._peer = peer
-        self.ledger = Ledger(mesh, Verifier())
+        self.store = DocumentStore(mesh, Verifier())
         self.states = MemberStates(restart_grace=inf)
         self.refresh = Refresh(peer, EPOCH_SECONDS)
         self.root = b""
@@ -39,9 +39,9 @@ class SharedKnowledge:
         self._accept(documents)
 
     def _accept(self, documents: Iterable[bytes]) -> None:
-        self.ledger.accept_documents(documents, int(time.time()))
-        self.root = self.ledger.replica.digest.of()
-        ranks = self.ledger.roster.members.ranks
+        self.store.accept_documents(documents, int(time.time()))
+        self.root = self.store.replica.digest.of()
+        ranks = self.store.roster.members.ranks
         self.refresh.set_members(ranks, ranks)
         self._answers = None
 

@@ -8,7 +8,7 @@ from random import Random
 from smeg import messages as m
 from smeg.documents.signing import Document
 from smeg.membership.core import Membership
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.wire import PayloadKind, pack
 from tests.helpers.builders import VERIFIER, WALL, MadeMesh, Node
 
@@ -28,7 +28,7 @@ def core(
         own.key,
         own.identity,
         own.curve,
-        Ledger(MESH.id, VERIFIER),
+        DocumentStore(MESH.id, VERIFIER),
         Random(own.label),
         lambda: WALL,
         interval,

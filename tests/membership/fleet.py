@@ -17,8 +17,8 @@ from smeg.documents.signing import document_hash
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, uses_by_invite
 from smeg.local.record import contents_of
 from smeg.membership.core import Membership
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.first_state import FirstState
-from smeg.membership.ledger import Ledger
 from smeg.replacing import replace
 from smeg.wire import PayloadKind, chunks
 from tests.helpers.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, grant
@@ -42,10 +42,10 @@ class Peer:
 
     def restart(self) -> None:
         node, fleet = self.node, self.fleet
-        self.ledger = Ledger(node.mesh, VERIFIER)
+        self.store = DocumentStore(node.mesh, VERIFIER)
         random = Random(fleet.random.random())
         keys = node.key, node.identity, node.curve
-        self.core = Membership(node.mesh, *keys, self.ledger, random, self.wall, STEP, list(self.disk.values()))
+        self.core = Membership(node.mesh, *keys, self.store, random, self.wall, STEP, list(self.disk.values()))
         fleet.queue.extend((self, message) for message in self.core.begin(fleet.now))
 
     def wall(self) -> int:
@@ -62,21 +62,21 @@ class Peer:
 
     def revise(self, **fields: object) -> None:
         """Publish the next record."""
-        record = self.ledger.replica.records[self.node.key]
+        record = self.store.replica.records[self.node.key]
         raw = self.node.record(record.counter + 1, replace(contents_of(record), **fields)).raw
         self.tell(m.Publish(self.node.mesh, (raw,)))
 
     def uses(self, invite: Invite) -> int:
-        uses = uses_by_invite(self.ledger.chain.credentials.values(), self.ledger.past.tallies)
+        uses = uses_by_invite(self.store.chain.credentials.values(), self.store.past.tallies)
         return uses[invite.document.hash[:INVITE_PREFIX_BYTES]]
 
     def knows(self, node: Node) -> bool:
-        return node.key in self.ledger.replica.records
+        return node.key in self.store.replica.records
 
     def first_state_bytes(self) -> int:
         """The bytes that a newcomer gets from this peer."""
         return sum(
-            map(len, FirstState(self.node.key, self.ledger).payloads_for(self.ledger.roster.members[self.node.key]))
+            map(len, FirstState(self.node.key, self.store).payloads_for(self.store.roster.members[self.node.key]))
         )
 
 
@@ -126,13 +126,13 @@ class Fleet:
             self._deliver()
             self.now += STEP
             for job, peer in list(self.living.values()):
-                record = peer.ledger.replica.records.get(job.key)
+                record = peer.store.replica.records.get(job.key)
                 if record is None or record.ends < self.wall + 18 * HOUR:
                     self.resume_job(job, peer)
             for peer in self.peers:
                 near = {other.node.key for other in self.peers if other.side == peer.side}
                 near |= {key for key, (_, at) in self.living.items() if at.side == peer.side}
-                dead = frozenset(peer.ledger.roster.members) - near
+                dead = frozenset(peer.store.roster.members) - near
                 hidden = dead - {other.node.key for other in self.peers}
                 peer.tell(m.LivenessChanged(self.mesh.id, None, dead, hidden=hidden))
             self._deliver()
@@ -142,7 +142,7 @@ class Fleet:
         """As heartbeats do."""
         for peer in self.peers:
             for other in self.peers:
-                if other.side == peer.side and other.ledger.replica.digest.of() != peer.ledger.replica.digest.of():
+                if other.side == peer.side and other.store.replica.digest.of() != peer.store.replica.digest.of():
                     peer.tell(m.DigestDiffers(self.mesh.id, other.node.key))
                     self._deliver()
 
@@ -170,4 +170,4 @@ class Fleet:
                 peer.tell(m.Received(self.mesh.id, channel, sender.node.key, curve, payload))
 
     def are_equal(self) -> bool:
-        return len({peer.ledger.replica.digest.of() for peer in self.peers}) == 1
+        return len({peer.store.replica.digest.of() for peer in self.peers}) == 1

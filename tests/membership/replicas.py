@@ -39,7 +39,7 @@ def merged(*replicas: Replica) -> Replica:
 
 
 def ledger_with(*nodes: Node) -> NodeLedger:
-    ledger = NodeLedger(nodes[0].mesh)
+    store = NodeLedger(nodes[0].mesh)
     for node in nodes:
-        ledger.take(node.documents())
-    return ledger
+        store.take(node.documents())
+    return store

@@ -49,8 +49,8 @@ def appoints(about: MadeMesh) -> list[bytes]:
     return [ROOT.raw, seal_admin_change(MESH.id, certificate(about), ROOT, MESH.root, appoints=True).raw]
 
 
-def admins(ledger: NodeLedger) -> list[bytes]:
-    return [admin.key for admin in ledger.roster.admins.current()]
+def admins(store: NodeLedger) -> list[bytes]:
+    return [admin.key for admin in store.roster.admins.current()]
 
 
 def keys(*found: MadeMesh) -> list[bytes]:
@@ -72,49 +72,49 @@ STATEMENTS = [
 
 
 def test_a_new_admin_is_known_to_all_and_may_invite_and_eviction() -> None:
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*FOUNDER.documents(), *VICTIM.documents()])
-    ledger.take(appoints(SECOND))
-    assert admins(ledger) == keys(FIRST, SECOND)
-    ledger.take([*INVITED[1].documents(), EVICTS[1].raw])
-    assert set(ledger.members) == {FOUNDER.key, INVITED[1].key}
+    store = NodeLedger(MESH.id)
+    store.take([*FOUNDER.documents(), *VICTIM.documents()])
+    store.take(appoints(SECOND))
+    assert admins(store) == keys(FIRST, SECOND)
+    store.take([*INVITED[1].documents(), EVICTS[1].raw])
+    assert set(store.members) == {FOUNDER.key, INVITED[1].key}
 
 
 @pytest.mark.parametrize("order", list(permutations(range(4))))
 def test_nothing_counts_that_a_removed_admin_signs_but_what_the_removal_lists(order: tuple[int, ...]) -> None:
     stays = SECOND.joined("stays", earlier := SECOND.invite("earlier"), FOUNDER)
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*FOUNDER.documents(), *VICTIM.documents()])
+    store = NodeLedger(MESH.id)
+    store.take([*FOUNDER.documents(), *VICTIM.documents()])
     messages = stays.documents(), INVITED[1].documents(), [SECOND.admin.raw, EVICTS[1].raw]
     messages = *messages, ends(None, SECOND, earlier.document.hash)
     for at in order:
-        ledger.take(messages[at])
-    assert set(ledger.members) == {FOUNDER.key, VICTIM.key, stays.key}
-    assert ledger.roster.verdict(INVITED[1].key, WALL) is Verdict.ORPHANED
-    assert admins(ledger) == keys(FIRST)
+        store.take(messages[at])
+    assert set(store.members) == {FOUNDER.key, VICTIM.key, stays.key}
+    assert store.roster.verdict(INVITED[1].key, WALL) is Verdict.ORPHANED
+    assert admins(store) == keys(FIRST)
 
 
 def test_of_two_admins_that_remove_each_other_the_older_stays_unless_the_root_key_says_otherwise() -> None:
     for order in permutations([ends(FIRST, SECOND), ends(SECOND, FIRST, FOUNDER.credential)]):
-        ledger = NodeLedger(MESH.id)
-        ledger.take(FOUNDER.documents())
+        store = NodeLedger(MESH.id)
+        store.take(FOUNDER.documents())
         for documents in order:
-            ledger.take(documents)
-        assert admins(ledger) == keys(FIRST)
-        ledger.take(ends(None, FIRST, FOUNDER.credential))
-        assert admins(ledger) == keys(SECOND), "what the first one signed afterwards does not count"
+            store.take(documents)
+        assert admins(store) == keys(FIRST)
+        store.take(ends(None, FIRST, FOUNDER.credential))
+        assert admins(store) == keys(SECOND), "what the first one signed afterwards does not count"
 
 
 def test_documents_that_a_thief_voided_count_again_once_the_thief_is_removed() -> None:
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*FOUNDER.documents(), *VICTIM.documents(), *appoints(SECOND), *appoints(THIRD)])
-    ledger.take([EVICTS[2].raw])
-    assert VICTIM.key not in ledger.members
-    ledger.take(ends(SECOND, THIRD))
-    assert VICTIM.key in ledger.members
-    on_disk = [*ledger.everything(), EVICTS[2].raw]
-    ledger.take(ends(None, SECOND))
-    assert VICTIM.key not in ledger.members
+    store = NodeLedger(MESH.id)
+    store.take([*FOUNDER.documents(), *VICTIM.documents(), *appoints(SECOND), *appoints(THIRD)])
+    store.take([EVICTS[2].raw])
+    assert VICTIM.key not in store.members
+    store.take(ends(SECOND, THIRD))
+    assert VICTIM.key in store.members
+    on_disk = [*store.everything(), EVICTS[2].raw]
+    store.take(ends(None, SECOND))
+    assert VICTIM.key not in store.members
 
     again = NodeLedger(MESH.id)
     again.take([*on_disk, *ends(None, SECOND)])
@@ -128,11 +128,11 @@ def test_a_lasting_eviction_counts_again_when_its_admin_does_whenever_it_came() 
         ends(None, THIRD),
     )
     for order in permutations([evict, end, end_of_end]):
-        ledger = NodeLedger(MESH.id)
-        ledger.take([*FOUNDER.documents(), *VICTIM.documents()])
+        store = NodeLedger(MESH.id)
+        store.take([*FOUNDER.documents(), *VICTIM.documents()])
         for documents in order:
-            ledger.take(documents)
-        assert set(ledger.members) == {FOUNDER.key}
+            store.take(documents)
+        assert set(store.members) == {FOUNDER.key}
 
 
 def test_an_evict_counts_again_when_its_admin_does() -> None:
@@ -160,35 +160,35 @@ def test_of_the_evictions_that_wait_for_their_admin_one_is_kept_and_the_others_g
 def test_a_node_known_only_by_a_void_eviction_is_forgotten() -> None:
     """Otherwise a node that has never received the evict would compare its replica with this one again and again."""
     ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id)
-    for ledger, eviction in zip(ledgers, ([SECOND.admin.raw, EVICTS[1].raw], []), strict=True):
-        ledger.take([*FOUNDER.documents(), *eviction])
-        ledger.take(ends(None, SECOND))
-    one, other = (ledger.replica for ledger in ledgers)
+    for store, eviction in zip(ledgers, ([SECOND.admin.raw, EVICTS[1].raw], []), strict=True):
+        store.take([*FOUNDER.documents(), *eviction])
+        store.take(ends(None, SECOND))
+    one, other = (store.replica for store in ledgers)
     assert list(one) == list(other)
     assert one.digest.of() == other.digest.of()
 
 
 def test_a_removed_admin_cannot_set_free_whom_another_has_evicted() -> None:
     for evict in (SECOND.evict(VICTIM, serial=serial) for serial in (1, 2, 3)):
-        ledger = NodeLedger(MESH.id)
-        ledger.take([*FOUNDER.documents(), *VICTIM.documents(), EVICTS[0].raw, SECOND.admin.raw, evict.raw])
-        ledger.take(ends(None, SECOND))
-        assert VICTIM.key not in ledger.members
+        store = NodeLedger(MESH.id)
+        store.take([*FOUNDER.documents(), *VICTIM.documents(), EVICTS[0].raw, SECOND.admin.raw, evict.raw])
+        store.take(ends(None, SECOND))
+        assert VICTIM.key not in store.members
 
 
 def test_no_admin_can_replace_or_forge_what_another_has_signed_about_admins() -> None:
     _, change = ends(FIRST, SECOND)
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*FOUNDER.documents(), THIRD.admin.raw, FIRST.admin.raw, change])
-    known = ledger.replica.admin_changes
+    store = NodeLedger(MESH.id)
+    store.take([*FOUNDER.documents(), THIRD.admin.raw, FIRST.admin.raw, change])
+    known = store.replica.admin_changes
     assert [remove.raw for remove in known.values()] == [change]
     forged = seal_admin_change(MESH.id, certificate(SECOND), FIRST.admin, THIRD.admin_seed, WALL + 1)
     (key,) = known
     stand_in = seal_evict(MESH.id, key, WALL + 1, THIRD.admin, THIRD.admin_seed, frozenset(), "")
-    ledger.take([forged.raw, stand_in.raw])
-    assert ledger.replica.admin_changes is known
-    assert ledger.replica.admin_documents == known
-    assert admins(ledger) == keys(FIRST, THIRD)
+    store.take([forged.raw, stand_in.raw])
+    assert store.replica.admin_changes is known
+    assert store.replica.admin_documents == known
+    assert admins(store) == keys(FIRST, THIRD)
 
 
 def test_no_admin_can_replace_or_forge_what_another_has_signed_for_good() -> None:
@@ -198,21 +198,21 @@ def test_no_admin_can_replace_or_forge_what_another_has_signed_for_good() -> Non
     fields = {"evicted": encode(VICTIM.key), **admin_fields(evict.node, 99, SECOND.admin)}
     forged = seal(Kind.REMOVE, MESH.id, fields, SECOND.admin_seed)
     for documents in permutations([evict.raw, plain.raw, forged.raw]):
-        ledger = NodeLedger(MESH.id)
-        ledger.take([*FOUNDER.documents(), *VICTIM.documents(), FIRST.admin.raw, SECOND.admin.raw])
+        store = NodeLedger(MESH.id)
+        store.take([*FOUNDER.documents(), *VICTIM.documents(), FIRST.admin.raw, SECOND.admin.raw])
         for raw in documents:
-            ledger.take([raw])
-        assert dict(ledger.replica.admin_documents) == {evict.node: evict}
-        assert set(ledger.members) == {FOUNDER.key}
+            store.take([raw])
+        assert dict(store.replica.admin_documents) == {evict.node: evict}
+        assert set(store.members) == {FOUNDER.key}
 
 
 @QUICK
 @given(st.lists(st.sampled_from(range(len(STATEMENTS))), max_size=40), st.randoms(use_true_random=False))
 def test_replicas_agree_on_admins_and_members_whatever_the_order(order: list[int], random: object) -> None:
     ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id)
-    for ledger in ledgers:
+    for store in ledgers:
         for at in order:
-            ledger.take(STATEMENTS[at])
+            store.take(STATEMENTS[at])
         random.shuffle(order)
     for _ in range(3):
         ledgers[0].take(ledgers[1].everything())
@@ -235,13 +235,13 @@ def test_of_an_admin_that_signed_very_much_all_stays_that_should(order: list[int
         MESH.id, certificate(SECOND), ROOT, MESH.root, WALL, [earlier.document.hash[:8], *others]
     )
     assert len(documents) == 3
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*FOUNDER.documents(), *stays.documents(), *INVITED[1].documents()])
+    store = NodeLedger(MESH.id)
+    store.take([*FOUNDER.documents(), *stays.documents(), *INVITED[1].documents()])
     for at in order:
-        assert set(ledger.members) == {FOUNDER.key, stays.key, INVITED[1].key}, "it counts when it is whole"
-        ledger.take([ROOT.raw, documents[at].raw])
-    assert set(ledger.members) == {FOUNDER.key, stays.key}
-    assert admins(ledger) == keys(FIRST)
+        assert set(store.members) == {FOUNDER.key, stays.key, INVITED[1].key}, "it counts when it is whole"
+        store.take([ROOT.raw, documents[at].raw])
+    assert set(store.members) == {FOUNDER.key, stays.key}
+    assert admins(store) == keys(FIRST)
 
 
 @pytest.mark.parametrize("appointing", [False, True])
@@ -253,10 +253,10 @@ def test_a_removed_admin_can_hide_no_eviction_in_an_admin_change(appointing: boo
     fields |= {"admin": encode(SECOND.admin.raw), "appoints": appointing, "evicted": encode(VICTIM.key)}
     fields |= invite_fields(invite.document.hash, closed=True)
     change = seal(Kind.REMOVE, MESH.id, fields, SECOND.admin_seed)
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*FOUNDER.documents(), *VICTIM.documents(), *INVITED[0].documents()])
+    store = NodeLedger(MESH.id)
+    store.take([*FOUNDER.documents(), *VICTIM.documents(), *INVITED[0].documents()])
     steps = [SECOND.admin.raw, change.raw], ends(None, SECOND)
     for documents in reversed(steps) if removed_first else steps:
-        ledger.take(documents)
-    assert change.raw in [each.raw for each in ledger.replica.admin_changes.values()], "as on older nodes"
-    assert set(ledger.members) == {FOUNDER.key, VICTIM.key, INVITED[0].key}
+        store.take(documents)
+    assert change.raw in [each.raw for each in store.replica.admin_changes.values()], "as on older nodes"
+    assert set(store.members) == {FOUNDER.key, VICTIM.key, INVITED[0].key}

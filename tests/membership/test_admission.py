@@ -50,7 +50,7 @@ class Joiner:
         return [MESH.admin.raw, self.invite.document.raw, raw], proof, x25519_public(self.keys.curve)
 
 
-def ledger() -> NodeLedger:
+def store() -> NodeLedger:
     return ledger_with(FOUNDER, PEER, CLIENT)
 
 
@@ -67,7 +67,7 @@ def code(admission: Admission, documents: list[bytes], proof: bytes, curve: byte
 
 
 def refusal(joiner: Joiner, made: NodeLedger | None = None, wall: int = WALL) -> str:
-    made = made or ledger()
+    made = made or store()
     before = made.everything()
     found = code(made.admission(joiner.peer, wall), *joiner.request())
     assert set(made.everything()) - set(before) <= {joiner.invite.document.raw}
@@ -75,23 +75,23 @@ def refusal(joiner: Joiner, made: NodeLedger | None = None, wall: int = WALL) ->
 
 
 def test_a_node_with_a_token_is_let_in_and_every_member_can_check_it() -> None:
-    made, joiner = ledger(), Joiner()
+    made, joiner = store(), Joiner()
     certified = made.admission(FOUNDER).countersign(*joiner.request())
     assert (certified.node, certified.countersigner) == (joiner.keys.key, FOUNDER.key)
-    other = ledger()
+    other = store()
     other.take(first_documents(joiner, certified, made))
     assert joiner.keys.key in other.members
 
 
 def test_asking_twice_gets_the_same_answer_and_costs_no_use() -> None:
-    made, joiner = ledger(), Joiner()
+    made, joiner = store(), Joiner()
     first = made.admission(FOUNDER).countersign(*joiner.request())
     assert made.admission(FOUNDER).countersign(*joiner.request()) is first
     assert made.admission(FOUNDER, WALL + 2 * DAY).countersign(*joiner.request()) is first
 
 
 def test_a_node_that_lost_everything_comes_back_with_its_token_and_its_key() -> None:
-    made = ledger()
+    made = store()
     made.admission(FOUNDER).countersign(*Joiner(serial=1).request())
     assert made.admission(FOUNDER).countersign(*Joiner(serial=2).request()).serial == 2
 
@@ -144,7 +144,7 @@ def key_taken(made: NodeLedger) -> None:
 def test_a_request_is_refused_because_of_the_state_of_the_mesh(
     prepare: Callable[[NodeLedger], None], expected: str
 ) -> None:
-    made = ledger()
+    made = store()
     prepare(made)
     assert refusal(Joiner(), made) == expected
 
@@ -175,20 +175,20 @@ def test_a_request_is_refused_because_of_its_own_documents(joiner: Joiner, wall:
 
 
 def test_the_last_second_of_a_token_still_counts() -> None:
-    made = ledger()
+    made = store()
     assert made.admission(FOUNDER, WALL + DAY).countersign(*Joiner().request())
 
 
 def test_an_altered_token_lets_nobody_in() -> None:
     raw = INVITE.document.raw.replace(b'"uses":1,', b'"uses":9,')
-    forged = replace(INVITE.document, raw=raw, hash=ledger().verifier.read(raw).document.hash)
+    forged = replace(INVITE.document, raw=raw, hash=store().verifier.read(raw).document.hash)
     joiner = Joiner(invite=Invite(forged, INVITE.seed))
     assert refusal(joiner) == "bad-signature"
 
 
 def test_a_node_has_to_hold_the_keys_that_it_names() -> None:
     documents, proof, curve = Joiner().request()
-    admission = ledger().admission(FOUNDER)
+    admission = store().admission(FOUNDER)
     assert code(admission, documents, proof, bytes(32)) == "key-mismatch"
     assert code(admission, documents, bytes(32), curve) == "no-possession"
     assert code(admission, documents, Joiner(peer=PEER).request()[1], curve) == "no-possession"
@@ -197,7 +197,7 @@ def test_a_node_has_to_hold_the_keys_that_it_names() -> None:
 
 def test_a_request_without_its_parts_is_malformed() -> None:
     documents, proof, curve = Joiner().request()
-    admission = ledger().admission(FOUNDER)
+    admission = store().admission(FOUNDER)
     assert code(admission, documents[:2], proof, curve) == "malformed"
     assert code(admission, [], proof, curve) == "malformed"
     assert code(admission, [*documents, FOUNDER.record().raw], proof, curve) == "malformed"
@@ -206,7 +206,7 @@ def test_a_request_without_its_parts_is_malformed() -> None:
 
 
 def test_an_evicted_node_does_not_get_its_old_credential_again() -> None:
-    made = ledger()
+    made = store()
     made.admission(FOUNDER).countersign(*Joiner().request())
     evicted(made)
     assert refusal(Joiner(), made) == "evicted"
@@ -215,7 +215,7 @@ def test_an_evicted_node_does_not_get_its_old_credential_again() -> None:
 def test_a_node_that_was_evicted_twice_learns_which_serial_it_needs() -> None:
     memberships = [MESH.joined("joiner", MESH.invite(f"membership {serial}"), FOUNDER, serial) for serial in (1, 4, 2)]
     for order in permutations(MESH.lasting_evict(earlier).raw for earlier in memberships):
-        made = ledger()
+        made = store()
         made.take([MESH.admin.raw, *order])
         with pytest.raises(MembershipEnded) as refused:
             made.admission(FOUNDER).countersign(*Joiner(serial=3).request())
@@ -223,27 +223,27 @@ def test_a_node_that_was_evicted_twice_learns_which_serial_it_needs() -> None:
 
 
 def test_an_evicted_node_with_a_new_token_and_certificate_is_welcome() -> None:
-    made = ledger()
+    made = store()
     evicted(made)
     joiner = Joiner(invite=MESH.invite("new"), serial=2)
     assert made.admission(FOUNDER).countersign(*joiner.request()).serial == 2
 
 
 def test_a_node_that_left_may_come_back_within_the_same_second() -> None:
-    made = ledger()
+    made = store()
     left(made)
     assert made.admission(FOUNDER).countersign(*Joiner(serial=2).request()).serial == 2
 
 
 def test_an_evicted_or_departed_peer_lets_nobody_in() -> None:
     for document in (MESH.evict(PEER), PEER.leave(5)):
-        made = ledger()
+        made = store()
         made.take([document.raw])
         assert refusal(Joiner(peer=PEER), made) == "not-a-member"
 
 
 def test_a_use_is_never_given_twice_by_one_peer_even_before_the_first_node_has_a_record() -> None:
-    made = ledger()
+    made = store()
     made.admission(FOUNDER).countersign(*Joiner("first").request())
     assert Joiner("first").keys.key not in made.members
     assert refusal(Joiner("second"), made) == "token-used"
@@ -251,14 +251,14 @@ def test_a_use_is_never_given_twice_by_one_peer_even_before_the_first_node_has_a
 
 def test_certificates_that_came_with_a_request_are_reported_with_the_next_documents() -> None:
     """Otherwise they would be missing on disk when another node that joined with the same invitation is read back."""
-    made, late = ledger(), MESH.invite("late", deadline=WALL - 1)
+    made, late = store(), MESH.invite("late", deadline=WALL - 1)
     assert refusal(Joiner(invite=late), made) == "token-expired"
     assert made.take([]).certificates == [late.document.raw]
     assert made.take([]).certificates == []
 
 
 def test_two_sides_of_a_partition_may_overdraw_and_then_nobody_is_in() -> None:
-    sides = [ledger(), ledger()]
+    sides = [store(), store()]
     joined: list[list[bytes]] = []
     for made, label, peer in zip(sides, ("first", "second"), (FOUNDER, PEER), strict=True):
         joiner = Joiner(label, peer=peer)
@@ -278,11 +278,11 @@ def test_a_proof_of_other_keys_is_refused_although_the_node_holds_its_own() -> N
     certificate = new_node(INVITE.document, INVITE.seed, keys.key, *public, 1, grant(), PEER.proof)
     (admin, invite, _), _, curve = joiner.request()
     proof = possession(keys.wireguard, x25519_public(FOUNDER.curve), certificate.raw)
-    assert code(ledger().admission(FOUNDER), [admin, invite, certificate.raw], proof, curve) == "no-possession"
+    assert code(store().admission(FOUNDER), [admin, invite, certificate.raw], proof, curve) == "no-possession"
 
 
 def test_a_token_of_a_removed_admin_lets_nobody_in() -> None:
-    made, root = ledger(), root_certificate(MESH.root)
+    made, root = store(), root_certificate(MESH.root)
     about = VERIFIER.read(MESH.admin.raw)
     assert isinstance(about, AdminCertificate)
     still_valid = [FOUNDER.credential[:8], *(node.invite.document.hash[:8] for node in (PEER, CLIENT) if node.invite)]

@@ -14,7 +14,7 @@ from smeg.documents.annexes import MAX_AHEAD, Annex, seal_annex
 from smeg.documents.records import OwnRecord, Record
 from smeg.documents.signing import Document, read
 from smeg.membership import replica as replica_module
-from smeg.membership.ledger import ANNEX_BYTES_RATE, ANNEXES_BURST
+from smeg.membership.document_store import ANNEX_BYTES_RATE, ANNEXES_BURST
 from smeg.membership.replica import Outcome, Replica
 from smeg.rate_limits import TokenBuckets
 from tests.helpers.builders import QUICK, WALL, MadeMesh, Node, NodeLedger, annex_of, record_of, remove_of
@@ -161,7 +161,7 @@ def test_a_withdrawn_label_stays_withdrawn_until_the_floor_passes_it() -> None:
 # The checks of the ledger.
 
 
-def ledger() -> NodeLedger:
+def store() -> NodeLedger:
     made = NodeLedger(MESH.id)
     made.take([*FOUNDER.documents(), *AUTHOR.documents()])
     return made
@@ -169,13 +169,13 @@ def ledger() -> NodeLedger:
 
 def refused(made: NodeLedger, *documents: bytes, now: float | None = None) -> dict[str, int]:
     digest = made.replica.digest.of()
-    made.ledger.accept_documents(documents, WALL, now)
+    made.store.accept_documents(documents, WALL, now)
     assert made.replica.digest.of() == digest
-    return dict(made.ledger.refused)
+    return dict(made.store.refused)
 
 
 def test_an_annex_counts_and_makes_its_predecessor_obsolete() -> None:
-    made = ledger()
+    made = store()
     first, second = AUTHOR.annex("x", 2), AUTHOR.annex("x", 3, b"more")
     changes = made.take([first.raw])
     assert [annex.raw for annex in changes.annexes] == [first.raw]
@@ -188,7 +188,7 @@ def test_an_annex_counts_and_makes_its_predecessor_obsolete() -> None:
 
 def test_an_annex_that_its_node_did_not_sign_is_refused() -> None:
     forged = seal_annex(MESH.id, AUTHOR.key, "x", 2, b"body", FOUNDER.identity)
-    assert refused(ledger(), forged.raw) == {"bad-signature": 1}
+    assert refused(store(), forged.raw) == {"bad-signature": 1}
 
 
 def test_an_annex_of_somebody_unknown_waits_for_its_record() -> None:
@@ -201,7 +201,7 @@ def test_an_annex_of_somebody_unknown_waits_for_its_record() -> None:
 
 
 def test_an_annex_whose_counter_leaps_is_refused_and_its_author_goes_on() -> None:
-    made = ledger()
+    made = store()
     assert refused(made, AUTHOR.annex("x", MAX_AHEAD + 2).raw) == {"counter-step": 1}
     assert made.take([AUTHOR.annex("x", MAX_AHEAD + 1).raw]).annexes, "a step may be as large as that"
     made.take([AUTHOR.record(MAX_AHEAD + 2).raw])
@@ -212,14 +212,14 @@ def test_an_annex_whose_counter_leaps_is_refused_and_its_author_goes_on() -> Non
 def test_two_annexes_with_one_counter_are_reported_once_and_the_lower_hash_wins_in_any_order() -> None:
     twins = [AUTHOR.annex("x", 5), AUTHOR.annex("x", 5, b"twin")]
     for order in (twins, twins[::-1]):
-        made = ledger()
+        made = store()
         alarms = [each.problem.code for document in (*order, *order) for each in made.take([document.raw]).alarms]
         assert alarms == ["double-counter"]
         assert [annex.hash for annex in made.replica.sorted_annexes(AUTHOR.key)] == [min(twin.hash for twin in twins)]
 
 
 def test_annexes_below_a_new_floor_are_obsolete() -> None:
-    made = ledger()
+    made = store()
     old = [AUTHOR.annex("a", 2), AUTHOR.annex("b", 3)]
     new = AUTHOR.annex("a", 5)
     made.take([document.raw for document in (*old, new)])
@@ -229,33 +229,33 @@ def test_annexes_below_a_new_floor_are_obsolete() -> None:
 
 
 def test_a_flood_of_annexes_is_accepted_up_to_a_limit_and_starves_neither_its_author_nor_others() -> None:
-    made = ledger()
+    made = store()
     flood = [AUTHOR.annex("x", counter).raw for counter in range(2, 1500)]
     for raw in flood:
-        made.ledger.accept_documents([raw], WALL, 1.0)
-    assert made.ledger.refused == {"author-rate": len(flood) - int(ANNEXES_BURST)}
-    assert made.ledger.accept_documents([FOUNDER.annex("x", 2).raw, AUTHOR.record(2).raw], WALL, 1.0).annexes
+        made.store.accept_documents([raw], WALL, 1.0)
+    assert made.store.refused == {"author-rate": len(flood) - int(ANNEXES_BURST)}
+    assert made.store.accept_documents([FOUNDER.annex("x", 2).raw, AUTHOR.record(2).raw], WALL, 1.0).annexes
     assert made.members[AUTHOR.key].record.counter == 2
-    made.ledger.accept_documents([flood[-1]], WALL, 2.0)
+    made.store.accept_documents([flood[-1]], WALL, 2.0)
     assert [annex.raw for annex in made.replica.sorted_annexes(AUTHOR.key)] == [flood[-1]]
 
 
 def test_large_annexes_are_accepted_more_slowly_than_small_ones() -> None:
-    made = ledger()
+    made = store()
     flood = [AUTHOR.annex("x", counter, bytes(5500)).raw for counter in range(2, 40)]
-    made.ledger.accept_documents([flood[0]], WALL, 1.0)
-    made.ledger._annex_byte_rates = TokenBuckets(ANNEX_BYTES_RATE, 4 * len(flood[0]), None, 9)
+    made.store.accept_documents([flood[0]], WALL, 1.0)
+    made.store._annex_byte_rates = TokenBuckets(ANNEX_BYTES_RATE, 4 * len(flood[0]), None, 9)
     for raw in flood[1:]:
-        made.ledger.accept_documents([raw], WALL, 1.0)
-    assert made.ledger.refused == {"author-rate": len(flood) - 5}
-    made.ledger.accept_documents([flood[-1]], WALL, 2.0)
+        made.store.accept_documents([raw], WALL, 1.0)
+    assert made.store.refused == {"author-rate": len(flood) - 5}
+    made.store.accept_documents([flood[-1]], WALL, 2.0)
     assert [annex.raw for annex in made.replica.sorted_annexes(AUTHOR.key)] == [flood[-1]]
 
 
 @pytest.mark.parametrize("evicted", [True, False])
 @pytest.mark.parametrize("order", [1, -1])
 def test_no_annex_of_a_removed_node_is_kept_in_any_order(order: int, evicted: bool) -> None:
-    made = ledger()
+    made = store()
     remove = MESH.evict(AUTHOR) if evicted else AUTHOR.leave(9)
     documents = [AUTHOR.annex("x", 2), AUTHOR.annex("y", 3), remove]
     obsolete: list[bytes] = []
@@ -267,7 +267,7 @@ def test_no_annex_of_a_removed_node_is_kept_in_any_order(order: int, evicted: bo
 
 
 def ledger_with(remove: Document) -> NodeLedger:
-    made = ledger()
+    made = store()
     made.take([remove.raw])
     return made
 
@@ -281,15 +281,15 @@ def test_a_node_that_joins_again_may_publish_annexes_again() -> None:
 
 
 def test_forged_annexes_do_not_use_up_the_allowance_of_their_author() -> None:
-    made = ledger()
+    made = store()
     forged = seal_annex(MESH.id, AUTHOR.key, "x", 2, b"body", FOUNDER.identity).raw
     for _ in range(int(ANNEXES_BURST) + 10):
-        made.ledger.accept_documents([forged], WALL, 1.0)
-    assert made.ledger.accept_documents([AUTHOR.annex("x", 2).raw], WALL, 1.0).annexes
+        made.store.accept_documents([forged], WALL, 1.0)
+    assert made.store.accept_documents([AUTHOR.annex("x", 2).raw], WALL, 1.0).annexes
 
 
 def test_more_labels_than_there_is_room_for_leave_the_newest_and_nothing_on_disk_of_the_rest() -> None:
-    made = ledger()
+    made = store()
     documents = [AUTHOR.annex(f"label {counter}", counter) for counter in range(2, 20)]
     changes = made.take([document.raw for document in documents])
     kept = [annex.raw for annex in made.replica.sorted_annexes(AUTHOR.key)]

@@ -19,7 +19,7 @@ JOINED = MESH.joined("joined", INVITE, FOUNDER)
 EVERYTHING = sorted({raw for document, credentials in universe().statements for raw in (*credentials, document.raw)})
 
 
-def ledger() -> NodeLedger:
+def store() -> NodeLedger:
     made = NodeLedger(MESH.id)
     made.take([*FOUNDER.documents(2), *JOINED.documents(2)])
     return made
@@ -27,12 +27,12 @@ def ledger() -> NodeLedger:
 
 def refused(made: NodeLedger, *documents: bytes) -> dict[str, int]:
     """The number of refusals of these documents, by code. Checks that nothing else has changed."""
-    before, counted = made.everything(), made.ledger.refused.copy()
+    before, counted = made.everything(), made.store.refused.copy()
     changes = made.take(documents)
     assert not changes.changed
     assert not changes.certificates
     assert made.everything() == before
-    return dict(made.ledger.refused - counted)
+    return dict(made.store.refused - counted)
 
 
 def test_an_accepted_record_is_reported_once_with_its_certificates() -> None:
@@ -45,7 +45,7 @@ def test_an_accepted_record_is_reported_once_with_its_certificates() -> None:
 
 
 def test_a_newer_record_makes_the_older_obsolete_and_a_replayed_one_nothing() -> None:
-    made = ledger()
+    made = store()
     newer = JOINED.record(7)
     assert made.take([newer.raw]).obsolete == [JOINED.record(2).hash]
     digest = made.replica.digest.of()
@@ -57,7 +57,7 @@ def test_two_records_with_one_counter_raise_one_alarm_on_every_replica() -> None
     twins = [JOINED.record(5), JOINED.record(5, OwnRecord("twin"))]
     winners = set()
     for order in (twins, twins[::-1]):
-        made = ledger()
+        made = store()
         alarms = [each.problem.code for document in order * 9 for each in made.take([document.raw]).alarms]
         assert alarms == ["double-counter"]
         winners.add(made.members[JOINED.key].record.document.raw)
@@ -66,12 +66,12 @@ def test_two_records_with_one_counter_raise_one_alarm_on_every_replica() -> None
 
 def test_a_record_that_its_node_did_not_sign_is_refused() -> None:
     forged = seal_record(MESH.id, OwnRecord("x"), 9, JOINED.credential, FOUNDER.identity, JOINED.key)
-    assert refused(ledger(), forged.raw) == {"bad-signature": 1}
+    assert refused(store(), forged.raw) == {"bad-signature": 1}
 
 
 def test_a_record_under_another_nodes_credential_is_refused() -> None:
     borrowed = seal_record(MESH.id, OwnRecord("x"), 9, FOUNDER.credential, JOINED.identity, JOINED.key)
-    assert refused(ledger(), borrowed.raw) == {"wrong-credential": 1}
+    assert refused(store(), borrowed.raw) == {"wrong-credential": 1}
 
 
 @pytest.mark.parametrize("absent", JOINED.credentials, ids=lambda document: document.kind.value)
@@ -83,7 +83,7 @@ def test_a_record_whose_certificates_are_missing_is_asked_for(absent: Document) 
 
 
 def test_only_an_admin_evicts() -> None:
-    made = ledger()
+    made = store()
     by_member = seal_evict(MESH.id, FOUNDER.key, 1, MESH.admin, JOINED.identity, frozenset(), "")
     assert refused(made, by_member.raw) == {"bad-signature": 1}
     by_certificate = seal_evict(MESH.id, FOUNDER.key, 1, JOINED.credentials[-1], JOINED.identity, frozenset(), "")
@@ -93,7 +93,7 @@ def test_only_an_admin_evicts() -> None:
 
 
 def test_only_the_node_itself_leaves() -> None:
-    made = ledger()
+    made = store()
     for_another = seal_leave(MESH.id, FOUNDER.key, 1, 9, JOINED.identity)
     assert refused(made, for_another.raw) == {"bad-signature": 1}
     assert refused(NodeLedger(MESH.id), JOINED.leave(5).raw) == {"unknown-node": 1}
@@ -118,11 +118,11 @@ def test_one_bad_document_does_not_spoil_the_rest_of_its_message() -> None:
     made = NodeLedger(MESH.id)
     made.take([b"", b"x" * 100, *FOUNDER.certificates, bytes(64) + b"{}", FOUNDER.record().raw])
     assert set(made.members) == {FOUNDER.key}
-    assert made.ledger.refused == {"malformed": 2, "unknown-kind": 1}
+    assert made.store.refused == {"malformed": 2, "unknown-kind": 1}
 
 
 def test_node_certificates_without_countersignature_are_neither_kept_nor_stored() -> None:
-    made = ledger()
+    made = store()
     flood = [MESH.certificate(f"flood {index}", INVITE).raw for index in range(10)]
     assert refused(made, *flood) == {}
     fields = seal_record(
@@ -133,12 +133,12 @@ def test_node_certificates_without_countersignature_are_neither_kept_nor_stored(
 
 def test_a_broader_certificate_is_refused_by_its_name() -> None:
     broad = MESH.joined("broad", INVITE, FOUNDER, given=grant(prefixes=("2001::/16",)))
-    assert refused(ledger(), *broad.documents())["too-broad"] >= 1
+    assert refused(store(), *broad.documents())["too-broad"] >= 1
 
 
 def test_a_document_of_a_future_kind_is_refused_alone() -> None:
     body = seal(Kind.RECORD, MESH.id, {}, JOINED.identity).raw.replace(b'"record"', b'"future"')
-    assert refused(ledger(), body) == {"unknown-kind": 1}
+    assert refused(store(), body) == {"unknown-kind": 1}
 
 
 @QUICK

@@ -12,7 +12,7 @@ from smeg import messages as m
 from smeg.documents.signed_settings import seal_setting
 from smeg.membership.announcements import CLOCK_CHECK_SECONDS
 from smeg.membership.core import Membership
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions, static_clients
 from smeg.model.devices.static_clients import NEVER, StaticClient
@@ -34,8 +34,8 @@ class Node:
             *PEER.documents(),
             PEER.annex(static_clients.LABEL, 2, static_clients.body([device])).raw,
         )
-        ledger = Ledger(MESH.id, VERIFIER)
-        self.core = Membership(MESH.id, OWN.key, OWN.identity, OWN.curve, ledger, Random(1), self.wall, 1e6, on_disk)
+        store = DocumentStore(MESH.id, VERIFIER)
+        self.core = Membership(MESH.id, OWN.key, OWN.identity, OWN.curve, store, Random(1), self.wall, 1e6, on_disk)
         self.published = 0
         self._take(self.core.begin(0.0))
 

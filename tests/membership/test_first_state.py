@@ -11,8 +11,8 @@ from smeg import messages as m
 from smeg.documents.records import OwnRecord
 from smeg.errors import RemoteError
 from smeg.membership.core import Membership
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.first_state import INTERRUPTED_AFTER, OVERDUE_AFTER, FirstState, read_numbers, read_part
-from smeg.membership.ledger import Ledger
 from smeg.model.membership.initial_sync import Arrival
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack, unpack
 from tests.helpers.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger
@@ -24,31 +24,31 @@ PEER, NEWCOMER = MESH.founder("peer"), MESH.founder("newcomer")
 @cache
 def past() -> NodeLedger:
     """A mesh with members, and with nodes that have left, were evicted, are orphaned, or are in quarantine."""
-    ledger, wide, narrow = NodeLedger(MESH.id), MESH.invite("wide", uses=500), MESH.invite("narrow", uses=45)
+    store, wide, narrow = NodeLedger(MESH.id), MESH.invite("wide", uses=500), MESH.invite("narrow", uses=45)
 
     def joined(name: str, count: int, invite: Invite = wide, by: Node = PEER) -> list[Node]:
         nodes = [MESH.joined(f"{name} {number}", invite, by, proven=False) for number in range(count)]
-        ledger.take(raw for node in nodes for raw in node.documents())
+        store.take(raw for node in nodes for raw in node.documents())
         return nodes
 
-    ledger.take([*PEER.documents(), *NEWCOMER.documents()])
+    store.take([*PEER.documents(), *NEWCOMER.documents()])
     members = joined("member", 60)
-    ledger.take(node.annex("ipv4", 2, b"%d" % number).raw for number, node in enumerate(members, 1))
-    ledger.take(node.leave(2).raw for node in joined("left", 40))
+    store.take(node.annex("ipv4", 2, b"%d" % number).raw for number, node in enumerate(members, 1))
+    store.take(node.leave(2).raw for node in joined("left", 40))
     evicted = joined("evicted", 10)
     joined("orphan", 10, by=evicted[0])
-    ledger.take(MESH.evict(node).raw for node in evicted)
+    store.take(MESH.evict(node).raw for node in evicted)
     joined("quarantined", 46, narrow)
-    assert len(ledger.members) == 62
-    return ledger
+    assert len(store.members) == 62
+    return store
 
 
 def todays_state() -> list[bytes]:
-    return FirstState(PEER.key, past().ledger).payloads_for(past().members[NEWCOMER.key])
+    return FirstState(PEER.key, past().store).payloads_for(past().members[NEWCOMER.key])
 
 
 def state_of_release_3() -> list[bytes]:
-    replica, chain = past().replica, past().ledger.chain
+    replica, chain = past().replica, past().store.chain
     records = [record.raw for record in replica.records.values()]
     removes = [each.raw for each in (*replica.admin_documents.values(), *replica.leaves.values())]
     annexes = [annex.raw for node in replica for annex in replica.sorted_annexes(node)]
@@ -62,9 +62,9 @@ def state_of_release_3() -> list[bytes]:
 
 class Newcomer:
     def __init__(self) -> None:
-        node, ledger = NEWCOMER, Ledger(MESH.id, VERIFIER)
+        node, store = NEWCOMER, DocumentStore(MESH.id, VERIFIER)
         keys = node.key, node.identity, node.curve
-        self.core = Membership(MESH.id, *keys, ledger, Random(1), lambda: WALL, 1e6, node.documents(), True)
+        self.core = Membership(MESH.id, *keys, store, Random(1), lambda: WALL, 1e6, node.documents(), True)
         self.out = self.core.begin(0.0)
 
     def receive(self, *payloads: bytes, channel: m.Channel = m.Channel.MEMBERSHIP) -> None:
@@ -95,7 +95,7 @@ def test_the_members_come_first_and_nobody_else_ever_counts() -> None:
     assert newcomer.saw_only_members()
     assert newcomer.snapshots()[-1].arrival is Arrival.COMPLETE
     assert newcomer.snapshots()[-1].members.keys() == past().members.keys()
-    assert newcomer.core.ledger.replica == past().replica
+    assert newcomer.core.store.replica == past().replica
 
 
 @pytest.mark.parametrize("seed", range(3))
@@ -108,7 +108,7 @@ def test_parts_may_overtake_each_other_and_come_twice(seed: int) -> None:
     newcomer.receive(last)
     assert newcomer.saw_only_members()
     assert newcomer.snapshots()[-1].arrival is Arrival.COMPLETE
-    assert newcomer.core.ledger.replica == past().replica
+    assert newcomer.core.store.replica == past().replica
 
 
 def test_the_state_from_release_3_counts_when_its_removals_are_over() -> None:
@@ -126,15 +126,15 @@ def test_a_newcomer_of_release_3_gets_the_payloads_that_it_knows_and_no_record_b
     old = NodeLedger(MESH.id)
     old.take([*NEWCOMER.certificates, NEWCOMER.record(1, OwnRecord("old", protocol=6)).raw])
     for payloads in (
-        FirstState(PEER.key, past().ledger).payloads_for(old.members[member.key]),
-        past().ledger.repair.documents(past().replica),
+        FirstState(PEER.key, past().store).payloads_for(old.members[member.key]),
+        past().store.repair.documents(past().replica),
     ):
-        ledger = NodeLedger(MESH.id)
+        store = NodeLedger(MESH.id)
         for kind, items in map(unpack, payloads):
             assert kind in (PayloadKind.FULL_STATE, PayloadKind.DOCUMENTS)
-            ledger.take(items)
-            assert ledger.members.keys() <= {*past().members, *past().roster.quarantined}
-        assert ledger.replica == past().replica
+            store.take(items)
+            assert store.members.keys() <= {*past().members, *past().roster.quarantined}
+        assert store.replica == past().replica
 
 
 def test_a_lost_payload_is_noticed_and_waited_for_only_so_long() -> None:

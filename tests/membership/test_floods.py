@@ -15,7 +15,7 @@ from smeg.documents.admin_documents import confirmation_part
 from smeg.documents.verifier import Verifier
 from smeg.membership import chain
 from smeg.membership.chain import USES_SLACK
-from smeg.membership.ledger import RECORDS_BURST
+from smeg.membership.document_store import RECORDS_BURST
 from smeg.membership.roster import Verdict
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger
@@ -38,10 +38,10 @@ def users() -> tuple[Node, ...]:
 
 def exchanged(*ledgers: NodeLedger) -> None:
     for _ in range(4):
-        for ledger in ledgers:
+        for store in ledgers:
             for other in ledgers:
-                if other is not ledger:
-                    ledger.take(other.everything())
+                if other is not store:
+                    store.take(other.everything())
 
 
 @pytest.mark.slow_variations
@@ -51,18 +51,18 @@ def test_replicas_keep_the_same_users_whatever_arrived_first(seed: int, confirme
     random = Random(seed)
     ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id), NodeLedger(MESH.id)
     some = users()[5], users()[-1]
-    for ledger in ledgers:
-        ledger.take(FOUNDER.documents())
+    for store in ledgers:
+        store.take(FOUNDER.documents())
         known = random.sample(users(), len(users()) - random.randint(0, 5))
         for node in known:
-            ledger.take(node.documents())
+            store.take(node.documents())
         if confirmed:
-            ledger.take([document.raw for document in MESH.confirm(some)])
-            ledger.take(raw for node in some for raw in node.documents())
+            store.take([document.raw for document in MESH.confirm(some)])
+            store.take(raw for node in some for raw in node.documents())
     exchanged(*ledgers)
     first, *others = ledgers
-    assert all(ledger.replica == first.replica and ledger.members == first.members for ledger in others)
-    assert all(ledger.replica.digest.of() == first.replica.digest.of() for ledger in others)
+    assert all(store.replica == first.replica and store.members == first.members for store in others)
+    assert all(store.replica.digest.of() == first.replica.digest.of() for store in others)
     assert len(first.replica.records) <= 1 + MOST + len(some)
     if confirmed:
         assert all(first.roster.verdict(node.key, WALL) is Verdict.MEMBER for node in some)
@@ -85,9 +85,9 @@ def test_replicas_become_equal_whoever_vouches_for_whom(plan: list[tuple[int, in
     ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id), NodeLedger(MESH.id)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(chain, "USES_SLACK", 1)
-        for ledger in ledgers:
+        for store in ledgers:
             for documents in random.sample(messages, random.randint(0, len(messages))):
-                ledger.take(documents)
+                store.take(documents)
         exchanged(*ledgers)
     assert all(each.replica == ledgers[0].replica and each.members == ledgers[0].members for each in ledgers)
 
@@ -103,59 +103,59 @@ def in_the_same_lists(nodes: list[Node]) -> list[Node]:
 def test_a_member_that_was_flooded_with_certificates_alone_passes_them_to_one_that_disagrees() -> None:
     invite, flooded, other = cores.MESH.invite("bare"), cores.core(), cores.core(own=cores.TALKER)
     guest = cores.MESH.joined("guest", invite, cores.OWN, serial=9, proven=False)
-    other.ledger.accept_documents(guest.documents(), WALL)
+    other.store.accept_documents(guest.documents(), WALL)
     for number in range(MOST):
         made_up = cores.MESH.joined(f"made up {number}", invite, cores.OWN, serial=1, proven=False)
-        flooded.ledger.accept_documents(made_up.certificates, WALL)
+        flooded.store.accept_documents(made_up.certificates, WALL)
     offer = cores.received(cores.TALKER, pack(PayloadKind.DOCUMENTS, guest.documents()))
     for answer in flooded.handle(offer, 1.0):
         if isinstance(answer, m.SendMember):
-            other.ledger.accept_documents(unpack(answer.payload)[1], WALL, 1.0)
-    assert other.ledger.replica == flooded.ledger.replica
+            other.store.accept_documents(unpack(answer.payload)[1], WALL, 1.0)
+    assert other.store.replica == flooded.store.replica
     assert flooded.handle(offer, 1.1) == [], "but not again at once"
 
 
 def test_the_earliest_users_of_a_flooded_token_stay() -> None:
-    invite, ledger = MESH.invite("another"), NodeLedger(MESH.id)
+    invite, store = MESH.invite("another"), NodeLedger(MESH.id)
     nodes = [MESH.joined(f"other {number}", invite, FOUNDER, serial=number, proven=False) for number in range(MOST + 5)]
     for node in nodes[::-1]:
-        ledger.take(node.documents())
-    assert set(ledger.replica.records) == {node.key for node in nodes[:MOST]}
+        store.take(node.documents())
+    assert set(store.replica.records) == {node.key for node in nodes[:MOST]}
     anew = NodeLedger(MESH.id)
-    anew.take(ledger.everything())
-    assert anew.replica == ledger.replica
+    anew.take(store.everything())
+    assert anew.replica == store.replica
 
 
 def test_of_many_records_and_annexes_of_one_author_only_the_newest_are_verified() -> None:
-    ledger = NodeLedger(MESH.id, Verifier())
-    ledger.take(FOUNDER.documents())
+    store = NodeLedger(MESH.id, Verifier())
+    store.take(FOUNDER.documents())
     records = [FOUNDER.record(counter).raw for counter in range(2, 400)]
     annexes = [FOUNDER.annex("x", counter).raw for counter in range(2, 1002)]
     for documents in (records, annexes):
-        verified = ledger.verifier.verified
+        verified = store.verifier.verified
         for _ in range(2):
-            ledger.take(documents)
-        assert ledger.verifier.verified == verified + 1
-    assert ledger.replica.records[FOUNDER.key].document.raw == records[-1]
-    assert [annex.raw for annex in ledger.replica.sorted_annexes(FOUNDER.key)] == [annexes[-1]]
+            store.take(documents)
+        assert store.verifier.verified == verified + 1
+    assert store.replica.records[FOUNDER.key].document.raw == records[-1]
+    assert [annex.raw for annex in store.replica.sorted_annexes(FOUNDER.key)] == [annexes[-1]]
 
 
 def test_a_node_that_signs_records_without_pause_is_slowed_down_and_others_are_not() -> None:
-    ledger, victim = NodeLedger(MESH.id), MESH.founder("victim")
+    store, victim = NodeLedger(MESH.id), MESH.founder("victim")
     for node in (FOUNDER, victim):
-        ledger.take(node.documents())
+        store.take(node.documents())
     for counter in range(2, 60):
         raw = victim.record(counter).raw
         forged = raw[:40] + bytes([raw[40] ^ 1]) + raw[41:]
-        assert ledger.ledger.accept_documents([forged], WALL, 0.0).changed == {}
-    assert ledger.ledger.accept_documents([victim.record(60).raw], WALL, 0.0).changed, (
+        assert store.store.accept_documents([forged], WALL, 0.0).changed == {}
+    assert store.store.accept_documents([victim.record(60).raw], WALL, 0.0).changed, (
         "forgeries in its name do not count"
     )
     taken = [
         counter
         for counter in range(2, 100)
-        if ledger.ledger.accept_documents([FOUNDER.record(counter).raw], WALL, 0.0).changed
+        if store.store.accept_documents([FOUNDER.record(counter).raw], WALL, 0.0).changed
     ]
     assert len(taken) == RECORDS_BURST
-    assert ledger.ledger.accept_documents([victim.record(61).raw], WALL, 0.0).changed, "others are not slowed down"
-    assert ledger.ledger.accept_documents([FOUNDER.record(100).raw], WALL, 1.0).changed, "it may go on later"
+    assert store.store.accept_documents([victim.record(61).raw], WALL, 0.0).changed, "others are not slowed down"
+    assert store.store.accept_documents([FOUNDER.record(100).raw], WALL, 1.0).changed, "it may go on later"

@@ -20,30 +20,30 @@ FORGETTING = seal_forgetting(MESH.id, MESH.admin, MESH.admin_seed, [record_of(DE
 def test_the_order_of_the_documents_does_not_matter_and_a_newer_record_brings_the_node_back() -> None:
     messages = [DEAD.documents(), [MESH.admin.raw, FORGETTING]]
     for order in (messages, messages[::-1]):
-        ledger = NodeLedger(MESH.id)
+        store = NodeLedger(MESH.id)
         for documents in order:
-            ledger.take(documents)
-        assert ledger.fork().roster.verdict(DEAD.key, WALL) is Verdict.FORGOTTEN
-        assert list(ledger.roster.forgotten) == [DEAD.key]
-        assert not ledger.roster.removals.is_invite_void(INVITE.document.hash)
-        ledger.take([DEAD.record(2).raw])
-        assert DEAD.key in ledger.members
-        assert not ledger.roster.forgotten
+            store.take(documents)
+        assert store.fork().roster.verdict(DEAD.key, WALL) is Verdict.FORGOTTEN
+        assert list(store.roster.forgotten) == [DEAD.key]
+        assert not store.roster.removals.is_invite_void(INVITE.document.hash)
+        store.take([DEAD.record(2).raw])
+        assert DEAD.key in store.members
+        assert not store.roster.forgotten
 
 
 def test_only_an_admin_can_forget() -> None:
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     forged = seal_forgetting(MESH.id, MESH.admin, secret("other"), [record_of(DEAD.record())], WALL)
-    ledger.take([*DEAD.documents(), forged.raw])
-    assert DEAD.key in ledger.members
+    store.take([*DEAD.documents(), forged.raw])
+    assert DEAD.key in store.members
 
 
 @pytest.mark.long
 def test_a_full_list_fits_into_a_document() -> None:
     records = [record_of(DEAD.record(counter)) for counter in range(1, MAX_ADMITTED + 1)]
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*DEAD.documents(), seal_forgetting(MESH.id, MESH.admin, MESH.admin_seed, records, WALL).raw])
-    assert list(ledger.roster.forgotten) == [DEAD.key]
+    store = NodeLedger(MESH.id)
+    store.take([*DEAD.documents(), seal_forgetting(MESH.id, MESH.admin, MESH.admin_seed, records, WALL).raw])
+    assert list(store.roster.forgotten) == [DEAD.key]
 
 
 def test_beside_older_releases_the_digest_of_the_deaths_includes_the_forgotten() -> None:

@@ -40,7 +40,7 @@ class Gossip:
         self._take(node, message)
         while self._in_flight and self.sent < MOST:
             sender, to, channel, payload = self._in_flight.popleft()
-            known = sender.key if sender.key in self.cores[to].ledger.roster.members else None
+            known = sender.key if sender.key in self.cores[to].store.roster.members else None
             self._take(to, m.Received(MESH.id, channel, known, x25519_public(sender.curve), payload))
 
     def think_dead(self, dead: Node, *others: Node) -> None:
@@ -77,13 +77,13 @@ class Gossip:
 
 
 def statements(made: Membership) -> set[bytes]:
-    replica = made.ledger.replica
+    replica = made.store.replica
     return {statement.document.raw for node in replica for statement in replica.statements(node)}
 
 
 def test_news_goes_only_to_the_neighbours_on_three_rings() -> None:
     made = core(known=TWENTY)
-    near = made.ledger.roster.members.rings.neighbours(OWN.key)
+    near = made.store.roster.members.rings.neighbours(OWN.key)
     (pushed,) = spread(made, next(node for node in TWENTY if node.key == near[0]), TWENTY[-1].record(2))
     assert sorted(pushed.to) == sorted(near[1:])
     assert len(near) <= 6
@@ -141,7 +141,7 @@ def comes_to_know_all(share: float, monkeypatch: pytest.MonkeyPatch) -> bool:
     gossip = Gossip({node: core(own=node, known=[lost] if node is lost else nodes, interval=10.0) for node in nodes})
     gossip.think_dead(lost, *living)
     gossip.run(300.0)
-    return len(gossip.cores[lost].ledger.roster.members) == len(nodes)
+    return len(gossip.cores[lost].store.roster.members) == len(nodes)
 
 
 def is_repaired_beside_the_dead(share: float, monkeypatch: pytest.MonkeyPatch) -> bool:

@@ -137,7 +137,7 @@ def test_tags_have_one_spelling_and_their_changes_are_listed(tmp_path: Path) -> 
 def test_an_eviction_is_listed_although_its_reason_cannot_be_shown(reason: str) -> None:
     """A newer Python knows more printable characters, so an honest admin can sign such a reason."""
     mesh = MadeMesh("history")
-    node, ledger = mesh.founder(), NodeLedger(mesh.id)
+    node, store = mesh.founder(), NodeLedger(mesh.id)
     eviction = seal_evict(mesh.id, node.key, node.serial, mesh.admin, mesh.admin_seed, frozenset(), reason)
-    ledger.take([*node.documents(), eviction.raw])
-    assert [entry.detail for entry in entries(ledger.ledger) if entry.what == "evicted"] == [""]
+    store.take([*node.documents(), eviction.raw])
+    assert [entry.detail for entry in entries(store.store) if entry.what == "evicted"] == [""]

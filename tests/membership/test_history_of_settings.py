@@ -123,8 +123,8 @@ def test_odd_values_show_only_what_their_signer_has_signed(
     setting: str, value: bytes, shown: list[tuple[str, str]]
 ) -> None:
     mesh = MadeMesh("history")
-    ledger, signed = NodeLedger(mesh.id), seal_setting(mesh.id, setting, 1, value, mesh.admin, mesh.admin_seed, WALL)
-    ledger.take([*mesh.founder().documents(), *(each.raw for each in signed)])
-    found = [entry for entry in entries(ledger.ledger) if entry.what in EVENTS]
+    store, signed = NodeLedger(mesh.id), seal_setting(mesh.id, setting, 1, value, mesh.admin, mesh.admin_seed, WALL)
+    store.take([*mesh.founder().documents(), *(each.raw for each in signed)])
+    found = [entry for entry in entries(store.store) if entry.what in EVENTS]
     assert [(entry.name, entry.detail) for entry in found] == shown
     assert all(entry.at == WALL for entry in found)

@@ -17,9 +17,9 @@ from smeg.documents.signing import Document
 from smeg.membership import answer_limits
 from smeg.membership import core as membership
 from smeg.membership.core import Membership
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.double_counters import ALARM_LASTS, TWIN_MARGIN
 from smeg.membership.introductions import introduction_payload
-from smeg.membership.ledger import Ledger
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.rumours import RUMOUR_WINDOW
 from smeg.wire import PayloadKind, pack, unpack
@@ -86,8 +86,8 @@ def test_an_expired_record_is_announced_and_adds_no_member() -> None:
 def test_stored_documents_count_in_any_order_and_batch_size(at_once: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(membership, "LOAD_BATCH", at_once)
     whole = core(reverse=False)
-    assert core(reverse=True).ledger.replica == whole.ledger.replica
-    assert len(whole.ledger.roster.members) == 12
+    assert core(reverse=True).store.replica == whole.store.replica
+    assert len(whole.store.roster.members) == 12
 
 
 def introduction_of(node: Node) -> m.Received:
@@ -228,7 +228,7 @@ def test_annexes_that_were_on_disk_are_announced_at_the_start() -> None:
         OWN.key,
         OWN.identity,
         OWN.curve,
-        Ledger(MESH.id, VERIFIER),
+        DocumentStore(MESH.id, VERIFIER),
         Random(1),
         lambda: WALL,
         1e6,
@@ -243,7 +243,7 @@ def test_an_annex_that_is_refused_is_counted_and_not_passed_on() -> None:
     forged = seal_annex(MESH.id, TALKER.key, "a", 2, b"body", OTHERS[0].identity)
     assert made.handle(received(TALKER, pack(PayloadKind.DOCUMENTS, [forged.raw])), 1.0) == []
     assert settled(made, m.FactsChanged) == []
-    assert made.ledger.refused == {"bad-signature": 1}
+    assert made.store.refused == {"bad-signature": 1}
 
 
 def test_an_alarm_about_two_documents_with_one_counter_is_over_when_no_other_comes() -> None:

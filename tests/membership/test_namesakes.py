@@ -21,11 +21,11 @@ NODES = [HOME.founder(f"n{number}") for number in range(5)]
 def members(before: list[set[int]], name: str = "web") -> Members:
     """Members that share one name. `before`: for each of them, the members that had the name earlier, according to its
     record."""
-    ledger = NodeLedger(HOME.id)
+    store = NodeLedger(HOME.id)
     for node, earlier in zip(NODES, before, strict=False):
         own = OwnRecord(name, earlier_holders=tuple(sorted(NODES[one].key for one in earlier)))
-        ledger.take([*node.certificates, node.record(1, own).raw])
-    return Members.of(dict(ledger.members.items()))
+        store.take([*node.certificates, node.record(1, own).raw])
+    return Members.of(dict(store.members.items()))
 
 
 def leads_to(everybody: Members, *dead: int) -> list[int]:

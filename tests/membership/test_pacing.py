@@ -66,7 +66,7 @@ def receivers(out):
 
 
 def clients_of(made):
-    clients = set(made.ledger.roster.members.rings.clients_of(OWN.key))
+    clients = set(made.store.roster.members.rings.clients_of(OWN.key))
     assert clients
     return clients
 
@@ -90,22 +90,20 @@ def test_a_crowded_peer_tells_peers_at_once_and_clients_in_a_batch(crowded):
 
 
 def test_clients_that_only_lack_the_next_batch_cause_no_repairs(crowded):
-    old, waiting = crowded.ledger.replica.digest.of(), client(0)
+    old, waiting = crowded.store.replica.digest.of(), client(0)
     assert {each.root for each in of_type(m.DigestChanged, tell(crowded, renaming(3), 2.0))} == {old}
     assert not crowded.handle(opening(waiting, old), 2.0)
     assert not crowded.handle(m.DigestDiffers(MESH.id, waiting.key), 2.0)
     assert crowded.handle(opening(waiting, OTHER_DIGEST), 2.0), "this client lacks more"
     assert crowded.handle(opening(PEER, old), 2.0)
-    assert {each.root for each in of_type(m.DigestChanged, crowded.settle(4.01))} == {
-        crowded.ledger.replica.digest.of()
-    }
+    assert {each.root for each in of_type(m.DigestChanged, crowded.settle(4.01))} == {crowded.store.replica.digest.of()}
     assert crowded.handle(opening(waiting, old), 5.0), "the batch was lost"
 
 
 def test_the_digest_shows_own_documents_while_their_batch_waits(crowded):
     out = tell(crowded, m.Publish(MESH.id, (OWN.record(2, OwnRecord("renamed")).raw,)), 2.0)
     assert receivers(out).isdisjoint(clients_of(crowded))
-    assert {each.root for each in of_type(m.DigestChanged, out)} == {crowded.ledger.replica.digest.of()}
+    assert {each.root for each in of_type(m.DigestChanged, out)} == {crowded.store.replica.digest.of()}
 
 
 def in_burst():

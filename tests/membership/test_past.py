@@ -13,7 +13,7 @@ from smeg.documents.records import MAX_RECORD_BYTES, OwnRecord
 from smeg.documents.tallies import MAX_COUNTS, Count, Tally, read_tally, uses_by_invite
 from smeg.gossip_versions import Since
 from smeg.membership import history
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.roster import Verdict
 from smeg.replacing import replace
 from smeg.wire import PayloadKind, pack, unpack
@@ -54,15 +54,15 @@ def test_finished_jobs_go_from_memory_and_disk_well_after_their_end_and_are_refu
     jobs = finished_jobs(fleet, 4)
     fleet.run(DAY + 11 * HOUR)
     assert all(map(peer.knows, jobs))
-    old_documents = peer.ledger.documents()
+    old_documents = peer.store.documents()
     fleet.run(9 * HOUR)
     assert not any(map(peer.knows, jobs))
     peer.restart()
     peer.receive(old_documents)
     fleet.run(STEP)
     assert not any(map(peer.knows, jobs))
-    assert peer.ledger.refused["ended"] == len(jobs)
-    assert len(peer.disk) == len(peer.ledger.documents()) == before + 1, "only the invitation is left"
+    assert peer.store.refused["ended"] == len(jobs)
+    assert len(peer.disk) == len(peer.store.documents()) == before + 1, "only the invitation is left"
     assert fleet.are_equal()
 
 
@@ -72,7 +72,7 @@ def test_a_token_keeps_its_count_even_for_a_peer_that_never_saw_the_jobs(used: i
     finished_jobs(fleet, used)
     fleet.run(UNTIL_DROPPED)
     newcomer = Peer(
-        fleet, node := fleet.mesh.founder("newcomer"), [*fleet.peers[0].ledger.documents(), *node.documents()]
+        fleet, node := fleet.mesh.founder("newcomer"), [*fleet.peers[0].store.documents(), *node.documents()]
     )
     assert newcomer.uses(fleet.token) == used
     assert refusal(fleet, newcomer) == ("token-used" if used == 4 else "")
@@ -90,10 +90,10 @@ def test_the_chain_of_a_living_job_stays_until_that_job_has_gone_too() -> None:
     fleet.run(UNTIL_DROPPED)
     assert not peer.knows(first)
     peer.restart()
-    assert last.key in peer.ledger.roster.members
+    assert last.key in peer.store.roster.members
     fleet.end_job(last)
     fleet.run(UNTIL_DROPPED)
-    assert len(peer.ledger.chain.credentials) == len(fleet.peers)
+    assert len(peer.store.chain.credentials) == len(fleet.peers)
     assert peer.uses(fleet.token) == 3
 
 
@@ -111,7 +111,7 @@ def test_evicted_and_orphaned_jobs_stay_out_when_they_return_with_new_records() 
         fleet.resume_job(job, peer)
     fleet.run(STEP)
     for each in fleet.peers:
-        verdicts = [each.ledger.roster.verdict(job.key, fleet.wall) for job in (evicted, innocent, orphan)]
+        verdicts = [each.store.roster.verdict(job.key, fleet.wall) for job in (evicted, innocent, orphan)]
         assert verdicts == [Verdict.REMOVED, Verdict.MEMBER, Verdict.ORPHANED]
         assert each.uses(fleet.token) == 2
 
@@ -188,7 +188,7 @@ def test_even_if_all_clocks_jump_a_living_job_stays_and_all_is_well_when_they_ar
         for peer in fleet.peers:
             peer.clock_error = error
         fleet.run(2 * HOUR)
-        assert all(living.key in peer.ledger.roster.members for peer in fleet.peers)
+        assert all(living.key in peer.store.roster.members for peer in fleet.peers)
     new = fleet.start_job(fleet.peers[0])
     fleet.run(DAY)
     fleet.peers[0].restart()
@@ -203,10 +203,10 @@ def test_a_tally_counts_only_if_its_time_has_come_and_a_trusted_peer_has_signed_
     node = fleet.mesh.founder("signer", given=grant(Role.CLIENT if signer == "client" else Role.PEER))
     (job,) = finished_jobs(fleet, 1)
     fleet.run(DAY + HOUR)
-    tally = peer.ledger.past.count(fleet.wall + (HOUR if signer == "ahead" else -1)).pack()
+    tally = peer.store.past.count(fleet.wall + (HOUR if signer == "ahead" else -1)).pack()
     evictions = [fleet.mesh.evict(node).raw] if signer == "evicted" else []
     peer.receive([*node.certificates, node.record(1, OwnRecord("signer", tally=tally)).raw, *evictions])
-    assert node.key in peer.ledger.past.published
+    assert node.key in peer.store.past.published
     assert peer.knows(job)
 
 
@@ -214,10 +214,10 @@ def test_a_false_count_puts_nobody_into_quarantine() -> None:
     fleet = Fleet(1, peers=2, uses=5)
     honest, liar = fleet.peers
     job = fleet.start_job(honest)
-    counts = honest.ledger.past.count(fleet.wall + 1).counts
+    counts = honest.store.past.count(fleet.wall + 1).counts
     liar.revise(tally=Tally(fleet.wall, {key: count._replace(uses=99) for key, count in counts.items()}).pack())
     fleet.run(HOUR)
-    assert job.key in honest.ledger.roster.members
+    assert job.key in honest.store.roster.members
 
 
 @pytest.mark.long
@@ -236,11 +236,11 @@ def test_tokens_for_which_a_tally_has_no_room_keep_their_documents_until_they_ex
 
 def test_ephemeral_members_are_in_the_history_but_not_in_its_signed_lists() -> None:
     fleet = Fleet(1, peers=2)
-    ledger = fleet.peers[0].ledger
-    entries = history.entries(ledger)
+    store = fleet.peers[0].store
+    entries = history.entries(store)
     finished_jobs(fleet, 1, fleet.peers[0])
-    assert len(history.entries(ledger)) == len(entries) + 2
-    assert history.listed_ids(history.entries(ledger)) == history.listed_ids(entries)
+    assert len(history.entries(store)) == len(entries) + 2
+    assert history.listed_ids(history.entries(store)) == history.listed_ids(entries)
 
 
 @pytest.mark.parametrize("junk", ["", "!", "AAAA", 7, None, [1]])
@@ -294,16 +294,16 @@ def test_replicas_become_equal_and_quiet_and_count_every_use(seed: int) -> None:
     assert fleet.are_equal()
     for peer in fleet.peers:
         assert peer.uses(fleet.token) == len(fleet.jobs)
-        assert fleet.living.keys() <= peer.ledger.roster.members.keys()
-        assert not peer.knows(fleet.jobs[0]) or peer.ledger.replica.records[fleet.jobs[0].key].ends > fleet.wall - DAY
-        assert sorted(peer.disk.values()) == sorted(peer.ledger.documents())
+        assert fleet.living.keys() <= peer.store.roster.members.keys()
+        assert not peer.knows(fleet.jobs[0]) or peer.store.replica.records[fleet.jobs[0].key].ends > fleet.wall - DAY
+        assert sorted(peer.disk.values()) == sorted(peer.store.documents())
     for job, _ in list(fleet.living.values()):
         fleet.end_job(job)
     fleet.run(UNTIL_DROPPED + 6 * HOUR)
     assert not any(peer.knows(job) for peer in fleet.peers for job in fleet.jobs)
-    fleet.sent_documents, digest = 0, fleet.peers[0].ledger.replica.digest.of()
+    fleet.sent_documents, digest = 0, fleet.peers[0].store.replica.digest.of()
     fleet.run(13 * HOUR)
-    assert (fleet.sent_documents, fleet.peers[0].ledger.replica.digest.of()) == (0, digest)
+    assert (fleet.sent_documents, fleet.peers[0].store.replica.digest.of()) == (0, digest)
 
 
 @pytest.mark.slow
@@ -318,17 +318,17 @@ def test_the_order_in_which_old_and_new_documents_arrive_does_not_matter(seed: i
         for job, _ in list(fleet.living.values())[:-1]:
             fleet.end_job(job, leaves=random.random() < 0.5)
         fleet.run(12 * HOUR)
-        snapshots.append(peer.ledger.documents())
-    assert peer.ledger.past.horizon.before
+        snapshots.append(peer.store.documents())
+    assert peer.store.past.horizon.before
     for _ in range(5):
-        ledger = Ledger(fleet.mesh.id, VERIFIER)
+        store = DocumentStore(fleet.mesh.id, VERIFIER)
         # The second pass stands for a repair, which brings what could not be verified at first.
         for number, documents in enumerate(random.sample(snapshots, len(snapshots)) * 2):
-            ledger.accept_documents(random.sample(documents, len(documents)), fleet.wall, 100.0 * number)
-            if ledger.past.choose_horizon(fleet.wall):
-                ledger.drop_past(peer.node.key, fleet.wall)
-        assert ledger.replica == peer.ledger.replica
-        assert uses_by_invite(ledger.chain.credentials.values(), ledger.past.tallies).total() == len(fleet.jobs)
+            store.accept_documents(random.sample(documents, len(documents)), fleet.wall, 100.0 * number)
+            if store.past.choose_horizon(fleet.wall):
+                store.drop_past(peer.node.key, fleet.wall)
+        assert store.replica == peer.store.replica
+        assert uses_by_invite(store.chain.credentials.values(), store.past.tallies).total() == len(fleet.jobs)
 
 
 @pytest.mark.long

@@ -47,15 +47,15 @@ def all_report(
 
 
 def staying(reports: list[list[bytes]]) -> set[NodeKey]:
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for documents in reports:
-        ledger.take(documents)
-    ledger.roster.expire(WALL)
+        store.take(documents)
+    store.roster.expire(WALL)
     anew = NodeLedger(MESH.id)
-    anew.take(ledger.everything())
+    anew.take(store.everything())
     anew.roster.expire(WALL)
-    assert anew.members == ledger.members
-    return set(ledger.members)
+    assert anew.members == store.members
+    return set(store.members)
 
 
 @QUICK
@@ -117,8 +117,8 @@ def test_members_that_were_forgotten_while_an_admin_was_there_cannot_vouch_for_e
 
     reports = [reporting(node, today, seen_by(node, [*honest, admin])) for node in (*honest, admin)]
     reports += [reporting(node, today, seen_by(node, ring)) for node in (one, other)]
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for documents in reports:
-        ledger.take(documents, today * DAY)
-    ledger.roster.expire(today * DAY)
-    assert set(ledger.members) == {node.key for node in (*honest, admin)}
+        store.take(documents, today * DAY)
+    store.roster.expire(today * DAY)
+    assert set(store.members) == {node.key for node in (*honest, admin)}

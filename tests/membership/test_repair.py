@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from smeg.documents.annexes import MAX_ANNEXES
 from smeg.errors import RemoteError
 from smeg.membership import repair
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY, FAN_OUT
 from smeg.membership.repair import MAX_LISTED, MAX_RANGES
 from smeg.wire import PayloadKind, pack, unpack
@@ -40,14 +40,14 @@ def annex(number: int, label: int, counter: int) -> bytes:
     return node(number).annex(f"label {label}", counter).raw
 
 
-def knowing(counters: dict[int, int]) -> Ledger:
+def knowing(counters: dict[int, int]) -> DocumentStore:
     """The ledger of a node that knows these nodes, each by its record with this counter."""
-    made = Ledger(MESH.id, VERIFIER)
+    made = DocumentStore(MESH.id, VERIFIER)
     made.accept_documents((raw for number, counter in counters.items() for raw in documents_of(number, counter)), WALL)
     return made
 
 
-def converse(left: Ledger, right: Ledger) -> tuple[int, int, int]:
+def converse(left: DocumentStore, right: DocumentStore) -> tuple[int, int, int]:
     """Let two ledgers repair each other. Returns the bytes of messages without documents, the bytes of messages with
     documents, and the number of messages."""
     overhead = documents = messages = 0
@@ -121,11 +121,11 @@ def test_equal_replicas_exchange_one_message() -> None:
 
 
 @cache
-def _first_records(size: int) -> Ledger:
+def _first_records(size: int) -> DocumentStore:
     return knowing(dict.fromkeys(range(size), 1))
 
 
-def replica(size: int, newer: int = 0) -> Ledger:
+def replica(size: int, newer: int = 0) -> DocumentStore:
     """The ledger of a node that knows so many nodes, some of them by a newer record."""
     made = _first_records(size).fork()
     if newer:
@@ -181,18 +181,18 @@ def test_a_malformed_listing_is_refused(items: list[bytes]) -> None:
 
 
 def test_an_empty_range_is_filled_without_a_request() -> None:
-    ledger = knowing({1: 1, 2: 1})
-    answers = ledger.repair.answer(PayloadKind.RANGE_DIGESTS, [b"", EMPTY * FAN_OUT])
-    assert answers == ledger.repair.documents(ledger.replica.digest)
+    store = knowing({1: 1, 2: 1})
+    answers = store.repair.answer(PayloadKind.RANGE_DIGESTS, [b"", EMPTY * FAN_OUT])
+    assert answers == store.repair.documents(store.replica.digest)
 
 
 def test_a_node_is_asked_for_by_the_beginning_of_its_key_and_a_short_one_names_nobody() -> None:
-    ledger, key = knowing({1: 1, 2: 1}), NODES[1].key
+    store, key = knowing({1: 1, 2: 1}), NODES[1].key
     for name in (key, key[:8]):
-        assert ledger.repair.answer(PayloadKind.GET_WITH_CERTIFICATES, [name]) == ledger.repair.documents([key])
+        assert store.repair.answer(PayloadKind.GET_WITH_CERTIFICATES, [name]) == store.repair.documents([key])
     for nobody in (key[:7], key + b"0", b"", bytes(8)):
-        assert ledger.repair.answer(PayloadKind.GET_WITH_CERTIFICATES, [nobody]) == []
-    assert ledger.repair.need([key]) == pack(PayloadKind.GET_WITH_CERTIFICATES, [key])
+        assert store.repair.answer(PayloadKind.GET_WITH_CERTIFICATES, [nobody]) == []
+    assert store.repair.need([key]) == pack(PayloadKind.GET_WITH_CERTIFICATES, [key])
 
 
 # Annexes.
@@ -201,7 +201,7 @@ ANNEXES = st.sets(st.tuples(st.integers(0, 5), st.integers(0, 30), st.integers(1
 """The author, label and counter of each annex."""
 
 
-def with_annexes(known: dict[int, int], annexes: set[tuple[int, int, int]]) -> Ledger:
+def with_annexes(known: dict[int, int], annexes: set[tuple[int, int, int]]) -> DocumentStore:
     made = knowing(known)
     made.accept_documents((annex(*each) for each in annexes), WALL)
     return made
@@ -250,9 +250,9 @@ def test_a_malformed_list_of_annexes_is_refused(kind: PayloadKind, items: list[b
 
 
 def test_a_claim_of_unknown_annexes_causes_one_request_and_a_finite_answer() -> None:
-    ledger = with_annexes({1: 1}, {(1, 1, 2)})
-    answers = ledger.repair.answer(PayloadKind.GET_OTHER_DOCUMENTS, [NODES[1].key, bytes(8 * 5)])
+    store = with_annexes({1: 1}, {(1, 1, 2)})
+    answers = store.repair.answer(PayloadKind.GET_OTHER_DOCUMENTS, [NODES[1].key, bytes(8 * 5)])
     assert [unpack(answer)[0] for answer in answers] == [PayloadKind.DOCUMENTS, PayloadKind.GET_OTHER_ANNEXES]
     assert (
-        ledger.repair.answer(PayloadKind.GET_OTHER_ANNEXES, [NODES[1].key, NODES[1].annex("label 1", 2).hash[:8]]) == []
+        store.repair.answer(PayloadKind.GET_OTHER_ANNEXES, [NODES[1].key, NODES[1].annex("label 1", 2).hash[:8]]) == []
     )

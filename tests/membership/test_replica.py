@@ -113,11 +113,11 @@ def in_reverse(request: pytest.FixtureRequest) -> bool:
 
 
 def present_after(statements: Sequence[Record | Remove], in_reverse: bool, *memberships: Node) -> bool:
-    ledger = NodeLedger(MESH.id)
-    ledger.take(raw for node in memberships for raw in node.certificates)
-    fill(ledger.replica, reversed(statements) if in_reverse else statements)
-    assert ledger.roster.certified(NODE.key) is not None
-    return not ledger.roster.is_removed(NODE.key)
+    store = NodeLedger(MESH.id)
+    store.take(raw for node in memberships for raw in node.certificates)
+    fill(store.replica, reversed(statements) if in_reverse else statements)
+    assert store.roster.certified(NODE.key) is not None
+    return not store.roster.is_removed(NODE.key)
 
 
 def test_a_leave_ends_a_stay_and_a_newer_certificate_begins_another(in_reverse: bool) -> None:

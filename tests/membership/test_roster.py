@@ -33,11 +33,11 @@ def deliveries() -> tuple[tuple[Record | Remove, tuple[bytes, ...]], ...]:
     return tuple(found)
 
 
-def definition(ledger: NodeLedger, wall: int) -> dict[NodeKey, Verdict]:
+def definition(store: NodeLedger, wall: int) -> dict[NodeKey, Verdict]:
     """The verdict on every node. It follows only from the replica's statements and from how the universe was made,
     without an index or a chain of certificates."""
     stays = universe().by_credential()
-    records, of_admins, leaves = ledger.replica.records, ledger.replica.admin_documents.values(), ledger.replica.leaves
+    records, of_admins, leaves = store.replica.records, store.replica.admin_documents.values(), store.replica.leaves
     stay_of = {key: stays[record.credential] for key, record in records.items()}
 
     def about(key: NodeKey) -> list[NodeEviction]:
@@ -94,48 +94,48 @@ def definition(ledger: NodeLedger, wall: int) -> dict[NodeKey, Verdict]:
     return {key: verdict(key) for key in records}
 
 
-def agrees(ledger: NodeLedger, wall: int = WALL) -> None:
+def agrees(store: NodeLedger, wall: int = WALL) -> None:
     """Check that the roster, which is updated step by step, is what the definition says, and what a new roster makes of
     the same replica."""
-    expected = definition(ledger, wall)
+    expected = definition(store, wall)
     members = [key for key, verdict in sorted(expected.items()) if verdict is Verdict.MEMBER]
     quarantined = {key for key, verdict in expected.items() if verdict is Verdict.QUARANTINED}
-    assert {key: ledger.roster.verdict(key, wall) for key in expected} == expected
-    assert list(ledger.members) == members
-    assert set(ledger.roster.quarantined) == quarantined
-    assert ledger.roster.expired == {key for key, verdict in expected.items() if verdict is Verdict.EXPIRED}
-    anew = Roster(ledger.mesh, ledger.replica, ledger.chain)
-    anew.update(ledger.replica, wall)
-    assert anew.members == ledger.members
-    assert set(anew.quarantined) == set(ledger.roster.quarantined)
+    assert {key: store.roster.verdict(key, wall) for key in expected} == expected
+    assert list(store.members) == members
+    assert set(store.roster.quarantined) == quarantined
+    assert store.roster.expired == {key for key, verdict in expected.items() if verdict is Verdict.EXPIRED}
+    anew = Roster(store.mesh, store.replica, store.chain)
+    anew.update(store.replica, wall)
+    assert anew.members == store.members
+    assert set(anew.quarantined) == set(store.roster.quarantined)
 
 
-def snapshot(ledger: NodeLedger) -> tuple[object, ...]:
-    return ledger.members, ledger.roster.quarantined, ledger.roster.expired
+def snapshot(store: NodeLedger) -> tuple[object, ...]:
+    return store.members, store.roster.quarantined, store.roster.expired
 
 
 @QUICK
 @given(ORDERS, st.integers(-20, 20))
 def test_after_every_statement_the_roster_is_what_the_definition_says(order: list[int], ahead: int) -> None:
-    ledger = NodeLedger(universe().mesh.id)
+    store = NodeLedger(universe().mesh.id)
     for step, index in enumerate(order):
-        before, version = snapshot(ledger), ledger.roster.version
-        ledger.take(deliveries()[index][1], WALL + ahead)
-        assert (snapshot(ledger) != before) == (ledger.roster.version != version)
+        before, version = snapshot(store), store.roster.version
+        store.take(deliveries()[index][1], WALL + ahead)
+        assert (snapshot(store) != before) == (store.roster.version != version)
         if step % 5 == 4 or step == len(order) - 1:
-            agrees(ledger, WALL + ahead)
+            agrees(store, WALL + ahead)
 
 
 @QUICK
 @given(ORDERS, st.lists(st.integers(-20, 20), min_size=1, max_size=6))
 def test_a_clock_that_goes_on_or_back_gives_the_verdicts_of_the_new_time(order: list[int], moves: list[int]) -> None:
-    ledger = NodeLedger(universe().mesh.id)
+    store = NodeLedger(universe().mesh.id)
     chunk = len(order) // len(moves) + 1
     for at, move in enumerate(moves):
-        ledger.roster.expire(WALL + move)
+        store.roster.expire(WALL + move)
         for index in order[at * chunk : (at + 1) * chunk]:
-            ledger.take(deliveries()[index][1], WALL + move)
-        agrees(ledger, WALL + move)
+            store.take(deliveries()[index][1], WALL + move)
+        agrees(store, WALL + move)
 
 
 @QUICK
@@ -143,9 +143,9 @@ def test_a_clock_that_goes_on_or_back_gives_the_verdicts_of_the_new_time(order: 
 def test_members_and_expired_together_are_the_same_by_all_clocks(order: list[int], ahead: int) -> None:
     ledgers = NodeLedger(universe().mesh.id), NodeLedger(universe().mesh.id)
     for index in order:
-        for ledger, wall in zip(ledgers, (WALL, WALL + ahead), strict=True):
-            ledger.take(deliveries()[index][1], wall)
-        one, other = ({*ledger.members, *ledger.roster.expired} for ledger in ledgers)
+        for store, wall in zip(ledgers, (WALL, WALL + ahead), strict=True):
+            store.take(deliveries()[index][1], wall)
+        one, other = ({*store.members, *store.roster.expired} for store in ledgers)
         assert one == other
 
 
@@ -153,10 +153,10 @@ def test_members_and_expired_together_are_the_same_by_all_clocks(order: list[int
 @given(ORDERS.flatmap(lambda order: st.tuples(st.just(order), st.permutations(order))))
 def test_replicas_that_lost_different_messages_agree_after_they_compared(orders: tuple[list[int], list[int]]) -> None:
     ledgers = [NodeLedger(universe().mesh.id), NodeLedger(universe().mesh.id)]
-    for ledger, order, lost in zip(ledgers, orders, (2, 3), strict=True):
+    for store, order, lost in zip(ledgers, orders, (2, 3), strict=True):
         for position, index in enumerate(order):
             if position % 5 != lost:
-                ledger.take(deliveries()[index][1])
+                store.take(deliveries()[index][1])
     for _ in range(2):
         ledgers[0].take(ledgers[1].everything())
         ledgers[1].take(ledgers[0].everything())
@@ -168,8 +168,8 @@ def test_replicas_that_lost_different_messages_agree_after_they_compared(orders:
 
 
 def test_a_member_has_the_address_that_everyone_computes() -> None:
-    ledger = ledger_with(FOUNDER)
-    member = ledger.members[FOUNDER.key]
+    store = ledger_with(FOUNDER)
+    member = store.members[FOUNDER.key]
     assert member.address == overlay_address(MESH.id, x25519_public(FOUNDER.wireguard), 0)
 
 
@@ -177,24 +177,24 @@ def test_an_overdrawn_invite_quarantines_all_its_users_and_one_eviction_frees_th
     invite = MESH.invite("two", uses=2)
     users = [MESH.joined(f"user {index}", invite, by) for index, by in enumerate((FOUNDER, SECOND, FOUNDER))]
     sides = [ledger_with(FOUNDER, SECOND, *users), ledger_with(FOUNDER, SECOND, *users[::-1])]
-    for ledger in sides:
-        assert set(ledger.roster.quarantined) == {user.key for user in users}
-        assert set(ledger.members) == {FOUNDER.key, SECOND.key}
-        ledger.take([MESH.admin.raw, MESH.evict(users[1]).raw])
-        assert set(ledger.roster.quarantined) == frozenset()
-        assert set(ledger.members) == {FOUNDER.key, SECOND.key, users[0].key, users[2].key}
+    for store in sides:
+        assert set(store.roster.quarantined) == {user.key for user in users}
+        assert set(store.members) == {FOUNDER.key, SECOND.key}
+        store.take([MESH.admin.raw, MESH.evict(users[1]).raw])
+        assert set(store.roster.quarantined) == frozenset()
+        assert set(store.members) == {FOUNDER.key, SECOND.key, users[0].key, users[2].key}
 
 
 def test_a_node_that_is_cut_off_and_comes_back_is_not_computed_again() -> None:
     """In a large mesh, an overdrawn invitation may change the state of thousands of members at once."""
     invite = MESH.invite("one", uses=1)
     first, second = (MESH.joined(name, invite, FOUNDER) for name in ("first", "second"))
-    ledger = ledger_with(FOUNDER, first)
-    known = ledger.members[first.key]
-    ledger.take(second.documents())
-    assert ledger.roster.quarantined[first.key] is known
-    ledger.take([MESH.evict(second).raw])
-    assert ledger.members[first.key] is known
+    store = ledger_with(FOUNDER, first)
+    known = store.members[first.key]
+    store.take(second.documents())
+    assert store.roster.quarantined[first.key] is known
+    store.take([MESH.evict(second).raw])
+    assert store.members[first.key] is known
 
 
 def test_a_renewed_member_stays_when_its_invitation_is_overdrawn() -> None:
@@ -202,31 +202,31 @@ def test_a_renewed_member_stays_when_its_invitation_is_overdrawn() -> None:
     old, early, late = (MESH.joined(name, invite, by) for name, by in (("o", FOUNDER), ("e", FOUNDER), ("l", SECOND)))
     confirmed = MESH.renewed(old), MESH.renewed(early)
     for nodes in permutations((*confirmed, late)):
-        ledger = ledger_with(FOUNDER, SECOND, *nodes)
-        assert set(ledger.members) == {FOUNDER.key, SECOND.key, old.key, early.key}
-        assert set(ledger.roster.quarantined) == {late.key}
+        store = ledger_with(FOUNDER, SECOND, *nodes)
+        assert set(store.members) == {FOUNDER.key, SECOND.key, old.key, early.key}
+        assert set(store.roster.quarantined) == {late.key}
     # An evict ends all certificates of the same stay, and releases nobody from quarantine.
-    ledger.take([MESH.evict(early, closed=True).raw, old.record(8).raw])
-    assert ledger.roster.verdict(early.key, WALL) is Verdict.REMOVED
-    assert ledger.roster.verdict(late.key, WALL) is Verdict.ORPHANED
-    assert old.key in ledger.members
+    store.take([MESH.evict(early, closed=True).raw, old.record(8).raw])
+    assert store.roster.verdict(early.key, WALL) is Verdict.REMOVED
+    assert store.roster.verdict(late.key, WALL) is Verdict.ORPHANED
+    assert old.key in store.members
 
 
 def test_a_leave_gives_no_use_back() -> None:
     invite = MESH.invite("one")
     users = [MESH.joined(f"user {index}", invite, FOUNDER) for index in range(2)]
-    ledger = ledger_with(FOUNDER, *users)
-    ledger.take([users[0].leave(5).raw])
-    assert ledger.roster.verdict(users[1].key, WALL) is Verdict.QUARANTINED
+    store = ledger_with(FOUNDER, *users)
+    store.take([users[0].leave(5).raw])
+    assert store.roster.verdict(users[1].key, WALL) is Verdict.QUARANTINED
 
 
 def test_an_evicted_user_cannot_overdraw_again_by_leaving_under_a_later_serial() -> None:
     invite = MESH.invite("one")
     users = [MESH.joined(f"user {index}", invite, FOUNDER) for index in range(2)]
-    ledger = ledger_with(FOUNDER, *users)
-    ledger.take([MESH.evict(users[0]).raw])
-    ledger.take([users[0].leave(9, serial=users[0].serial + 1).raw])
-    assert ledger.roster.verdict(users[1].key, WALL) is Verdict.MEMBER
+    store = ledger_with(FOUNDER, *users)
+    store.take([MESH.evict(users[0]).raw])
+    store.take([users[0].leave(9, serial=users[0].serial + 1).raw])
+    assert store.roster.verdict(users[1].key, WALL) is Verdict.MEMBER
 
 
 def test_a_key_belongs_to_the_node_with_a_proof_whatever_came_first() -> None:
@@ -235,11 +235,11 @@ def test_a_key_belongs_to_the_node_with_a_proof_whatever_came_first() -> None:
     victim, old = MESH.joined("victim", invite, FOUNDER), MESH.joined("old", invite, FOUNDER, proven=False)
     double, twin = (MESH.joined(f"double of {other.label}", invite, SECOND, stolen=other) for other in (victim, old))
     for nodes in ((victim, double), (double, victim)):
-        ledger = ledger_with(FOUNDER, SECOND, *nodes)
-        assert set(ledger.members) == {FOUNDER.key, SECOND.key, victim.key}
-        assert ledger.roster.verdict(double.key, WALL) is Verdict.USURPING
-        ledger.take([victim.leave(5).raw])
-        assert double.key in ledger.members, "nobody else claims the keys any more"
+        store = ledger_with(FOUNDER, SECOND, *nodes)
+        assert set(store.members) == {FOUNDER.key, SECOND.key, victim.key}
+        assert store.roster.verdict(double.key, WALL) is Verdict.USURPING
+        store.take([victim.leave(5).raw])
+        assert double.key in store.members, "nobody else claims the keys any more"
     # Without any proof, as in release 1, both nodes stay, and the lower key gets the address.
     assert {old.key, twin.key} <= set(ledger_with(FOUNDER, SECOND, twin, old).members)
 
@@ -248,30 +248,30 @@ def test_one_members_update_checks_only_that_member() -> None:
     """In a mesh of thousands, all members may have joined with one invitation. An update has to cost the same there."""
     invite = MESH.invite("crowd", uses=60)
     crowd = [MESH.joined(f"crowd {index}", invite, FOUNDER) for index in range(60)]
-    ledger = ledger_with(FOUNDER, *crowd)
-    assert len(ledger.members) == 61
+    store = ledger_with(FOUNDER, *crowd)
+    assert len(store.members) == 61
     checked: list[NodeKey] = []
-    original = ledger.roster.verdict
+    original = store.roster.verdict
 
     class Counting(Roster):
         def verdict(self, node: NodeKey, wall: int) -> Verdict:
             checked.append(node)
             return original(node, wall)
 
-    counting = Counting(ledger.mesh, ledger.replica, ledger.chain)
-    counting.update(ledger.replica, WALL)
+    counting = Counting(store.mesh, store.replica, store.chain)
+    counting.update(store.replica, WALL)
     checked.clear()
-    ledger.replica.add_record(VERIFIER.read(crowd[7].record(9).raw))  # type: ignore[arg-type]
+    store.replica.add_record(VERIFIER.read(crowd[7].record(9).raw))  # type: ignore[arg-type]
     counting.update([crowd[7].key], WALL)
     assert checked == [crowd[7].key]
 
 
 def test_a_member_expires_at_its_time_and_not_before() -> None:
     node = MESH.founder("short", given=grant(expires=WALL + 100))
-    ledger = ledger_with(FOUNDER, node)
+    store = ledger_with(FOUNDER, node)
     for seconds, is_member in ((99, True), (100, False), (50, True), (100, False)):
-        ledger.roster.expire(WALL + seconds)
-        assert set(ledger.members) == ({FOUNDER.key, node.key} if is_member else {FOUNDER.key})
+        store.roster.expire(WALL + seconds)
+        assert set(store.members) == ({FOUNDER.key, node.key} if is_member else {FOUNDER.key})
 
 
 def test_a_countersignature_by_somebody_whose_membership_has_expired_admits_nobody() -> None:

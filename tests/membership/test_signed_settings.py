@@ -22,8 +22,8 @@ def signed(value: bytes, version: int = 1, by: MadeMesh = FIRST, name: str = "ru
     return [by.admin.raw, *(document.raw for document in documents)]
 
 
-def value(ledger: NodeLedger, name: str = "rules") -> bytes | None:
-    found = newest(ledger.replica.admin_documents.values()).get(name)
+def value(store: NodeLedger, name: str = "rules") -> bytes | None:
+    found = newest(store.replica.admin_documents.values()).get(name)
     return found.value if found is not None else None
 
 
@@ -33,20 +33,20 @@ def test_the_newest_version_counts_in_any_order(random: Random, parts: int):
     long = bytes(PART * parts)
     documents = [each for made in (signed(b"old"), signed(b"newer", 2, SECOND), signed(long, 3)) for each in made]
     random.shuffle(documents)
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for document in documents:
-        ledger.take([FIRST.admin.raw, SECOND.admin.raw, document])
-    assert value(ledger) == long
+        store.take([FIRST.admin.raw, SECOND.admin.raw, document])
+    assert value(store) == long
 
 
 def test_the_version_before_counts_until_all_parts_are_there():
-    ledger = NodeLedger(MESH.id)
-    ledger.take(signed(b"a" * LONGEST))
+    store = NodeLedger(MESH.id)
+    store.take(signed(b"a" * LONGEST))
     *some, last = signed(b"b" * LONGEST, 2)
-    ledger.take(some)
-    assert value(ledger) == b"a" * LONGEST
-    ledger.take([last])
-    assert value(ledger) == b"b" * LONGEST
+    store.take(some)
+    assert value(store) == b"a" * LONGEST
+    store.take([last])
+    assert value(store) == b"b" * LONGEST
 
 
 def test_replicas_agree_if_two_admins_sign_the_same_version():
@@ -58,26 +58,26 @@ def test_replicas_agree_if_two_admins_sign_the_same_version():
 
 @pytest.mark.parametrize("stands", [True, False])
 def test_a_removed_admin_s_setting_stays_if_the_removal_says_so(stands: bool):
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     documents = signed(b"by the second", by=SECOND)
-    ledger.take(documents)
+    store.take(documents)
     root, about = root_certificate(MESH.root), VERIFIER.read(SECOND.admin.raw)
     kept = [VERIFIER.read(documents[-1]).hash[:8]] if stands else []
-    ledger.take([root.raw, seal_admin_change(MESH.id, about, root, MESH.root, WALL, kept).raw])
-    assert value(ledger) == (b"by the second" if stands else None)
+    store.take([root.raw, seal_admin_change(MESH.id, about, root, MESH.root, WALL, kept).raw])
+    assert value(store) == (b"by the second" if stands else None)
 
 
 def test_a_stranger_cannot_sign_a_setting():
     stranger = MadeMesh("strangers")
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     forged = seal_setting(MESH.id, "rules", 1, b"", FIRST.admin, stranger.admin_seed, WALL)
-    ledger.take([FIRST.admin.raw, *(each.raw for each in forged)])
-    assert value(ledger) is None
-    assert ledger.ledger.refused.total() == 1
+    store.take([FIRST.admin.raw, *(each.raw for each in forged)])
+    assert value(store) is None
+    assert store.store.refused.total() == 1
 
 
 def test_a_setting_is_no_eviction():
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*FIRST.founder().documents(), *signed(b"anything")])
-    assert len(ledger.members) == 1
-    assert "evicted" not in {entry.what for entry in entries(ledger.ledger)}
+    store = NodeLedger(MESH.id)
+    store.take([*FIRST.founder().documents(), *signed(b"anything")])
+    assert len(store.members) == 1
+    assert "evicted" not in {entry.what for entry in entries(store.store)}

@@ -35,12 +35,12 @@ def turn(number: int) -> dict[str, bytes]:
 
 
 def serving(*published: tuple[Node, Mapping[str, bytes]]) -> list[Node]:
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for peer in PEERS:
-        ledger.take(peer.documents())
+        store.take(peer.documents())
     for peer, annexes in published:
-        ledger.take([peer.annex(label, at, body).raw for at, (label, body) in enumerate(annexes.items(), 2)])
-    found = facts_of(MESH.id, ledger.members, ledger.replica.annexes).devices.values()
+        store.take([peer.annex(label, at, body).raw for at, (label, body) in enumerate(annexes.items(), 2)])
+    found = facts_of(MESH.id, store.members, store.replica.annexes).devices.values()
     return [peer for key, _ in found for peer in PEERS if peer.key == key]
 
 

@@ -45,10 +45,10 @@ def test_a_list_that_was_changed_step_by_step_is_the_list_of_the_same_keys(
 @cache
 def everybody() -> tuple[Member, ...]:
     """Four members that may be peers, and one whose certificate says that it is a client."""
-    mesh, ledger = MadeMesh("roles"), NodeLedger(MadeMesh("roles").id)
+    mesh, store = MadeMesh("roles"), NodeLedger(MadeMesh("roles").id)
     for number in range(5):
-        ledger.take(mesh.founder(f"n{number}", given=grant(Role.CLIENT if number == 4 else Role.PEER)).documents())
-    return tuple(sorted(ledger.members.values(), key=lambda member: member.certified.role))
+        store.take(mesh.founder(f"n{number}", given=grant(Role.CLIENT if number == 4 else Role.PEER)).documents())
+    return tuple(sorted(store.members.values(), key=lambda member: member.certified.role))
 
 
 WORDS = st.one_of(st.none(), st.tuples(st.sampled_from(["", "", "udp"]), st.sampled_from([1, 2, 2, 2])))

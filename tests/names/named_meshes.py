@@ -26,9 +26,9 @@ def member(mesh: str, number: int, name: str, profile: NodeProfile = BLANK) -> M
     """The same number in one mesh is always the same node, whatever its name is."""
     made = MadeMesh(mesh)
     node = made.founder(f"node {number}")
-    ledger = NodeLedger(made.id)
-    ledger.take([*node.certificates, node.record(1, OwnRecord(name, profile=profile)).raw])
-    return ledger.members[node.key]
+    store = NodeLedger(made.id)
+    store.take([*node.certificates, node.record(1, OwnRecord(name, profile=profile)).raw])
+    return store.members[node.key]
 
 
 def members(named: Iterable[tuple[str, NodeProfile]], mesh: str = HOME.label) -> Members:

@@ -32,10 +32,10 @@ GATE = HOME.founder("gate", given=grant(prefixes=("::/0",)))
 
 @cache
 def _members() -> Members:
-    ledger = NodeLedger(HOME.id)
+    store = NodeLedger(HOME.id)
     record = GATE.record(1, OwnRecord("gate", gossip=(Endpoint("vpn.example.org", 51800),)))
-    ledger.take([*GATE.certificates, record.raw])
-    return Members.of({WEB.key: WEB, GATE.key: ledger.members[GATE.key]})
+    store.take([*GATE.certificates, record.raw])
+    return Members.of({WEB.key: WEB, GATE.key: store.members[GATE.key]})
 
 
 def snapshots(*names: GivenName, accepted: tuple[str, ...] = ()) -> list[Message]:

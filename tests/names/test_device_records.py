@@ -25,26 +25,26 @@ PHONE = StaticClient("phone", b"p" * 32, NEVER, DeviceDetails(b"p" * 32, ipv4=st
 
 @pytest.mark.parametrize("annexes", list(permutations(bodies([PHONE]).items())), ids=["details first", "list first"])
 def test_names_lead_to_the_ipv4_address_and_back(annexes: tuple[tuple[str, bytes], ...]) -> None:
-    ledger = NodeLedger(HOME.id)
-    ledger.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.body(7)).raw])
-    zone = zone_of(ledger.members)
+    store = NodeLedger(HOME.id)
+    store.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.body(7)).raw])
+    zone = zone_of(store.members)
     for label, body in annexes:
-        ledger.take([PEER.annex(label, 3, body).raw])
+        store.take([PEER.annex(label, 3, body).raw])
         version = zone.version
-        zone.update(facts_changed(HOME.id, ledger.members, ledger.replica.annexes))
+        zone.update(facts_changed(HOME.id, store.members, store.replica.annexes))
     assert zone.version > version
     assert zone.find(labels("phone.home.smeg")).records["A"] == (ADDRESS,)
     assert ("phone", "home", (overlay_address(HOME.id, PHONE.wireguard), ADDRESS)) in zone.host_entries()
-    for address, name in ((ADDRESS, "phone"), (NETWORK[7], ledger.members[PEER.key].record.name)):
+    for address, name in ((ADDRESS, "phone"), (NETWORK[7], store.members[PEER.key].record.name)):
         assert zone.find(labels(address.reverse_pointer)).records == {"PTR": (Target((name, "home", "smeg")),)}
     assert zone.find(labels(NETWORK[8].reverse_pointer)) is None
     assert zone.find(labels("a.b.c.d.in-addr.arpa")) is None
 
 
 def test_the_reverse_zone_of_the_network_is_served_only_while_the_host_routes_the_network_into_the_mesh() -> None:
-    ledger = NodeLedger(HOME.id)
-    ledger.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.body(7)).raw])
-    zone, unused = zone_of(ledger.members), labels(NETWORK[8].reverse_pointer)
+    store = NodeLedger(HOME.id)
+    store.take([*PEER.documents(), PEER.annex(ipv4.LABEL, 2, ipv4.body(7)).raw])
+    zone, unused = zone_of(store.members), labels(NETWORK[8].reverse_pointer)
     version, apex = zone.version, unused[2:]
     zone.update(m.Ipv4Routed({HOME.id: NETWORK}))
     assert zone.version > version

@@ -22,16 +22,16 @@ DELAY = 0.02
 
 
 def ledger_of(nodes: Iterable[Node]) -> NodeLedger:
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for node in nodes:
-        ledger.take(node.documents())
-    return ledger
+        store.take(node.documents())
+    return store
 
 
 class Cores:
     """A subclass plays the WireGuard device actors."""
 
-    def __init__(self, nodes: Iterable[Node], ledger: NodeLedger, seed: int) -> None:
+    def __init__(self, nodes: Iterable[Node], store: NodeLedger, seed: int) -> None:
         self.nodes = {node.key: node for node in nodes}
         self.now = 0.0
         self._order = count(1)
@@ -43,7 +43,7 @@ class Cores:
         self._agenda: list[tuple[float, int, NodeKey, Message]] = []
         for key in self.nodes:
             self.start(key)
-        self.send_all(m.MembersChanged(MESH.id, ledger.members))
+        self.send_all(m.MembersChanged(MESH.id, store.members))
 
     def start(self, key: NodeKey) -> None:
         """Give a node a new core."""

@@ -135,10 +135,10 @@ class Couple:
         self._tried_at = -REJECT
         self._agenda: list[tuple[float, int, Callable[[], None]]] = []
         one, two = (CLIENT, PEERS[0]) if client else PEERS
-        ledger = NodeLedger(MESH.id)
+        store = NodeLedger(MESH.id)
         for node in (one, two):
-            ledger.take(node.documents())
-        self.members = ledger.members
+            store.take(node.documents())
+        self.members = store.members
         self.ends = End(self, one, two, able[0]), End(self, two, one, able[1])
         for end in self.ends:
             end.start()

@@ -30,12 +30,12 @@ def everybody() -> Members:
     clients = [
         MESH.joined(f"client {number}", invite, founders[0], given=grant(Role.CLIENT)) for number in range(CLIENTS)
     ]
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for number, node in enumerate((*founders, *clients)):
         places = (Endpoint("192.0.2.1", 51820 + number),) if node in founders else ()
-        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), places)).raw])
-    assert len(ledger.members) == PEERS + CLIENTS
-    return ledger.members
+        store.take([*node.certificates, node.record(1, OwnRecord(node.label, (), places)).raw])
+    assert len(store.members) == PEERS + CLIENTS
+    return store.members
 
 
 def peers() -> list[NodeKey]:

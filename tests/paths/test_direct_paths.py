@@ -202,10 +202,10 @@ PUBLIC_IPV6 = Endpoint("2001:db8::7", 51820)
 def test_a_client_beside_the_only_server_sends_no_probes_from_the_port_that_their_router_forwards(
     published: list[tuple[Endpoint, ...]], reached_at: list[Endpoint], is_probed: bool
 ) -> None:
-    peers, ledger = PEERS[: len(published)], NodeLedger(MESH.id)
+    peers, store = PEERS[: len(published)], NodeLedger(MESH.id)
     for node, endpoints in [*zip(peers, published, strict=True), *((client, ()) for client in CLIENTS)]:
-        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, wireguard=endpoints)).raw])
-    mesh = Cores([*peers, *CLIENTS], ledger, seed=1)
+        store.take([*node.certificates, node.record(1, OwnRecord(node.label, wireguard=endpoints)).raw])
+    mesh = Cores([*peers, *CLIENTS], store, seed=1)
     mesh.send_all(POLL)
     tunnels = {peer.wireguard_key: PeerStats(at, 1.0, 1, 1) for peer, at in zip(peers, reached_at, strict=True)}
     mesh.send(ONE, m.PeerStatsRead(MESH.id, tunnels))

@@ -48,9 +48,9 @@ class Underlay:
 
 @cache
 def somebody() -> Member:
-    node, ledger = HOME.founder("own"), NodeLedger(HOME.id)
-    ledger.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
-    return ledger.members[node.key]
+    node, store = HOME.founder("own"), NodeLedger(HOME.id)
+    store.take([*node.certificates, node.record(1, OwnRecord(node.label)).raw])
+    return store.members[node.key]
 
 
 class Reached:

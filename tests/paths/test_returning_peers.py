@@ -52,11 +52,11 @@ def test_a_tunnel_that_stays_silent_takes_a_detour() -> None:
 
 def test_a_peer_gives_up_its_choice_of_tcp_when_it_learns_that_the_other_end_cannot_be_dialled() -> None:
     """Its tests of UDP would never arrive there, so the tunnel would stay on TCP."""
-    cores, ledger = after_a_reboot(2), ledger_of(NODES[:2])
+    cores, store = after_a_reboot(2), ledger_of(NODES[:2])
     cores.run(1)
     cores.send(OWN, m.TunnelsSeen(MESH.id, {}))
     assert cores.reports[OWN].by_tcp == {REBOOTING}
     behind_nat = (Endpoint("192.168.7.2", 51820),)
-    ledger.take([NODES[1].record(2, OwnRecord("bridge", behind_nat, behind_nat, diallable=False)).raw])
-    cores.send(OWN, m.MembersChanged(MESH.id, ledger.members))
+    store.take([NODES[1].record(2, OwnRecord("bridge", behind_nat, behind_nat, diallable=False)).raw])
+    cores.send(OWN, m.MembersChanged(MESH.id, store.members))
     assert not cores.reports[OWN].by_tcp

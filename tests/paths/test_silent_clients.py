@@ -21,10 +21,10 @@ DIRECT_IS_SILENT = m.TunnelsSeen(MESH.id, {CLIENT.key: m.Silence(0.0, ())})
 
 
 class Mesh(Cores):
-    def __init__(self, ledger: NodeLedger = LEDGER, listener: NodeKey = CLIENT.key) -> None:
+    def __init__(self, store: NodeLedger = LEDGER, listener: NodeKey = CLIENT.key) -> None:
         self._listener = listener
         self._restarted: list[bytes] = []
-        super().__init__([*NODES, CLIENT], ledger, seed=0)
+        super().__init__([*NODES, CLIENT], store, seed=0)
 
     def emitted(self, key: NodeKey, message: Message) -> None:
         super().emitted(key, message)
@@ -71,6 +71,6 @@ def test_a_peer_that_cannot_be_dialled_restarts_the_tunnel_that_another_peer_fin
     gate, other = NODES[0], KEYS[1]
     is_silent = m.TunnelsSeen(MESH.id, {gate.key: m.Silence(0.0, ())})
     assert Mesh(listener=gate.key).restarts_after(other, is_silent) == set()
-    ledger = ledger_of([*NODES, CLIENT])
-    ledger.take([gate.record(2, OwnRecord(gate.label, diallable=False)).raw])
-    assert Mesh(ledger, gate.key).restarts_after(other, is_silent) == {other}
+    store = ledger_of([*NODES, CLIENT])
+    store.take([gate.record(2, OwnRecord(gate.label, diallable=False)).raw])
+    assert Mesh(store, gate.key).restarts_after(other, is_silent) == {other}

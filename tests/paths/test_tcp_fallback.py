@@ -182,9 +182,9 @@ def test_the_end_that_has_agreed_serves_tcp_until_its_socket_is_closed() -> None
 
 def members_with(record: OwnRecord) -> m.MembersChanged:
     """Two members, of which the second has published this record."""
-    ledger = ledger_of(NODES[:2])
-    ledger.take([NODES[1].record(100, record).raw])
-    return m.MembersChanged(MESH.id, ledger.members)
+    store = ledger_of(NODES[:2])
+    store.take([NODES[1].record(100, record).raw])
+    return m.MembersChanged(MESH.id, store.members)
 
 
 def test_tcp_is_begun_by_the_end_that_can_find_out_when_large_packets_get_through_again() -> None:

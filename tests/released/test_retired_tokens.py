@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from smeg.documents.removes import ExpiredTokens, InviteEnd
-from tests.local.token_steps import days_later, invite, ledger, newcomer, run_job
+from tests.local.token_steps import days_later, invite, newcomer, run_job, store
 from tests.local.worlds import formed_mesh
 from tests.released import programs
 from tests.released.kept import since
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.long
 READ = """
 import json, sys
 from smeg.documents.verifier import Verifier
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import Ledger
 from smeg.documents.signed_settings import newest
 mesh, wall, documents = json.load(sys.stdin)
 ledger = Ledger(mesh, Verifier())
@@ -36,7 +36,7 @@ def test_an_older_release_has_the_same_replica(release: int, tmp_path: Path) -> 
     run_job(world, invite(admin))
     newcomer(world).ask("join-mesh", token=invite(admin, ephemeral=False, uses=2, tags=["server"]))
     days_later(world)
-    today = ledger(member)
+    today = store(member)
     assert {ExpiredTokens, InviteEnd} <= set(map(type, today.replica.admin_documents.values()))
     given = json.dumps([today.mesh, member.runtime.wall(), [raw.hex() for raw in today.documents()]])
     python = programs.python(programs.install(release, tmp_path))

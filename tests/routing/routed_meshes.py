@@ -94,11 +94,11 @@ class Meshes:
         return made
 
     def members(self, mesh: str) -> Members:
-        ledger = NodeLedger(mesh)
+        store = NodeLedger(mesh)
         for daemon in self.daemons.values():
             if mesh in daemon.credentials:
-                ledger.take(daemon.credentials[mesh].documents())
-        return ledger.members
+                store.take(daemon.credentials[mesh].documents())
+        return store.members
 
     def settle(self, *daemons: Daemon) -> None:
         """Deliver all messages until nobody publishes anything new."""

@@ -104,11 +104,11 @@ def test_a_route_that_becomes_longer_is_taken_without_being_withdrawn_first() ->
 
 
 def members(*nodes: Node) -> Members:
-    ledger = NodeLedger(HOME.id)
+    store = NodeLedger(HOME.id)
     for node in nodes:
         endpoint = (Endpoint(f"{node.label}.invalid" if "nowhere" in node.label else "192.0.2.9", 51820),)
-        ledger.take([*node.certificates, node.record(1, OwnRecord(node.label, (), endpoint)).raw])
-    return ledger.members
+        store.take([*node.certificates, node.record(1, OwnRecord(node.label, (), endpoint)).raw])
+    return store.members
 
 
 def resolved(asked: Sequence[Member]) -> list[Endpoint | None]:

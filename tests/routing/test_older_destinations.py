@@ -14,13 +14,13 @@ OLD, NEW = MESH.founder("old"), MESH.founder("new")
 
 
 def test_the_address_and_the_networks_of_an_older_member_count_until_it_is_upgraded() -> None:
-    ledger, found = NodeLedger(MESH.id), OlderDestinations()
-    ledger.take([*OLD.documents(), *NEW.documents()])
+    store, found = NodeLedger(MESH.id), OlderDestinations()
+    store.take([*OLD.documents(), *NEW.documents()])
     addresses = {OLD.key: read("10.7.0.1"), NEW.key: read("10.7.0.2")}
     routes = Route(read("192.168.0.0/22"), OLD.key), Route(read("192.168.1.0/24"), NEW.key)
-    mixed = older(ledger.members, [OLD.key])
+    mixed = older(store.members, [OLD.key])
     assert found.update(mixed, addresses, routes)
     assert found.networks == tuple(map(IPv4Network, ("10.7.0.1", "192.168.0.0/24", "192.168.2.0/23")))
     assert not found.update(mixed, addresses, routes)
-    assert found.update(ledger.members, addresses, routes)
+    assert found.update(store.members, addresses, routes)
     assert found.networks == ()

@@ -12,7 +12,7 @@ from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import World
 from smeg.documents.certificates import Role
 from smeg.documents.verifier import Verifier
-from smeg.membership.ledger import Ledger
+from smeg.membership.document_store import DocumentStore
 from smeg.wire import PayloadKind
 from tests.helpers.standing_mesh import StandingMesh
 
@@ -52,8 +52,8 @@ def test_a_mesh_that_was_made_at_once_shows_the_same_members_and_devices_as_one_
 
 def test_its_documents_pass_a_new_verifier() -> None:
     world = StandingMesh(10, 4)
-    known = world.ledger(world.mesh)
-    fresh = Ledger(world.mesh, Verifier())
+    known = world.store(world.mesh)
+    fresh = DocumentStore(world.mesh, Verifier())
     for host in world.hosts:
         assert not fresh.accept_documents(host.disk.load_mesh(world.mesh).documents, WALL_START).alarms
     fresh.accept_documents(known.chain.documents(), WALL_START)
@@ -76,5 +76,5 @@ def test_at_the_start_nobody_has_to_send_documents_and_later_changes_stay_apart(
     mesh.network.partition([writer.station.curve])
     mesh.change_record(writer)
     mesh.run(1.0)
-    counters = [mesh.membership(host).ledger.replica.records[writer.key].counter for host in (writer, other)]
+    counters = [mesh.membership(host).store.replica.records[writer.key].counter for host in (writer, other)]
     assert counters[0] > counters[1] == 1

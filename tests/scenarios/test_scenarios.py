@@ -225,9 +225,9 @@ def test_fields_of_a_later_version_are_kept_and_its_messages_do_no_harm() -> Non
     done = Director(script, stage, 7, 1).play()
     assert done.held
     assert UNKNOWN_WORD in payloads
-    ledger = stage.ledger("peers-2", "demo")
-    assert ledger is not None
-    raws = [record.raw for record in ledger.replica.records.values()]
+    store = stage.store("peers-2", "demo")
+    assert store is not None
+    raws = [record.raw for record in store.replica.records.values()]
     assert sum(b'"later":"what nobody knows"' in raw for raw in raws) == 3
 
 

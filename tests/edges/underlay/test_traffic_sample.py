@@ -23,9 +23,9 @@ pytestmark = pytest.mark.slow
 
 def dial_back() -> None:
     mesh = MadeMesh("home")
-    node, ledger = mesh.founder("tested"), NodeLedger(mesh.id)
-    ledger.take([*node.certificates, node.record(1).raw])
-    request = m.DialBack(mesh.id, ledger.members[node.key], 1, "127.0.0.1", secret("dial-back"), pinged="::1")
+    node, store = mesh.founder("tested"), NodeLedger(mesh.id)
+    store.take([*node.certificates, node.record(1).raw])
+    request = m.DialBack(mesh.id, store.members[node.key], 1, "127.0.0.1", secret("dial-back"), pinged="::1")
     with closing(DialBackAttempt(secret("own"), request, lambda endpoints, now: (), 0.0)) as attempt:
         wait_for("the ping is answered", lambda: getattr(attempt.poll(1e9), "ping_answered", False), GENEROUS)
 

@@ -14,7 +14,7 @@ def test_members_are_confirmed_and_the_history_is_listed_after_a_while() -> None
     _, member = world.hosts
 
     def signed(kind: type) -> list:
-        documents = core(member, "membership@", Membership).ledger.replica.admin_documents
+        documents = core(member, "membership@", Membership).store.replica.admin_documents
         return [each for each in documents.values() if isinstance(each, kind)]
 
     world.run(500.0)

@@ -9,14 +9,14 @@ ADMITTER = MESH.joined("host", MESH.invite("host"), FOUNDER)
 
 
 def ledger_with(*nodes):
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for node in (FOUNDER, ADMITTER, *nodes):
-        ledger.take(node.documents())
-    return ledger
+        store.take(node.documents())
+    return store
 
 
-def effects_of(ledger, node):
-    members, quarantined = ledger.members, ledger.roster.quarantined
+def effects_of(store, node):
+    members, quarantined = store.members, store.roster.quarantined
     return effects_of_evicting({**members, **quarantined}[node.key], members, quarantined)
 
 
@@ -53,5 +53,5 @@ def test_all_members_below_a_node_are_found_except_the_asking_node_and_those_bel
     many = MESH.invite("many", uses=9)
     admitted = MESH.joined("admitted", many, ADMITTER)
     below, own = MESH.joined("below", many, admitted), MESH.joined("own", many, admitted)
-    ledger = ledger_with(admitted, below, own, MESH.joined("mine", many, own))
-    assert keys(admitted_below(ledger.members, ADMITTER.key, own.key)) == {admitted.key, below.key}
+    store = ledger_with(admitted, below, own, MESH.joined("mine", many, own))
+    assert keys(admitted_below(store.members, ADMITTER.key, own.key)) == {admitted.key, below.key}

@@ -103,8 +103,8 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     mesh = MadeMesh("granting")
     admin = mesh.founder("admin")
     peer = mesh.joined("peer", mesh.invite("peer"), admin)
-    ledger = NodeLedger(mesh.id)
-    ledger.take([*admin.documents(), *peer.documents()])
+    store = NodeLedger(mesh.id)
+    store.take([*admin.documents(), *peer.documents()])
 
     def started() -> tuple[MeshContext, Renewing]:
         context = context_of(mesh, admin, admin_seed=mesh.admin_seed)
@@ -114,10 +114,10 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
         renewing.act(Schedule(now))
         return context.publishing.annexes.body(LABEL)
 
-    member = ledger.members[peer.key]
+    member = store.members[peer.key]
     first, as_exit = member.certified.grant, replace(member.certified.grant, exit=True)
     assert first != as_exit
-    members = m.MembersChanged(mesh.id, ledger.members)
+    members = m.MembersChanged(mesh.id, store.members)
     context, renewing = started()
     context.directory.update(members)
     renewing.update(members, 0.0)

@@ -12,7 +12,7 @@ from smeg.documents.removes import ExpiredTokens, InviteEnd, SettingPart
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
-from tests.local.token_steps import days_later, invite, ledger, newcomer, run_job
+from tests.local.token_steps import days_later, invite, newcomer, run_job, store
 from tests.local.worlds import DAY, codes, days_pass, formed_mesh, only_via
 
 
@@ -26,7 +26,7 @@ def stored(host: Host, token: str) -> list[type]:
 
 
 def agree(*hosts: Host) -> bool:
-    return len({ledger(host).replica.digest.of() for host in hosts}) == 1
+    return len({store(host).replica.digest.of() for host in hosts}) == 1
 
 
 def test_tokens_go_with_their_last_user_and_the_others_stay() -> None:
@@ -128,7 +128,7 @@ def test_an_admin_on_the_smaller_side_of_a_partition_retires_nothing() -> None:
     world.network.partition([admin.station.curve, beside.station.curve])
     world.run(100.0)
     days_later(world)
-    assert job.key not in ledger(admin).replica.records
-    assert not any(isinstance(each, ExpiredTokens) for each in ledger(admin).replica.admin_documents.values())
+    assert job.key not in store(admin).replica.records
+    assert not any(isinstance(each, ExpiredTokens) for each in store(admin).replica.admin_documents.values())
     world.network.heal()
-    assert world.run(300.0, lambda: job.key in ledger(admin).roster.members)
+    assert world.run(300.0, lambda: job.key in store(admin).roster.members)

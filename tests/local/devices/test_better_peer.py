@@ -29,12 +29,12 @@ HOSTS = {"nas": "192.168.1.2", "cloud": "198.51.100.1"}
     ],
 )
 def test_the_peer_is_online_and_easier_to_reach_than_this_node(host, client, offline, named) -> None:
-    ledger, own = NodeLedger(HOME.id), NODES["laptop"].key
+    store, own = NodeLedger(HOME.id), NODES["laptop"].key
     for name, node in NODES.items():
         endpoints = (Endpoint(HOSTS.get(name, host), 51820),)
         record = OwnRecord(name, endpoints, endpoints, client=client if name == "laptop" else "")
-        ledger.take([*node.certificates, node.record(1, record).raw])
+        store.take([*node.certificates, node.record(1, record).raw])
     directory = MemberDirectory(own, HOME.id, "home")
-    directory.update(m.MembersChanged(HOME.id, ledger.members))
+    directory.update(m.MembersChanged(HOME.id, store.members))
     directory.update(m.LivenessChanged(HOME.id, None, frozenset(NODES[name].key for name in offline), frozenset()))
     assert better_peer(directory, directory.members[own].record) == named

@@ -35,7 +35,7 @@ def presence(host: Host) -> tuple[str, int | None]:
 
 
 def annexes(host: Host) -> Any:
-    return core(host, "membership@", Membership).ledger.replica.annexes
+    return core(host, "membership@", Membership).store.replica.annexes
 
 
 def shakes_hands(peer: Host, other: Host | None = None) -> None:
@@ -172,7 +172,7 @@ def test_a_peer_learns_that_another_one_blocks_its_device() -> None:
 def test_no_peer_crowds_the_devices_of_another_out_of_a_spare() -> None:
     world = formed_mesh(3)
     greedy, modest, spare = world.hosts
-    members = core(spare, "membership@", Membership).ledger.roster.members
+    members = core(spare, "membership@", Membership).store.roster.members
     details = DeviceDetails(KEY, spare=spare.key, spare_wireguard=members[spare.key].certified.wireguard)
     devices = [(peer.key, StaticClient("phone", KEY, NEVER, details, peer.key)) for peer in (greedy,) * 9 + (modest,)]
     assert [each.first_peer for each in naming(spare.key, members, devices)[:2]] == [greedy.key, modest.key]

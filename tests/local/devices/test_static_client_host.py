@@ -23,11 +23,11 @@ EVICTED = [StaticClient(f"c{n}", n.to_bytes(32, "big"), WALL + 9) for n in range
 
 
 def evict_phone(before: list[StaticClient], vouched: list[StaticClient]) -> frozenset[bytes]:
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for peer, clients in zip(PEERS, (vouched[::2], vouched[1::2]), strict=True):
-        ledger.take([*peer.documents(), peer.annex(LABEL, 2, body(clients)).raw])
+        store.take([*peer.documents(), peer.annex(LABEL, 2, body(clients)).raw])
     keys = frozenset(client.wireguard for client in before)
-    ledger.take(
+    store.take(
         [
             PEERS[0]
             .annex(
@@ -36,7 +36,7 @@ def evict_phone(before: list[StaticClient], vouched: list[StaticClient]) -> froz
             .raw
         ]
     )
-    facts = facts_of(MESH.id, ledger.members, ledger.replica.annexes)
+    facts = facts_of(MESH.id, store.members, store.replica.annexes)
     assert not facts.devices
     return keys_to_evict(facts, keys, PHONE)
 
@@ -69,5 +69,5 @@ def test_a_static_client_that_does_not_fit_the_annex_is_refused_and_the_others_s
             refusals.add(error.problem.code)
     assert refusals == {"too-many-static"}
     world.run(5.0)
-    annex = core(other, "membership@", Membership).ledger.replica.annexes[peer.key][LABEL]
+    annex = core(other, "membership@", Membership).store.replica.annexes[peer.key][LABEL]
     assert len(read_body(annex.body)) == added > MAX_STATIC / 2

@@ -30,15 +30,15 @@ def test_only_a_time_limited_member_is_warned_that_its_membership_ends() -> None
 
 def test_the_warning_ends_with_a_renewal_or_with_the_membership() -> None:
     mesh = MadeMesh("alarms")
-    node, ledger = mesh.founder(), NodeLedger(mesh.id)
-    ledger.take(node.documents())
-    context, certified = context_of(mesh, node), ledger.members[node.key].certified
+    node, store = mesh.founder(), NodeLedger(mesh.id)
+    store.take(node.documents())
+    context, certified = context_of(mesh, node), store.members[node.key].certified
     context.publishing.begin(OwnRecordWriter(mesh.id, node.identity, OwnRecord("own"), certified), (), 0.0)
     alarms = MembershipAlarms(context)
 
     def reported(days_left: int, verdict: str = "member") -> list[str]:
         context.wall = lambda: certified.expires - days_left * DAY
-        alarms.update(m.MembersChanged(mesh.id, ledger.members, {}, verdict), 0.0)
+        alarms.update(m.MembersChanged(mesh.id, store.members, {}, verdict), 0.0)
         alarms.act(Schedule(0.0))
         return [problem.code for problem in alarms.problems()]
 

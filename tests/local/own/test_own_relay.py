@@ -26,10 +26,10 @@ class Own:
     """A node's own record, and the `OwnRelay` that keeps it up to date."""
 
     def __init__(self, node: Node, on_disk: OwnRecord | None = None) -> None:
-        ledger = NodeLedger(MESH.id)
+        store = NodeLedger(MESH.id)
         for each in (*PEERS, CLIENT, NEIGHBOUR):
-            ledger.take(each.documents())
-        self.members = ledger.members
+            store.take(each.documents())
+        self.members = store.members
         self.best = self.members.rings.favourites(node.key)
         self.writer = OwnRecordWriter(MESH.id, node.identity, OwnRecord("x"), self.members[node.key].certified)
         if on_disk is not None:

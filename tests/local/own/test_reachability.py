@@ -59,11 +59,11 @@ def test_the_role_changes_seldom_and_converges_for_any_outcomes(rounds: list[Out
 
 
 def members(*nodes: object) -> m.MembersChanged:
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for node in NODES:
         if node in nodes:
-            ledger.take(node.documents())
-    return m.MembersChanged(MESH.id, ledger.members)
+            store.take(node.documents())
+    return m.MembersChanged(MESH.id, store.members)
 
 
 class Wire:
@@ -262,14 +262,14 @@ def test_a_node_that_knows_only_neighbours_soon_asks_a_newcomer_from_outside(nei
 def test_a_fleet_behind_one_nat_asks_the_only_peer_outside_at_once(server: str) -> None:
     fleet = [NODES[0], *(MESH.founder(f"fleet {number}") for number in range(30))]
     hosts = {NODES[1]: server, **{node: f"192.168.7.{number}" for number, node in enumerate(fleet, 2)}}
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for node, host in hosts.items():
         record = OwnRecord("node", (Endpoint(host, 51800),), (Endpoint(host, 51820),))
-        ledger.take([*node.certificates, node.record(1, record).raw])
+        store.take([*node.certificates, node.record(1, record).raw])
     outside = NODES[1].key
     wire = Wire(lambda _: m.DialBackResult(wire.asked != outside, wire.asked != outside, wire.asked == outside))
     wire.others = {node.key: DialBacks(MESH.id) for node in hosts}
-    wire.know(m.MembersChanged(MESH.id, ledger.members))
+    wire.know(m.MembersChanged(MESH.id, store.members))
     wire.run(5)
     assert wire.asker.outcome is Outcome.NEITHER
 
@@ -286,12 +286,12 @@ def test_a_fleet_behind_one_nat_asks_the_only_peer_outside_at_once(server: str) 
 def test_a_node_beside_a_server_that_is_open_to_the_internet_is_a_client_unless_it_is_open_too(
     laptop: str, server: str, outcome: Outcome
 ) -> None:
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for node, hosts in zip(NODES, (laptop, server, "192.168.1.31"), strict=False):
         endpoints = tuple(Endpoint(host, 51800) for host in hosts.split())
-        ledger.take([*node.certificates, node.record(1, OwnRecord("node", endpoints, endpoints)).raw])
+        store.take([*node.certificates, node.record(1, OwnRecord("node", endpoints, endpoints)).raw])
     wire = Wire(lambda _: m.DialBackResult(True, True, False))
-    wire.know(m.MembersChanged(MESH.id, ledger.members))
+    wire.know(m.MembersChanged(MESH.id, store.members))
     wire.run(5)
     assert wire.asker.outcome is outcome
     wire.run(HOUR)
@@ -396,9 +396,9 @@ def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() 
     asked = m.Received(MESH.id, question.channel, NODES[0].key, b"", question.payload, "198.51.100.9")
     attempts = [attempt for _ in range(20) for attempt in backs.start_test(asked, wire.members, 1.0)]
     assert len(attempts) == BURST
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*NODES[0].certificates, NODES[0].record(1, OwnRecord("silent")).raw])
-    (attempt,) = backs.start_test(asked, ledger.members, 1000.0)
+    store = NodeLedger(MESH.id)
+    store.take([*NODES[0].certificates, NODES[0].record(1, OwnRecord("silent")).raw])
+    (attempt,) = backs.start_test(asked, store.members, 1000.0)
     assert isinstance(attempt, m.DialBack)
     assert (attempt.member.record.wireguard, attempt.pinged) == ((), str(attempt.member.address)), "only pinged"
 
@@ -447,10 +447,10 @@ def test_a_user_gets_the_result_of_each_tester() -> None:
 
 def test_a_user_gets_an_answer_although_the_endpoints_change_while_clients_are_asked() -> None:
     client = MESH.joined("client", MESH.invite("client"), NODES[0], given=grant(Role.CLIENT))
-    ledger = NodeLedger(MESH.id)
-    ledger.take([*NODES[0].documents(), *client.documents()])
+    store = NodeLedger(MESH.id)
+    store.take([*NODES[0].documents(), *client.documents()])
     wire = Wire(lambda _: None)
-    wire.know(m.MembersChanged(MESH.id, ledger.members))
+    wire.know(m.MembersChanged(MESH.id, store.members))
     assert wire.asker.test_for_user(7, wire.now)
     wire.asker.endpoints_changed(wire.now)
     wire.run(10)
@@ -460,14 +460,14 @@ def test_a_user_gets_an_answer_although_the_endpoints_change_while_clients_are_a
 def test_a_laptop_that_comes_home_while_the_line_is_down_stays_a_client() -> None:
     """Otherwise the server would later look for the laptop at a private address, and then choose TCP."""
     laptop, neighbour, server = NODES[:3]
-    ledger = NodeLedger(MESH.id)
+    store = NodeLedger(MESH.id)
     for node, host in {laptop: "192.168.1.30", neighbour: "192.168.1.10", server: "203.0.113.7"}.items():
         record = OwnRecord("node", (Endpoint(host, 51800),), (Endpoint(host, 51820),), diallable=node is not neighbour)
-        ledger.take([*node.certificates, node.record(1, record).raw])
+        store.take([*node.certificates, node.record(1, record).raw])
     wire = Wire(lambda _: m.DialBackResult(True, True, False))
     wire.asker.resume(Outcome.NEITHER, None)
     wire.lose(server.key)
-    wire.know(m.MembersChanged(MESH.id, ledger.members))
+    wire.know(m.MembersChanged(MESH.id, store.members))
     wire.asker.endpoints_changed(wire.now)
     wire.run(HOUR)
     assert wire.dialled > 0

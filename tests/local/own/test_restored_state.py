@@ -43,13 +43,13 @@ def record(counter: int, profile: NodeProfile) -> bytes:
 
 def known_to_others(*records: bytes, **bodies: bytes) -> m.FactsChanged:
     """`bodies` are those of this node's annexes, by label."""
-    ledger = NodeLedger(STORED.id)
-    ledger.take([*STORED.admission, *records])
+    store = NodeLedger(STORED.id)
+    store.take([*STORED.admission, *records])
     by_label = {
         label: read_annex(seal_annex(STORED.id, NODE, label, 900 + at, body, IDENTITY))
         for at, (label, body) in enumerate(bodies.items())
     }
-    return facts_changed(STORED.id, ledger.members, {NODE: by_label})
+    return facts_changed(STORED.id, store.members, {NODE: by_label})
 
 
 class Resumed:

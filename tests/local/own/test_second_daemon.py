@@ -75,36 +75,36 @@ class Daemon:
         wanted = OwnRecord("own", gossip=(Endpoint(host, 51800),))
         self.writer = OwnRecordWriter(MESH.id, NODE.identity, wanted, CERTIFIED)
 
-    def publish(self, ledger: NodeLedger) -> None:
+    def publish(self, store: NodeLedger) -> None:
         document = self.writer.revise()
         if document is not None:
-            ledger.take([document.raw])
+            store.take([document.raw])
 
 
 def test_each_record_of_the_other_daemon_is_one_conflict() -> None:
-    ledger = NodeLedger(MESH.id)
-    ledger.take(NODE.documents())
+    store = NodeLedger(MESH.id)
+    store.take(NODE.documents())
     one, other = Daemon("192.0.2.1"), Daemon("192.0.2.2")
-    one.writer.adapt_to_members(ledger.members)
-    one.publish(ledger)
-    assert not one.writer.adapt_to_members(ledger.members), "it has written that record itself"
-    assert other.writer.adapt_to_members(ledger.members), "newer than what it knows of itself"
-    assert not other.writer.adapt_to_members(ledger.members), "once"
-    other.publish(ledger)
-    assert one.writer.adapt_to_members(ledger.members)
-    one.publish(ledger)
-    assert ledger.members[NODE.key].record.gossip == (Endpoint("192.0.2.1", 51800),)
+    one.writer.adapt_to_members(store.members)
+    one.publish(store)
+    assert not one.writer.adapt_to_members(store.members), "it has written that record itself"
+    assert other.writer.adapt_to_members(store.members), "newer than what it knows of itself"
+    assert not other.writer.adapt_to_members(store.members), "once"
+    other.publish(store)
+    assert one.writer.adapt_to_members(store.members)
+    one.publish(store)
+    assert store.members[NODE.key].record.gossip == (Endpoint("192.0.2.1", 51800),)
 
 
 @given(st.booleans())
 def test_of_two_records_with_one_counter_the_loser_is_written_again(first: bool) -> None:
-    ledger = NodeLedger(MESH.id)
-    ledger.take(NODE.documents())
+    store = NodeLedger(MESH.id)
+    store.take(NODE.documents())
     both = [Daemon("192.0.2.1"), Daemon("192.0.2.2")]
     for one in both:
-        one.writer.adapt_to_members(ledger.members)
+        one.writer.adapt_to_members(store.members)
     for one in both if first else reversed(both):
-        one.publish(ledger)
+        one.publish(store)
     assert both[0].writer.counter == both[1].writer.counter
-    assert sorted(one.writer.adapt_to_members(ledger.members) for one in both) == [False, True]
+    assert sorted(one.writer.adapt_to_members(store.members) for one in both) == [False, True]
     assert sorted(one.writer.has_news() for one in both) == [False, True]

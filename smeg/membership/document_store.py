@@ -40,11 +40,11 @@ from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain, InviteFlooded, MissingDocuments
 from smeg.membership.double_counters import DoubleCounter
-from smeg.membership.ledger_changes import LedgerChanges
 from smeg.membership.past import Past
 from smeg.membership.repair import Repair
 from smeg.membership.replica import Outcome, Replica
 from smeg.membership.roster import Roster
+from smeg.membership.store_changes import StoreChanges
 from smeg.problems.members import DOUBLE_COUNTER
 from smeg.rate_limits import TokenBuckets
 
@@ -76,10 +76,10 @@ class _Batch(Struct):
     records: list[Record] = field(default_factory=list)
     removes: list[Leave | AdminDocument] = field(default_factory=list)
     annexes: list[Annex] = field(default_factory=list)
-    changes: LedgerChanges = field(default_factory=LedgerChanges)
+    changes: StoreChanges = field(default_factory=StoreChanges)
 
 
-class Ledger:
+class DocumentStore:
     def __init__(self, mesh: str, verifier: Verifier) -> None:
         self.mesh = mesh
         self.verifier = verifier
@@ -97,10 +97,10 @@ class Ledger:
         self._annex_rates = TokenBuckets(ANNEXES_RATE, ANNEXES_BURST, None, MAX_AUTHORS)
         self._annex_byte_rates = TokenBuckets(ANNEX_BYTES_RATE, ANNEX_BYTES_BURST, None, MAX_AUTHORS)
 
-    def fork(self) -> Ledger:
+    def fork(self) -> DocumentStore:
         """Make an independent ledger with the same documents. The two share all memory that neither changes, so
         thousands of simulated nodes fit into one process."""
-        forked = Ledger(self.mesh, self.verifier)
+        forked = DocumentStore(self.mesh, self.verifier)
         forked.replica.copy_from(self.replica)
         forked.chain.copy_from(self.chain)
         forked.roster.copy_from(self.roster)
@@ -115,9 +115,7 @@ class Ledger:
         others = (*statements, *self.replica.fallbacks.values(), *annexes)
         return [*self.chain.documents(), *(document.raw for document in others)]
 
-    def accept_documents(
-        self, documents: Iterable[bytes], wall: int, received_at: float | None = None
-    ) -> LedgerChanges:
+    def accept_documents(self, documents: Iterable[bytes], wall: int, received_at: float | None = None) -> StoreChanges:
         """Accept the documents that pass all checks, and update the members. `wall` is in seconds since 1970.
 
         Documents from other nodes have `received_at`, in monotonic seconds, and the rate of each author is limited. A
@@ -149,9 +147,9 @@ class Ledger:
         changes.annexes = [annex for annex in reversed(changes.annexes) if self.replica.has_annex(annex)]
         return changes
 
-    def drop_past(self, own: NodeKey, wall: int) -> LedgerChanges:
+    def drop_past(self, own: NodeKey, wall: int) -> StoreChanges:
         """Drop the documents that lie behind the horizon (`past.py`), except those of the node `own`."""
-        changes = LedgerChanges(changed={node: [] for node in self.past.ended() if node != own})
+        changes = StoreChanges(changed={node: [] for node in self.past.ended() if node != own})
         for node in changes.changed:
             self.replica.drop_node(node)
         self.roster.update(changes.changed, wall)
@@ -160,10 +158,10 @@ class Ledger:
         changes.obsolete += self.replica.pop_obsolete()
         return changes
 
-    def drop_retired_tokens(self, wall: int) -> LedgerChanges:
+    def drop_retired_tokens(self, wall: int) -> StoreChanges:
         """Drop the invitations, tags and ends of retired tokens (`retired_tokens.py`)."""
         documents = self.replica.admin_documents.values()
-        changes = LedgerChanges(changed={each.node: [] for each in documents if self._is_dropped(each.token)})
+        changes = StoreChanges(changed={each.node: [] for each in documents if self._is_dropped(each.token)})
         for key in changes.changed:
             self.replica.drop_admin_document(key)
         self.roster.update(changes.changed, wall)
@@ -174,7 +172,7 @@ class Ledger:
     def _is_dropped(self, token: TokenFacts | None) -> bool:
         return token in self.roster.removals.retired and self.roster.members.all_support_retiring
 
-    def _drop_unneeded_credentials(self, changes: LedgerChanges) -> None:
+    def _drop_unneeded_credentials(self, changes: StoreChanges) -> None:
         changes.obsolete += self.chain.drop_credentials(self.past.unneeded_credentials())
         self.roster.removals.clear_cache()
 
@@ -239,7 +237,7 @@ class Ledger:
             else:
                 self.refused[error.problem.code] += 1
 
-    def _drop_displaced_nodes(self, changes: LedgerChanges) -> list[NodeKey]:
+    def _drop_displaced_nodes(self, changes: StoreChanges) -> list[NodeKey]:
         """Drop the nodes whose credentials the chain has dropped, because their invitation was used far too often.
         Returns these nodes."""
         dropped = []
@@ -328,7 +326,7 @@ class Ledger:
         if outcome.is_stored:
             batch.changes.annexes.append(annex)
 
-    def _report_double_counter(self, statement: Record | Annex, message: str, changes: LedgerChanges) -> None:
+    def _report_double_counter(self, statement: Record | Annex, message: str, changes: StoreChanges) -> None:
         if self._reported_counters.get(statement.node, 0) < statement.counter:
             self._reported_counters = self._reported_counters.set(statement.node, statement.counter)
             changes.alarms.append(DoubleCounter(statement.node, statement.counter, DOUBLE_COUNTER.problem(message)))
@@ -386,7 +384,7 @@ class Ledger:
             raise RemoteError("malformed", "the admin change is about nobody, or stored under the wrong key")
         self.chain.verify_admin(about.document.hash, {about.document.hash: about})
 
-    def _note_replacement(self, old: Record | Remove | None, new: Record | Remove, changes: LedgerChanges) -> None:
+    def _note_replacement(self, old: Record | Remove | None, new: Record | Remove, changes: StoreChanges) -> None:
         accepted = changes.changed.setdefault(new.node, [])
         accepted.append(new)
         if old is not None and self.replica.fallbacks.get(new.node) is not old:

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.membership.ledger import MAX_AUTHORS, Ledger
+from smeg.membership.document_store import MAX_AUTHORS, DocumentStore
 from smeg.membership.roster import Roster
 from smeg.replacing import replace
 from smeg.wire import MAX_PAYLOAD, unpack
@@ -45,8 +45,8 @@ def same(one: NodeLedger, other: NodeLedger) -> None:
     for invite in INVITES:
         assert one.chain.users(invite) == other.chain.users(invite)
         assert one.roster.removals.is_invite_void(invite) == other.roster.removals.is_invite_void(invite)
-    assert one.ledger.repair.opening() == other.ledger.repair.opening()
-    assert one.ledger.repair.documents(one.replica) == other.ledger.repair.documents(other.replica)
+    assert one.store.repair.opening() == other.store.repair.opening()
+    assert one.store.repair.documents(one.replica) == other.store.repair.documents(other.replica)
 
 
 def fresh() -> NodeLedger:
@@ -87,7 +87,7 @@ def test_a_fork_expires_members_on_its_own(base: list[int], later: list[int], mo
 def test_a_fork_of_a_large_ledger_is_small_and_so_is_what_one_change_adds() -> None:
     invite = MESH.invite("crowd", uses=300)
     crowd = [MESH.joined(f"crowd {index}", invite, FOUNDER, proven=False) for index in range(300)]
-    origin = Ledger(MESH.id, VERIFIER)
+    origin = DocumentStore(MESH.id, VERIFIER)
     origin.accept_documents((raw for node in crowd for raw in node.documents()), WALL)
     origin.replica.digest.of()
     newer = crowd[7].record(2).raw
@@ -117,7 +117,7 @@ def test_every_payload_of_a_repair_can_be_used_when_those_before_it_were() -> No
     for index in range(200):
         node = MESH.joined(f"line {index}", invite, replace(node, credentials=node.credentials[-1:]), proven=False)
         made.take([*FOUNDER.certificates, *node.certificates, node.record().raw])
-    payloads = made.ledger.repair.documents(made.replica)
+    payloads = made.store.repair.documents(made.replica)
     assert len(payloads) > 2
     assert all(len(payload) <= MAX_PAYLOAD for payload in payloads)
     joiner = NodeLedger(MESH.id)
@@ -144,13 +144,13 @@ def test_the_rate_of_an_author_is_forgotten_when_it_has_been_quiet() -> None:
     authors = [MESH.joined(f"author {index}", invite, FOUNDER) for index in range(40)]
     made = NodeLedger(MESH.id)
     for author in authors:
-        made.ledger.accept_documents(author.documents(), WALL, 0.0)
-    rates = made.ledger._record_rates
+        made.store.accept_documents(author.documents(), WALL, 0.0)
+    rates = made.store._record_rates
     assert len(rates) == 0, "the first record of a node is not limited"
-    made.ledger.accept_documents([author.record(2).raw for author in authors], WALL, 0.0)
+    made.store.accept_documents([author.record(2).raw for author in authors], WALL, 0.0)
     assert len(rates) == 40 <= MAX_AUTHORS
-    made.ledger.accept_documents([FOUNDER.record(1).raw, authors[0].record(3).raw], WALL, 10.0)
-    made.ledger.accept_documents([FOUNDER.record(2).raw], WALL, 20.0)
+    made.store.accept_documents([FOUNDER.record(1).raw, authors[0].record(3).raw], WALL, 10.0)
+    made.store.accept_documents([FOUNDER.record(2).raw], WALL, 20.0)
     assert len(rates) == 1, "only that of the last author"
 
 

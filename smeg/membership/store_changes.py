@@ -11,7 +11,7 @@ from smeg.documents.removes import AdminDocument, Confirmation, Remove
 from smeg.membership.double_counters import DoubleCounter
 
 
-class LedgerChanges(Struct):
+class StoreChanges(Struct):
     """The effects that the documents of one message had on a ledger."""
 
     changed: dict[NodeKey, list[Record | Remove]] = field(default_factory=dict)
