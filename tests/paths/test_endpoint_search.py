@@ -190,7 +190,7 @@ def test_a_handshake_is_not_repeated_before_a_late_relay_can_have_passed_it_on(o
     assert min(b - a for a, b in pairwise([0.0, *times])) > 3.0
 
 
-@pytest.mark.parametrize(("lateness", "pings"), [(0.0, 10), (1.0, 2)])
+@pytest.mark.parametrize(("lag", "pings"), [(0.0, 10), (1.0, 2)])
 def test_a_lagging_relay_gets_no_repeated_pings(lag: float, pings: int) -> None:
     margin, sent = TimeoutMargin[bytes](), 0
     margin.set_peer_lag(lag)
