@@ -80,7 +80,7 @@ class AntiEntropy:
 
     def compare(self, sender: NodeKey, beat: Beat, own_lag: float, now: float) -> list[Message]:
         """Call this before the heartbeat counts as a sign of life."""
-        wait = repair_delay(own_lag, beat.stall)
+        wait = repair_delay(own_lag, beat.lag)
         if sender in self._probes.watched:
             repair_root = self._root_mismatches.needs_repair(sender, beat.root == self.root, wait, now)
             # No news of earlier deaths is on its way to a client that has just joined or started.

@@ -24,17 +24,17 @@ class Beat(Struct, frozen=True):
     """The digest of the sender's replica."""
     states: int
     """The digest of the members that the sender knows to be reported dead."""
-    stall: float
+    lag: float
     """The seconds for which the sender may be silent, because it is late (`lag_monitor`) or sends fewer heartbeats."""
 
     def pack(self, word: bytes) -> bytes:
-        stall = min(round(self.stall * 1000), 2**32 - 1)
-        return _BEAT.pack(word, self.epoch, self.root, self.states, stall)
+        lag = min(round(self.lag * 1000), 2**32 - 1)
+        return _BEAT.pack(word, self.epoch, self.root, self.states, lag)
 
     @classmethod
     def unpack(cls, payload: bytes) -> Beat:
         """Raises `RemoteError`."""
         if len(payload) != BEAT_BYTES:
             raise RemoteError("malformed", f"a heartbeat has {BEAT_BYTES} bytes, not {len(payload)}")
-        _, epoch, root, states, stall = _BEAT.unpack(payload)
-        return cls(epoch, root, states, stall / 1000)
+        _, epoch, root, states, lag = _BEAT.unpack(payload)
+        return cls(epoch, root, states, lag / 1000)

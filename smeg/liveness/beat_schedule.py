@@ -71,10 +71,10 @@ class BeatSchedule:
         """Whether it is time for `first_half`."""
         return self._is_nearly_due(schedule, self.next_at)
 
-    def first_half(self, digests: tuple[bytes, int], stall: float, now: float) -> list[NodeKey]:
+    def first_half(self, digests: tuple[bytes, int], lag: float, now: float) -> list[NodeKey]:
         """A heartbeat is due. Returns the observers that get it at once, and schedules the rest and the next one. The
         own clients are left to `next_clients`."""
-        is_quiet = self._is_quiet((digests, ceil(stall)), now)
+        is_quiet = self._is_quiet((digests, ceil(lag)), now)
         planned = max(now, self.next_at or now)
         planned += self._shift(planned)
         self.next_at = planned + (METERED_EVERY if is_quiet and self._recipients.is_metered else BEAT_EVERY)
@@ -100,7 +100,7 @@ class BeatSchedule:
         phase = self._epoch_began
         if not self._recipients.is_peer:
             heard = (peer for peer in self._probes.watched_peers if peer.was_heard and not peer.pings)
-            phase = next((peer.last_seen + CLIENT_PHASE for peer in heard if not peer.stall), None)
+            phase = next((peer.last_seen + CLIENT_PHASE for peer in heard if not peer.lag), None)
         if phase is None or self._recipients.is_metered:
             return 0.0
         return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, remainder(phase - planned, BEAT_EVERY)))
@@ -124,5 +124,5 @@ class BeatSchedule:
         turns = 1 if self._turns > before else self._turns
         return self._recipients.without_metered(key for key in clients if (key[-1] + self._turn) % turns == 0)
 
-    def lag_for_clients(self, stall: float) -> float:
-        return announced_lag(stall, self._turns)
+    def lag_for_clients(self, lag: float) -> float:
+        return announced_lag(lag, self._turns)

@@ -195,15 +195,15 @@ class Heartbeat(Scheduled):
     def _receive_beats(self, senders: Sequence[NodeKey], beat: Beat, arrived_at: float, now: float) -> list[Message]:
         """Raises `RemoteError`."""
         self._refresh.check(beat.epoch)
-        stall, out = self._lag_monitor.stall(now), list[Message]()
-        if stall and self._recipients.own_clients:
+        lag, out = self._lag_monitor.lag(now), list[Message]()
+        if lag and self._recipients.own_clients:
             # The pongs of witnesses may wait for long behind other unread messages, and heartbeats never do.
             self._local_health.pong_received(self._lag_monitor.working_time(now))
-        own_lag = self._beats.lag_for_clients(stall)
+        own_lag = self._beats.lag_for_clients(lag)
         for sender in senders:
             out += self._epochs.heartbeat_received(sender, beat.epoch, now)
             out += self._anti_entropy.compare(sender, beat, own_lag, now)
-            self._detector.receive_beat(sender, beat.stall, arrived_at, now)
+            self._detector.receive_beat(sender, beat.lag, arrived_at, now)
             out += self._reply_to_beat(sender, beat, now)
         return out
 
@@ -220,7 +220,7 @@ class Heartbeat(Scheduled):
         is_lost = self._recipients.is_lost_client(sender)
         if is_metered or (is_lost and self._recipients.may_work_for(sender, Cost.PING, now)):
             # These clients get no regular heartbeats from this node. The reply brings them the current epoch.
-            out.append(self._recipients.send(sender, self._own_beat(self._lag_monitor.stall(now))))
+            out.append(self._recipients.send(sender, self._own_beat(self._lag_monitor.lag(now))))
         return out
 
     # Members.
@@ -342,30 +342,28 @@ class Heartbeat(Scheduled):
         read_until = answer.read_until or answer.asked_at
         self._probes.others_received(answer.heard, read_until)
         self._states.expire(read_until)
-        self._pruning.carry_out(read_until, self._lag_monitor.stall(now), now)
+        self._pruning.carry_out(read_until, self._lag_monitor.lag(now), now)
         return self._detector.check(read_until, self._is_cut_off(now), now) if self._fast else []
 
-    def _own_beat(self, stall: float) -> bytes:
-        return Beat(self._refresh.epoch, self._anti_entropy.root, self._states.digest, stall).pack(
-            PayloadKind.BEAT.value
-        )
+    def _own_beat(self, lag: float) -> bytes:
+        return Beat(self._refresh.epoch, self._anti_entropy.root, self._states.digest, lag).pack(PayloadKind.BEAT.value)
 
     def _send_beats(self, schedule: Schedule) -> list[Message]:
-        now, stall = schedule.now, self._lag_monitor.stall(schedule.now)
+        now, lag = schedule.now, self._lag_monitor.lag(schedule.now)
         self._beats.follow(self._refresh.epoch, now)
         if not self._beats.is_due(schedule):
             second_half = self._beats.second_half(schedule)
-            return self._recipients.send_all(second_half, self._own_beat(stall)) if second_half else []
+            return self._recipients.send_all(second_half, self._own_beat(lag)) if second_half else []
         out: list[Message] = []
-        first_half = self._beats.first_half((self._anti_entropy.root, self._states.digest), stall, now)
+        first_half = self._beats.first_half((self._anti_entropy.root, self._states.digest), lag, now)
         clients = self._beats.next_clients()
         if self._own in self._recipients.members:
-            out += self._recipients.send_all(first_half, self._own_beat(stall))
-            out += self._recipients.send_all(clients, self._own_beat(self._beats.lag_for_clients(stall)))
+            out += self._recipients.send_all(first_half, self._own_beat(lag))
+            out += self._recipients.send_all(clients, self._own_beat(self._beats.lag_for_clients(lag)))
         self._isolation.update(self._probes.silent_share(self._lag_monitor.read_until(now), SILENT_AFTER), now)
         if self._isolation.is_active:
             self._dissemination.alarm.excuse(now)
-        if len(self._probes.watched) > FEW_WATCHED or (stall and self._recipients.is_peer):
+        if len(self._probes.watched) > FEW_WATCHED or (lag and self._recipients.is_peer):
             # This measures the delay even while nobody is silent.
             out += self._lag_monitor.catch_up(now)
         return out + self._anti_entropy.report(now)

@@ -135,11 +135,11 @@ class FailureDetector:
 
     # Signs of life.
 
-    def receive_beat(self, sender: NodeKey, stall: float, arrived_at: float, now: float) -> None:
+    def receive_beat(self, sender: NodeKey, lag: float, arrived_at: float, now: float) -> None:
         member = self._probes.watched.get(sender)
         if member is not None and member.is_news(arrived_at, now):
             self._drop_suspicions(sender)
-            self._probes.beat_received(sender, stall, arrived_at)
+            self._probes.beat_received(sender, lag, arrived_at)
 
     def receive_pong(self, sender: NodeKey, arrived_at: float, now: float) -> None:
         member = self._probes.watched.get(sender)
@@ -321,7 +321,7 @@ class FailureDetector:
         return len(suspecting | died) >= min(QUORUM, (len(observers) + 1) // 2)
 
     def _suspecting(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
-        others = self._suspicions.confirmations(suspicion, now - self._lag_monitor.stall(now))
+        others = self._suspicions.confirmations(suspicion, now - self._lag_monitor.lag(now))
         return others | {self._own} if self._suspicions.is_own(suspicion, now) else others
 
     def _are_enough(self, suspecting: set[NodeKey], member: NodeKey) -> bool:

@@ -89,7 +89,7 @@ class LagMonitor:
         self.is_overloaded = total >= (OVERLOAD_ENDS if was_overloaded else OVERLOAD_BEGINS)
         return [m.OverloadChanged(self._mesh, self.is_overloaded)] if self.is_overloaded != was_overloaded else []
 
-    def stall(self, now: float) -> float:
+    def lag(self, now: float) -> float:
         """The lag that this node reports. Zero unless the node was late within a minute."""
         waiting = now - self.read_until(now)
         waiting = waiting if waiting > LATE else 0.0

@@ -103,16 +103,16 @@ class Probes:
         """Whether this node or the member is on a metered link, so that heartbeats between them are rare."""
         return key in self._metered or self._own in self._metered
 
-    def _timeout(self, key: NodeKey, stall: float = 0.0) -> float:
+    def _timeout(self, key: NodeKey, lag: float = 0.0) -> float:
         if self.is_metered(key):
             return METERED_TIMEOUT
-        return member_timeout(self._suspect_after, stall, self.margin.of(key))
+        return member_timeout(self._suspect_after, lag, self.margin.of(key))
 
     # Signs of life.
 
-    def beat_received(self, key: NodeKey, stall: float, now: float) -> None:
+    def beat_received(self, key: NodeKey, lag: float, now: float) -> None:
         member = self.watched[key]
-        member.stall, member.timeout = stall, self._timeout(key, max(stall, self.grace.assumed_lag(key, now)))
+        member.lag, member.timeout = lag, self._timeout(key, max(lag, self.grace.assumed_lag(key, now)))
         if not member.was_heard:
             self.grace.arrived(key, now)
         member.was_heard = True
@@ -132,12 +132,12 @@ class Probes:
             self.watched[key].host_last_seen = now
 
     def longest_lag(self) -> float:
-        return min(MAX_LAG, max((member.stall for member in self.watched.values()), default=0.0))
+        return min(MAX_LAG, max((member.lag for member in self.watched.values()), default=0.0))
 
     def late_and_just_heard(self, now: float) -> list[NodeKey]:
         """The late members that were heard so recently that no observer can have declared them dead."""
         since = now - MISSED_AFTER * self._suspect_after
-        late = ((key, each) for key, each in self.watched.items() if each.stall and each.is_primary)
+        late = ((key, each) for key, each in self.watched.items() if each.lag and each.is_primary)
         return [key for key, member in late if since <= member.last_seen <= now and not member.timed_out]
 
     # Silence.

@@ -42,16 +42,16 @@ class Pruning:
 
     def carry_out(self, read_until: float, own_lag: float, now: float) -> None:
         due = {key: verdict for key, verdict in self._open.items() if verdict.due_at <= read_until}
-        stall = max(own_lag, self._probes.longest_lag()) if due else 0.0
+        lag = max(own_lag, self._probes.longest_lag()) if due else 0.0
         for key, verdict in due.items():
             is_silent = self._refresh.is_silent_since(key, verdict.first_missed)
-            if is_silent and stall:
+            if is_silent and lag:
                 if verdict.put_off_at is None:
                     verdict.put_off_at = now
                 # The stall may grow or end meanwhile.
-                ends_at = verdict.put_off_at + prune_delay(self._refresh.grace, stall)
+                ends_at = verdict.put_off_at + prune_delay(self._refresh.grace, lag)
                 if read_until < ends_at:
-                    verdict.due_at = min(ends_at, now + self._refresh.grace + stall)
+                    verdict.due_at = min(ends_at, now + self._refresh.grace + lag)
                     continue
             del self._open[key]
             if is_silent and key not in self._states.offline:

@@ -75,9 +75,9 @@ class LivenessReports:
 
     def late_peers(self, peers: Iterable[WatchedMember]) -> list[Message]:
         """Report the longest lag of a peer when its whole seconds change."""
-        stall = min(MAX_LAG, max((measured_lag(peer.stall) for peer in peers if peer.stall), default=0.0))
-        before, self._peer_lag = self._peer_lag, int(stall)
-        return [m.PeersLate(self._mesh, int(stall))] if int(stall) != before else []
+        lag = min(MAX_LAG, max((measured_lag(peer.lag) for peer in peers if peer.lag), default=0.0))
+        before, self._peer_lag = self._peer_lag, int(lag)
+        return [m.PeersLate(self._mesh, int(lag))] if int(lag) != before else []
 
     def liveness(
         self, leader: NodeKey | None, silent_peers: frozenset[NodeKey], hidden: frozenset[NodeKey]

@@ -52,7 +52,7 @@ class WatchedMember:
         self.timed_out = False
         """Whether its timeout is over, and this node's own link is not the cause."""
         self.was_heard = False
-        self.stall = 0.0
+        self.lag = 0.0
         """The stall that its last heartbeat has reported, in seconds."""
         self.host_last_seen = -inf
         """When its host last answered through the tunnel while its daemon was silent."""

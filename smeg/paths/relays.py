@@ -165,13 +165,13 @@ class RelayChoice:
         down: frozenset[NodeKey] = frozenset(),
         silent: frozenset[NodeKey] = frozenset(),
         unfit: frozenset[NodeKey] = frozenset(),
-        stall: float = 0.0,
+        lag: float = 0.0,
     ) -> None:
         """Update `relay`. If no peer is alive, it stays the same.
 
         `down`: peers whose daemon is down while their host is up. Clients go on naming them, and use the standby relay.
         `silent`: peers whose tunnels do not answer. `unfit`: peers that another member asked this client to avoid.
-        `stall`: the seconds by which the client's peers are late.
+        `lag`: the seconds by which the client's peers are late.
         """
         best = next(iter(members.rings.favourites(self._own, Relays(members, pruned, down).avoided)), None)
         if best is None:
@@ -184,7 +184,7 @@ class RelayChoice:
             self._chosen = self.relay, schedule.now
         if self.relay in silent | unfit:
             self._better = None
-            if stall and not schedule.is_due(self._chosen[1] + relay_move_delay(stall)):
+            if lag and not schedule.is_due(self._chosen[1] + relay_move_delay(lag)):
                 return
             answering = self._neighbours(members, pruned) - silent
             candidates = answering - unfit

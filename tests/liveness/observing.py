@@ -46,9 +46,9 @@ class Observer(OneCore):
             self.dead.add(key)
             self.receive(pack(PayloadKind.STATE_UPDATES, [StateUpdate(key, 0, 0, MemberState.DEAD).raw]), UNWATCHED)
 
-    def run(self, seconds: float, *silent: NodeKey, stall: float = 0.0) -> None:
+    def run(self, seconds: float, *silent: NodeKey, lag: float = 0.0) -> None:
         """All live watched members but the silent ones send heartbeats, and answer pings."""
-        beat = Beat(0, bytes(8), 0, stall).pack(PayloadKind.BEAT.value)
+        beat = Beat(0, bytes(8), 0, lag).pack(PayloadKind.BEAT.value)
         for _ in range(round(seconds / STEP)):
             self.emitted.clear()
             self.pass_time(STEP)

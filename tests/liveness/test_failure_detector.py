@@ -25,9 +25,9 @@ from tests.liveness.observing import KNOWN, OTHERS, OWN, STEP, SUBJECT, TIMEOUT,
 
 
 @pytest.mark.parametrize(("stall", "timeout"), [(0.0, TIMEOUT), (1.9, TIMEOUT), (3.0, 4.5), (20.0, 12.0)])
-def test_the_timeout_grows_with_the_stall_that_a_member_reports(stall: float, timeout: float) -> None:
+def test_the_timeout_grows_with_the_stall_that_a_member_reports(lag: float, timeout: float) -> None:
     observer = Observer()
-    observer.run(1.0, stall=stall)
+    observer.run(1.0, lag=lag)
     silent_since = observer.now
     observer.run(timeout + 1.0, SUBJECT)
     assert observer.suspected[0] == (pytest.approx(silent_since + timeout, abs=STEP), SUBJECT)
@@ -40,11 +40,11 @@ def test_heartbeats_report_a_single_delay_and_a_multiple_of_repeated_delays_for_
         observer.run(seconds)
         observer.emitted.clear()
         observer.pass_time(BEAT_EVERY)
-        return Beat.unpack(observer.sent(PayloadKind.BEAT)[-1][1]).stall
+        return Beat.unpack(observer.sent(PayloadKind.BEAT)[-1][1]).lag
 
-    for delay, stall in ((2.5, 2.5), (0.5, 2.5), (2.0, 6.0)):
+    for delay, lag in ((2.5, 2.5), (0.5, 2.5), (2.0, 6.0)):
         observer.now = observer.core.next_deadline() + delay
-        assert reported_after(1.0) == pytest.approx(stall)
+        assert reported_after(1.0) == pytest.approx(lag)
     assert reported_after(45.0) == pytest.approx(6.0)
     assert reported_after(15.0) == 0.0
 

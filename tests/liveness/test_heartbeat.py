@@ -294,8 +294,8 @@ def test_no_bytes_of_a_member_make_the_core_raise(
 
 
 @given(st.integers(0, 2**63), st.binary(min_size=8, max_size=8), st.integers(0, 2**32 - 1), st.integers(0, 10**6))
-def test_a_beat_reads_as_it_was_written(epoch: int, root: bytes, states: int, stall: int) -> None:
-    beat = Beat(epoch, root, states, stall / 1000)
+def test_a_beat_reads_as_it_was_written(epoch: int, root: bytes, states: int, lag: int) -> None:
+    beat = Beat(epoch, root, states, lag / 1000)
     packed = beat.pack(PayloadKind.BEAT.value)
     assert len(packed) == BEAT_BYTES == 24 + 1
     assert Beat.unpack(packed) == beat

@@ -38,8 +38,8 @@ from tests.liveness.liveness_bench import (
 PING, PONG = pack(PayloadKind.PING, []), pack(PayloadKind.PONG, [])
 
 
-def beat(epoch: int = 0, stall: float = 0.0, root: bytes = EMPTY_ROOT) -> bytes:
-    return Beat(epoch, root, 0, stall).pack(PayloadKind.BEAT.value)
+def beat(epoch: int = 0, lag: float = 0.0, root: bytes = EMPTY_ROOT) -> bytes:
+    return Beat(epoch, root, 0, lag).pack(PayloadKind.BEAT.value)
 
 
 class Peer(OneCore):
@@ -176,7 +176,7 @@ def test_a_newcomer_gets_the_lag_of_the_other_members(lag: float, is_pruned: boo
     peer, more = Peer(3), members(1, 4)
     newcomers = set(more) - set(peer.known)
     peer.run(NEWCOMER_GRACE)
-    peer.hear(peer.clients, beat(stall=lag))
+    peer.hear(peer.clients, beat(lag=lag))
     peer.deliver(changed(more))
     peer.run(NEWCOMER_GRACE - 1.0)
     peer.hear(newcomers if is_heard_once else ())
@@ -209,12 +209,12 @@ def test_a_peer_answers_epochs_for_its_clients_until_they_are_silent() -> None:
 
 
 @pytest.mark.parametrize(("stall", "pruned"), [(0.0, True), (4.0, False)])
-def test_a_member_that_says_that_it_is_late_may_miss_epochs(stall: float, pruned: bool) -> None:
+def test_a_member_that_says_that_it_is_late_may_miss_epochs(lag: float, pruned: bool) -> None:
     observer = OneCore(EVERYBODY.rings.observers(LAST)[0], detection=Detection())
     for step in range(30):
         epoch = 10 + step // 5
         observer.receive(refresh(epoch, {epoch: all_but(LAST)}), next(iter(all_but(LAST))))
-        observer.deliver(*(received(key, beat(1, stall if key == LAST else 0.0)) for key in EVERYBODY))
+        observer.deliver(*(received(key, beat(1, lag if key == LAST else 0.0)) for key in EVERYBODY))
         observer.pass_time(1.0)
     assert (LAST in observer.pruned) == pruned
 
@@ -255,12 +255,12 @@ def test_a_client_waits_for_the_answers_of_others_by_how_late_its_peer_is(stalls
 
 
 @pytest.mark.parametrize(("delays", "stall"), [([20.0], MAX_SINGLE_DELAY), ([5.0, 6.0], 15.0), ([20.0] * 2, MAX_LAG)])
-def test_only_repeated_delays_are_reported_as_a_long_stall(delays, stall) -> None:
+def test_only_repeated_delays_are_reported_as_a_long_stall(delays, lag) -> None:
     peer = Peer(3)
     for delay in delays:
         peer.run(delay, delay=delay)
     peer.run(2.0)
-    assert Beat.unpack(peer.sent(PayloadKind.BEAT)[-1][1]).stall == pytest.approx(stall, abs=0.5)
+    assert Beat.unpack(peer.sent(PayloadKind.BEAT)[-1][1]).lag == pytest.approx(lag, abs=0.5)
 
 
 def test_heartbeats_leave_although_the_inbox_is_never_empty() -> None:
@@ -333,7 +333,7 @@ def test_a_peer_with_many_clients_announces_a_stall_before_it_leaves_out_heartbe
     peer.run(7.0)
     beats = peer.sent(PayloadKind.BEAT)
     assert {to for to, _ in beats[:60]} == set(peer.clients)
-    assert {Beat.unpack(payload).stall for _, payload in beats} == {6.0}
+    assert {Beat.unpack(payload).lag for _, payload in beats} == {6.0}
     assert set(Counter(to for to, _ in beats).values()) == {3}
 
 
@@ -368,15 +368,15 @@ def test_one_long_wait_for_the_gossip_actor_is_an_overload_unless_the_machine_wa
 @pytest.mark.parametrize(
     ("stall", "expected"), [(0.9, [0]), (2.5, [0, 2, 0]), (4.0, [0]), (5.0, [0, 5, 0]), (6.0, [0]), (8.0, [0, 8, 0])]
 )
-def test_a_client_reports_how_late_its_peer_is_but_not_that_its_heartbeats_are_rare(stall, expected) -> None:
+def test_a_client_reports_how_late_its_peer_is_but_not_that_its_heartbeats_are_rare(lag, expected) -> None:
     known = members(1, 3)
     client = OneCore(known.rings.clients[0], known, Detection())
-    for each in (0.0, stall, stall, 0.0):
-        client.receive(beat(stall=each), known.rings.peers[0])
+    for each in (0.0, lag, lag, 0.0):
+        client.receive(beat(lag=each), known.rings.peers[0])
     assert [each.seconds for each in client.emitted if isinstance(each, m.PeersLate)] == expected
 
 
 def test_a_late_client_is_no_late_peer() -> None:
     peer = Peer(3)
-    peer.hear(peer.clients, beat(stall=5.0))
+    peer.hear(peer.clients, beat(lag=5.0))
     assert [each.seconds for each in peer.emitted if isinstance(each, m.PeersLate)] == [0]

@@ -212,7 +212,7 @@ class Neighbours:
         self._after(BEAT_EVERY, partial(self._beat, own))
         for daemon in (*self._rings.observers(own)[:PRIMARY_OBSERVERS], *self._rings.clients_of(own)):
             if daemon in self._beats:
-                beat = replace(self._beats[daemon], stall=0.0)
+                beat = replace(self._beats[daemon], lag=0.0)
                 self._send(own, daemon, Channel.HEARTBEAT, beat.pack(PayloadKind.BEAT.value))
 
     def _repair(self, own: NodeKey) -> None:

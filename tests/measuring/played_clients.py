@@ -249,7 +249,7 @@ class PlayedClients:
                 self._send(self._clients[number], acknowledgement)
 
     def _receive_beat(self, client: _Client, beat: Beat) -> None:
-        client.timeout = min(LONGEST_TIMEOUT, max(SHORTEST_TIMEOUT, STALL_FACTOR * beat.stall))
+        client.timeout = min(LONGEST_TIMEOUT, max(SHORTEST_TIMEOUT, STALL_FACTOR * beat.lag))
         self._heard(client)
         self._enter(client, beat.epoch)
         self._compare_digests(client, beat)
@@ -258,7 +258,7 @@ class PlayedClients:
         if (beat.root, beat.states) == (client.root, client.states):
             client.repair_at = inf
         elif client.repair_at == inf:
-            client.repair_at = self._now + MISMATCH_PATIENCE + min(beat.stall, LONGEST_TIMEOUT)
+            client.repair_at = self._now + MISMATCH_PATIENCE + min(beat.lag, LONGEST_TIMEOUT)
         elif self._now >= client.repair_at:
             client.repair_at = self._now + MISMATCH_INTERVAL
             if beat.root != client.root:

@@ -290,13 +290,13 @@ def test_a_client_of_late_peers_gives_each_relay_the_time_to_read_its_record() -
     own = clients()[0]
     best, second = everybody().rings.favourites(own)
     choice = RelayChoice(own, best)
-    assert update(choice, 0.0, silent=frozenset({best}), stall=10.0) == 20.0
+    assert update(choice, 0.0, silent=frozenset({best}), lag=10.0) == 20.0
     assert choice.relay == best
-    update(choice, 20.0, silent=frozenset({best}), stall=10.0)
+    update(choice, 20.0, silent=frozenset({best}), lag=10.0)
     assert choice.relay == second
-    assert update(choice, 25.0, silent=frozenset({second}), stall=10.0) == 40.0
+    assert update(choice, 25.0, silent=frozenset({second}), lag=10.0) == 40.0
     assert choice.relay == second
-    update(choice, 26.0, frozenset({second}), stall=10.0)
+    update(choice, 26.0, frozenset({second}), lag=10.0)
     assert choice.relay == best, "a dead relay is left at once"
 
 

@@ -105,7 +105,7 @@ class _Outbound(Struct):
     last: list[tuple[bytes, bytes]] = field(default_factory=list)
     repeats: int = 0
     """`last` is what was sent last, and `repeats` how often in a row."""
-    stall: float = 0.0
+    lag: float = 0.0
     """The longest stall that the heartbeats in `last` report, in seconds."""
     lost: LostBeats = field(default_factory=LostBeats)
 
@@ -231,7 +231,7 @@ class BeatDatagrams:
         beats = [(name, beat) for name, (beat, _) in outbound.beats.items()]
         self._send(outbound, outbound.way, beats[-MAX_BEATS:])
         outbound.sent_at = now
-        outbound.lost.sent(outbound.stall, now)
+        outbound.lost.sent(outbound.lag, now)
         return True
 
     def pinged(self, curve: bytes, now: float) -> None:
@@ -252,7 +252,7 @@ class BeatDatagrams:
         outbound.counter += 1
         if beats != outbound.last:
             outbound.last, outbound.repeats = beats, 0
-            outbound.stall = max(Beat.unpack(beat).stall for _, beat in beats)
+            outbound.lag = max(Beat.unpack(beat).lag for _, beat in beats)
         outbound.repeats += 1
         brief = outbound.brief and outbound.way is not None and outbound.repeats > FULL_REPEATS
         datagram = seal(outbound.number, outbound.key, outbound.counter, beats, brief)
