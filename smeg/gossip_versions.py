@@ -11,7 +11,7 @@ Some code serves older members without asking for their version:
 | release 1 | An eviction is signed a second time, in the form that release 1 reads. | `smeg/local/admin/evicting.py` |
 | release 1 | New documents of admins have the format of a removal. | `smeg/documents/removes.py` |
 | releases 1, 2 | A record may lack a report of presence. | `smeg/membership/presence.py` |
-| release 2 | A dial-back that has given up too early does not count. | `smeg/local/own/dial_backs.py` |
+| release 2 | A dial-back that has given up too early does not count. | `smeg/local/connectivity/dial_backs.py` |
 | release 3 | The setting that counts is signed again with the highest number. | `smeg/local/admin/setting_copies.py` |
 | release 3 | Merged tags are signed again. | `smeg/model/settings/tags.py` |
 | release 3 | It is inferred which settings an admin had seen. | `smeg/model/settings/setting_versions.py` |
@@ -42,10 +42,10 @@ class Since:
     CLOCK: Final = 2
     """Older members are not sent the time: `smeg/membership/repair_rounds.py`."""
     RENEWALS: Final = 2
-    """Older members get no renewed or changed certificate: `smeg/local/admin/renewing.py`,
+    """Older members get no renewed or changed certificate: `smeg/local/admin/certificate_renewal.py`,
     `smeg/local/admin/granting.py`."""
     DIAL_BACKS: Final = 2
-    """Older members are not asked to dial this node: `smeg/local/own/reachability.py`."""
+    """Older members are not asked to dial this node: `smeg/local/connectivity/reachability.py`."""
     ROLES_AND_OBSERVERS: Final = 2
     """While a member is older, the roles in the certificates count for everybody (`smeg/model/membership/members.py`),
     and all observers of a member get and judge its heartbeats (`with_release_1` in `smeg/liveness/`)."""
@@ -63,7 +63,7 @@ class Since:
     """Tunnels with older members have no preshared key: `smeg/paths/agreements/preshared_keys.py`."""
     NEW_KEYS: Final = 5
     """Older admins cannot sign for a new WireGuard key, and older members do not reach the address of the former key.
-    `smeg/local/own/rekeying.py` says so."""
+    `smeg/local/identity/key_rotation.py` says so."""
 
     # Release 3 speaks version 6.
 
@@ -77,7 +77,7 @@ class Since:
     """Older members have no IPv4 address, so they have no say in who keeps one:
     `smeg/model/addressing/seniority.py`."""
     PINGS: Final = 6
-    """A dial-back to an older member includes no ping through the mesh: `smeg/local/own/dial_backs.py`."""
+    """A dial-back to an older member includes no ping through the mesh: `smeg/local/connectivity/dial_backs.py`."""
 
     # Release 4 speaks version 7.
 
@@ -97,7 +97,7 @@ class Since:
     """Older exits pass DNS queries on without their daemon, and need no stand-in: `smeg/routing/faulty_exits.py`."""
     SPARES: Final = 7
     """Older members cannot be the spare peer of a device, and know only its first peer:
-    `smeg/local/devices/spares.py`."""
+    `smeg/local/devices/backup_peers.py`."""
     SIGHTINGS: Final = 7
     """Older peers do not publish whether their devices are connected: `smeg/answers/members/rows.py`."""
     EPHEMERAL: Final = 7
@@ -117,8 +117,9 @@ class Since:
     """Older peers do not mend their tunnels when they are asked to, so they count as diallable:
     `smeg/documents/records.py`."""
     TWINS: Final = 8
-    """Older members are not asked to pass greetings between two daemons with one key: `smeg/local/own/witnesses.py`. An
-    older daemon answers no greeting, so only its documents show that it is a twin: `smeg/local/publishing.py`."""
+    """Older members are not asked to pass greetings between two daemons with one key:
+    `smeg/local/identity/reflectors.py`. An older daemon answers no greeting, so only its documents show that it is a
+    twin: `smeg/local/publishing.py`."""
     GIVEN_NAMES: Final = 8
     """Older members pass on the names that admins give, but do not use them. `smeg/answers/names/dns_records.py` says
     so."""

@@ -20,7 +20,7 @@ from smeg.errors import LocalError, Problem
 from smeg.model.addressing import ipv4
 from smeg.model.routes.exit_choice import NO_ANSWER
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.rules.reading import INTERNET
+from smeg.rules.parser import INTERNET
 
 MAX_PROBES = 8
 """Probes at the same time."""

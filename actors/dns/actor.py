@@ -2,7 +2,7 @@
 
 1. Names, aliases and services arrive with the members' records, in `FactsChanged`. The `Zone` indexes them.
 2. A `DnsServer` listens at each configured address, by UDP and TCP. It only moves bytes.
-3. `smeg/names/choice.py` decides who answers. Mostly the `Responder` does, from the zone.
+3. `smeg/names/query_routing.py` decides who answers. Mostly the `Responder` does, from the zone.
 4. If systemd-resolved runs, `ResolvedLinks` makes it send the queries for the meshes' zones here. So `dig` and all
    other programs of this host find the names. Where that would do harm, `ResolvedAvoided` asks for the Hosts actor.
 5. It also sends the queries for accepted outside domains here. `OutsideQueries` passes on what the zone does not have.
@@ -28,9 +28,9 @@ from smeg.edges.dns.resolved_fallback import FIXED_IN, FallbackWatch
 from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import GivenName
-from smeg.names.choice import FromZone, OtherMember, Reply, ThisHost, choose_answerer
 from smeg.names.dns_messages import Responder
 from smeg.names.forwarding import ToOffice, ToUpstream
+from smeg.names.query_routing import FromZone, OtherMember, Reply, ThisHost, choose_answerer
 from smeg.names.short_names import Decision
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import SHORT

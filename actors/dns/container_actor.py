@@ -3,7 +3,7 @@
 1. The host's table redirects to `DNS_PORT` what containers send to port 53 of `CONTAINER_DNS`.
 2. An `ExitDnsListener` at each bridge for containers gets the queries there, and nothing that arrives elsewhere. The
    listener at loopback is for containers that use the host's network.
-3. `smeg/names/choice.py` decides who answers each query.
+3. `smeg/names/query_routing.py` decides who answers each query.
 4. The `DnsForwarder` asks the host's resolvers as any program does. So the queries take the exit, or are blocked.
 """
 
@@ -25,11 +25,11 @@ from smeg.edges.serving.dns_server import ReceivedQuery
 from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries
 from smeg.errors import Problem
 from smeg.model.routes.exit_choice import CONTAINER_DNS, DNS_PORT
-from smeg.names.choice import Container, FromZone, Reply, choose_answerer
 from smeg.names.container_names import ContainerZone
 from smeg.names.dns_messages import Responder, repeated, with_recursion_available
 from smeg.names.forwarding import ToOffice, ToResolvers, ToUpstream
-from smeg.names.resolver_silence import ResolverSilence
+from smeg.names.query_routing import Container, FromZone, Reply, choose_answerer
+from smeg.names.upstream_health import ResolverSilence
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE, CONTAINERS_NO_RESOLVER
 from smeg.rate_limits import TokenBucket, TokenBuckets
 from smeg.schedule import Schedule

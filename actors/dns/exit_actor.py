@@ -3,7 +3,7 @@
 1. The host's tables redirect to `DNS_PORT` what the users send to port 53 of any address, and what devices send to
    port 53 of this node. So a DNS server of the host is not in the way.
 2. An `ExitDnsListener` at each mesh interface gets the queries there. It only moves bytes.
-3. `smeg/names/choice.py` decides who answers each query.
+3. `smeg/names/query_routing.py` decides who answers each query.
 4. The `DnsForwarder` asks the other servers.
 """
 
@@ -40,12 +40,12 @@ from smeg.model.host_setup.kernel_routing import Network, Packet
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.exit_choice import DNS_PORT
-from smeg.names.choice import Device, ExitUser, FromZone, Reply, choose_answerer
 from smeg.names.device_names import NamesForDevices
 from smeg.names.dns_messages import repeated
 from smeg.names.exit_queries import OtherMeshes, other_meshes
 from smeg.names.forwarding import PassedOn, ToDeviceDns, ToExit, ToNamedServer, ToOffice, ToResolvers
-from smeg.names.resolver_silence import ResolverSilence
+from smeg.names.query_routing import Device, ExitUser, FromZone, Reply, choose_answerer
+from smeg.names.upstream_health import ResolverSilence
 from smeg.names.zone import Zone
 from smeg.problems.exits import EXIT_DNS_UNUSABLE, EXIT_NO_RESOLVER
 from smeg.problems.names import DEVICE_DNS_UNUSABLE

@@ -1,6 +1,6 @@
 """Passes this host's queries in accepted domains on to other DNS servers. This is a part of the DNS actor.
 
-`smeg/names/choice.py` decides which kind of server is asked, and `smeg/names/scopes.py` which upstream servers.
+`smeg/names/query_routing.py` decides which kind of server is asked, and `smeg/names/scopes.py` which upstream servers.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""Checks that the host's resolver finds the names of the DNS or Hosts actor. `smeg/names/checks.py` decides when."""
+"""Checks that the host's resolver finds the names of the DNS or Hosts actor. `smeg/names/resolver_checks.py` decides
+when."""
 
 from __future__ import annotations
 
@@ -14,8 +15,8 @@ from actors.runtimes.base import Actor
 from smeg import messages as m
 from smeg.edges.dns.host_resolver import addresses_of, name_sources, settings_fingerprint
 from smeg.edges.dns.local_servers import dns_sockets
-from smeg.names.checks import RANDOM_BYTES, Checks, dns_failure, hosts_file_failure
 from smeg.names.dns_messages import asked_name
+from smeg.names.resolver_checks import RANDOM_BYTES, Checks, dns_failure, hosts_file_failure
 from smeg.names.zone_meshes import CHECK, dotted
 from smeg.schedule import Schedule
 

@@ -9,7 +9,7 @@ from smeg.core import Message
 from smeg.edges.netlink.host_watch import AddressWatch
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.underlay.addresses import local_addresses
-from smeg.local.own.discovery import Discovery
+from smeg.local.connectivity.address_discovery import Discovery
 from smeg.membership.address_book import AddressBook
 
 REFRESH_EVERY = 30.0

@@ -1,4 +1,4 @@
-"""Acts on what `smeg/local/own/duplicate_identity.py` finds. This is a part of `Node`.
+"""Acts on what `smeg/local/identity/duplicate_identity.py` finds. This is a part of `Node`.
 
 While an earlier daemon with the same keys answers, all meshes of this daemon are paused: they have no interface and
 publish nothing, and their state stays on disk. After a minute, a daemon with a configured token sets that state aside
@@ -16,7 +16,7 @@ from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import Problem, RemoteError
-from smeg.local.own.duplicate_identity import Absence, Twins
+from smeg.local.identity.duplicate_identity import Absence, Twins
 from smeg.local.settings import Keys
 from smeg.problems.members import SECOND_DAEMON
 from smeg.schedule import Schedule

@@ -43,7 +43,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import reached as reachable_shares
-from smeg.names.outside import OutsideNames
+from smeg.names.external_domains import OutsideNames
 from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.catalogue import is_explained, problems_and_notes
 from smeg.problems.tunnels import ALONE

@@ -24,7 +24,7 @@ from smeg.commands.values import InAnyMesh, InMesh, Nothing
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
 from smeg.rules.lockout import Incoming
-from smeg.rules.reading import INTERNET
+from smeg.rules.parser import INTERNET
 
 
 class Query(Struct, frozen=True):

@@ -30,7 +30,7 @@ from smeg.model.addressing.ipv4 import read_range
 from smeg.model.routes.local_shares import read_network
 from smeg.model.settings.tags import MAX_TAGS
 from smeg.replacing import replace
-from smeg.rules.reading import MAX_TEXT as MAX_TEXT_OF_RULES
+from smeg.rules.parser import MAX_TEXT as MAX_TEXT_OF_RULES
 from smeg.steps.ipv4 import NO_IPV4
 from smeg.steps.joining import MAX_TOKEN
 

@@ -25,7 +25,7 @@ from smeg.commands.rules import (
 from smeg.commands.values import Value
 from smeg.errors import LocalError
 from smeg.rules.editing import with_rule
-from smeg.rules.reading import read
+from smeg.rules.parser import read
 
 router = APIRouter()
 

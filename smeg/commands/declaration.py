@@ -16,7 +16,7 @@ By = Literal["control", "node", "host", "mesh", "membership", "paths"]
 - `control` answers from its snapshots, even while other actors are stuck: `@answers` of `smeg/answers/queries.py`.
 - `node` creates meshes and reloads: `@carries_out` of `actors/node/commands.py`.
 - `host` answers once the machine follows a setting that was saved: `@switches` of `actors/node/overrides.py`.
-- `mesh` signs and saves: `@carries_out` or `@method_carries_out` of `smeg/local/carrying_out.py`.
+- `mesh` signs and saves: `@carries_out` or `@method_carries_out` of `smeg/local/command_handlers.py`.
 - `membership` and `paths` answer a few commands in their cores.
 """
 Effect = Literal["shows", "changes", "makes"]

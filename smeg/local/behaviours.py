@@ -2,32 +2,32 @@
 
 from __future__ import annotations
 
-from smeg.local.admin.confirming import Confirming
+from smeg.local.admin.certificate_renewal import Renewing
 from smeg.local.admin.dns_records import NameGiver
 from smeg.local.admin.evicting_devices import LastingDeviceEvictions
 from smeg.local.admin.forgetting import Returning
 from smeg.local.admin.granting import Granting
 from smeg.local.admin.history_lists import HistoryLists
 from smeg.local.admin.invitations import TokenExpiry
+from smeg.local.admin.member_confirmation import Confirming
 from smeg.local.admin.mesh_rules import MeshRules
-from smeg.local.admin.renewing import Renewing
 from smeg.local.admin.retiring_tokens import RetiringTokens
 from smeg.local.admin.setting_copies import SettingCopies
+from smeg.local.connectivity.known_endpoints import KnownEndpoints
+from smeg.local.connectivity.own_role import OwnRole
 from smeg.local.contacts import StoredContacts
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.dead_since import DeadSince
-from smeg.local.devices.ended_devices import EndedDevices
+from smeg.local.devices.device_commands import StaticClientHost
+from smeg.local.devices.device_expiry import EndedDevices
 from smeg.local.devices.served_devices import ServedDevices
-from smeg.local.devices.static_client_host import StaticClientHost
+from smeg.local.failure_times import DeadSince
+from smeg.local.identity.key_rotation import Rekeying
+from smeg.local.identity.membership_alarms import MembershipAlarms
+from smeg.local.identity.own_certificate import OwnCertificate
+from smeg.local.identity.presence_reports import PresenceReporter
+from smeg.local.identity.profile_commands import OwnProfile
+from smeg.local.identity.reflectors import WitnessChoice
 from smeg.local.leaving import Leaving
-from smeg.local.own.known_endpoints import KnownEndpoints
-from smeg.local.own.membership_alarms import MembershipAlarms
-from smeg.local.own.own_certificate import OwnCertificate
-from smeg.local.own.own_role import OwnRole
-from smeg.local.own.presence_reports import PresenceReporter
-from smeg.local.own.profile_commands import OwnProfile
-from smeg.local.own.rekeying import Rekeying
-from smeg.local.own.witnesses import WitnessChoice
 from smeg.model.membership.record_settings import MeshSettings
 
 

@@ -15,8 +15,8 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record
 from smeg.documents.tokens import MAX_CONTACTS, Contact
+from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.membership.introductions import introduction_payload
 from smeg.membership.range_digest import EMPTY
 from smeg.model.membership.members import Members

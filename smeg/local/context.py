@@ -12,10 +12,10 @@ from smeg.documents.keys import Entropy, node_key
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
 from smeg.local.authority import Authority
+from smeg.local.changes import Saving
 from smeg.local.directory import MemberDirectory
-from smeg.local.progress import Progress
+from smeg.local.lifecycle import Progress
 from smeg.local.publishing import Publishing
-from smeg.local.saving import Saving
 from smeg.local.setting_signer import SettingSigner
 from smeg.local.settings import Keys
 from smeg.model.devices.static_clients import StaticClient

@@ -18,19 +18,19 @@ from smeg.documents.records import RECORD_TERM_SECONDS, CertifiedNode
 from smeg.documents.tokens import MAX_CONTACTS, Token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
+from smeg.local.background_tasks import UnaskedWork
 from smeg.local.behaviours import Behaviours
+from smeg.local.changes import Change
+from smeg.local.command_queue import Requests
+from smeg.local.connectivity.own_relay import OwnRelay
 from smeg.local.contacts import Introduction
 from smeg.local.context import MeshContext
+from smeg.local.identity.backup_recovery import Restored
 from smeg.local.joining import Joining, JoinKeys, JoinResult
-from smeg.local.own.relay import OwnRelay
-from smeg.local.own.restored import Restored
-from smeg.local.progress import State
+from smeg.local.lifecycle import State
+from smeg.local.persisted_state import about, remember
 from smeg.local.record import OwnRecordWriter
-from smeg.local.remembered import about, remember
-from smeg.local.requests import Requests
-from smeg.local.saving import Change
 from smeg.local.settings import Keys, Origin
-from smeg.local.unasked_work import UnaskedWork
 from smeg.model.membership.initial_sync import Arrival
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.model.storage.stored_mesh import StoredMesh

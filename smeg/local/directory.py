@@ -51,7 +51,7 @@ class MemberDirectory:
         self.quarantined: Mapping[NodeKey, Member] = {}
         self.forgotten: Mapping[NodeKey, Member] = {}
         self.dead_since: Map[NodeKey, int] = Map()
-        """Since when each pruned member is dead, in seconds since 1970. `dead_since.py` sets it."""
+        """Since when each pruned member is dead, in seconds since 1970. `failure_times.py` sets it."""
         self.dead_before_start: dict[bytes, int] = {}
         """The same from the disk, for members that are not pruned again yet, by the first 8 bytes of their keys."""
         self.issuers: Mapping[bytes, AdminCertificate | InviteCertificate] = {}

@@ -5,7 +5,7 @@ actor:
 
 1. The joiner signs its own node certificate with the token's key.
 2. It sends the certificate to the token's contacts, one after another (`ContactAttempts`). Peers that are found at
-   the token's places (`via.py`) become contacts, too.
+   the token's places (`bootstrap_search.py`) become contacts, too.
 3. A contact checks it (`smeg.membership.admission`), and answers with a countersignature or a refusal.
 4. The joiner verifies the countersignature. `smeg/local/core.py` saves and publishes the `JoinResult`.
 5. The joiner asks the same contact for all documents of the mesh (`contacts`).
@@ -38,11 +38,11 @@ from smeg.documents.signing import Document
 from smeg.documents.tokens import MAX_CONTACTS, Contact, Token, read_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError, Problem, RemoteError
+from smeg.local.bootstrap_search import ViaSearch, readable
+from smeg.local.connectivity.own_role import OwnRole
 from smeg.local.contacts import StoredContacts, introduce
 from smeg.local.context import MeshContext
-from smeg.local.own.membership_alarms import MembershipAlarms
-from smeg.local.own.own_role import OwnRole
-from smeg.local.via import ViaSearch, readable
+from smeg.local.identity.membership_alarms import MembershipAlarms
 from smeg.membership.chain import Chain, MissingDocuments
 from smeg.model.addressing.ipv4 import plain
 from smeg.model.settings.tags import merged_tags, tags_of_invitation

@@ -10,14 +10,14 @@ from smeg.commands.meshes import LEAVE_MESH, PARTING, LeftMesh, Losses, Parting
 from smeg.commands.values import InMesh, problem_row
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.local.admin.renewing import Renewing
+from smeg.local.admin.certificate_renewal import Renewing
 from smeg.local.authority import Authority
-from smeg.local.carrying_out import method_carries_out
+from smeg.local.changes import Change
+from smeg.local.command_handlers import method_carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
+from smeg.local.lifecycle import State
 from smeg.local.lookup import find_member
-from smeg.local.progress import State
-from smeg.local.saving import Change
 from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks
 

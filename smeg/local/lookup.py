@@ -12,10 +12,10 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
-from smeg.local.carrying_out import carries_out
+from smeg.local.changes import Change
+from smeg.local.command_handlers import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.saving import Change
 from smeg.membership.device_names import Devices, describe_device, named_devices
 from smeg.model.devices.static_clients import Listing
 from smeg.model.membership.name_resolution import (

@@ -5,8 +5,8 @@ every member, so changes that follow each other closely are published together.
 
 If other members know a newer document of this node than it has written itself, a second daemon may be running with a
 copy of its state folder. The two would outbid each other for ever. So this node waits longer after each such conflict,
-and reports it to its user. That lasts only until one of the two gives way (`own/duplicate_identity.py`), which older
-releases never do.
+and reports it to its user. That lasts only until one of the two gives way (`identity/duplicate_identity.py`), which
+older releases never do.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ from smeg.documents.keys import Secret
 from smeg.documents.records import CertifiedNode, Record
 from smeg.errors import Problem
 from smeg.local.annexes import OwnAnnexes
+from smeg.local.changes import Change, Saving
 from smeg.local.directory import MemberDirectory
 from smeg.local.record import OwnRecordWriter
-from smeg.local.saving import Change, Saving
 from smeg.membership.double_counters import TWIN_MARGIN
 from smeg.membership.name_conflicts import NameConflictCheck
 from smeg.problems.members import SECOND_DAEMON

@@ -3,7 +3,7 @@
 While an admin's daemon is up, it renews the certificates of all members that are up, and a member whose certificate
 expires is out. Without an admin, every certificate expires within a year. Then the members vouch for each other: once a
 month, each member reports in its record which of the next few members, in the order of keys, it sees
-(`smeg/local/own/presence_reports.py`). A member is out when another one has reported it missing for a year.
+(`smeg/local/identity/presence_reports.py`). A member is out when another one has reported it missing for a year.
 
 A date counts only as far as two nodes agree on it: the node that was seen, and the member that saw it. So one wrong
 clock, or one malicious member, can neither keep nor remove another member. Days are counted from 1970, and `wall` and

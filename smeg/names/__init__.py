@@ -7,8 +7,8 @@ A member takes the alias `web`, and a program on another one looks it up:
 2. `dns_messages.py` decodes the query for `web.home.smeg`. `zone.py` finds the mesh, and `index.py` the member.
 3. `web` alone leads there only if it meant nothing else on this host before (`short_names.py`).
 
-Admins give further names (`smeg/model/settings/dns_records.py`). `outside.py` decides
-which of them count outside the mesh's zone, and `choice.py` who answers each query.
+Admins give further names (`smeg/model/settings/dns_records.py`). `external_domains.py` decides
+which of them count outside the mesh's zone, and `query_routing.py` who answers each query.
 
 Where names are kept in /etc/hosts, `actors/dns/hosts_actor.py` has a zone, too, and `hosts_file.py` makes lines of it.
 """

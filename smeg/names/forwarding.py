@@ -1,4 +1,4 @@
-"""The servers to which `choice.py` passes a query on, and the corrections of their answers. Nothing raises.
+"""The servers to which `query_routing.py` passes a query on, and the corrections of their answers. Nothing raises.
 
 Each class has `corrected`, which takes the server's answer, or None if there was none, and returns the bytes for the
 asker.

@@ -8,8 +8,8 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from smeg import messages as m
 from smeg.core import Message
 from smeg.model.settings.dns_records import GivenName, full_name
+from smeg.names.external_domains import OutsideNames
 from smeg.names.named_mesh import NamedMesh
-from smeg.names.outside import OutsideNames
 
 Name = tuple[str, ...]
 """Labels in lower case, without the root."""

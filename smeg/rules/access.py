@@ -18,7 +18,7 @@ from smeg.documents.keys import NodeKey
 from smeg.rules.entities import Entity, Kind, Network, as_network, contains, of_hosts
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.ownership import Ownership
-from smeg.rules.reading import ALL, INTERNET, Rule, Rules
+from smeg.rules.parser import ALL, INTERNET, Rule, Rules
 from smeg.rules.services import EVERYTHING, Service, overlap, read_service
 
 Names = Mapping[str, Sequence[str]]

@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from smeg.rules.access import Access, ResolvedRule, indexes
 from smeg.rules.entities import Entity, in_words, with_named_networks
-from smeg.rules.reading import ALL
+from smeg.rules.parser import ALL
 from smeg.rules.services import EVERYTHING, Services, listed, united, without
 from smeg.rules.signed_rules import NO_RULES, SignedRules, with_parts_of_ranges
 

@@ -10,7 +10,7 @@ from yaml.nodes import MappingNode, Node, SequenceNode
 
 from smeg.config.yaml_nodes import compose, is_empty
 from smeg.errors import LocalError
-from smeg.rules.reading import MAX_TEXT, Rule, read
+from smeg.rules.parser import MAX_TEXT, Rule, read
 
 _PLAIN = re.compile(r"(?!null$)\w[\w./-]*(:\w[\w-]*)?", re.IGNORECASE)
 """Values that need no quotes. The reader of rules takes `yes` and `010` as text."""

@@ -13,7 +13,7 @@ from difflib import get_close_matches
 from smeg.documents.addresses import overlay_prefix
 from smeg.rules.access import Names
 from smeg.rules.entities import ID_LENGTH, Entity, Kind, as_network, naming_of_hosts
-from smeg.rules.reading import ALL, INTERNET, PREFIXES, Rules
+from smeg.rules.parser import ALL, INTERNET, PREFIXES, Rules
 
 MAX_GUESSES = 20
 """Names for which a similar one is searched. Each search compares a name with those of all members."""

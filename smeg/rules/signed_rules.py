@@ -27,11 +27,11 @@ from smeg.public_addresses import has_public
 from smeg.replacing import replace
 from smeg.rules.access import Access, Names, indexes
 from smeg.rules.entities import Entity, Kind, Network, as_network, with_named_networks
-from smeg.rules.expectations import run_tests
 from smeg.rules.hints import misleading_characters
 from smeg.rules.name_lookup import MAX_GUESSES, NameLookup, Remarks
 from smeg.rules.network_index import NetworkIndex
-from smeg.rules.reading import MAX_TEXT, VERSION, Rules, read
+from smeg.rules.parser import MAX_TEXT, VERSION, Rules, read
+from smeg.rules.rule_tests import run_tests
 from smeg.untrusted_json import parse_json
 
 _MAX_UNPACKED_BYTES = 8 * MAX_TEXT

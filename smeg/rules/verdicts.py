@@ -23,7 +23,7 @@ from smeg.replacing import replace
 from smeg.rules.access import DNS, Access, indexes
 from smeg.rules.entities import Entity, Kind, Network, as_network, contains
 from smeg.rules.network_index import NetworkIndex
-from smeg.rules.reading import ALL, INTERNET, Rule
+from smeg.rules.parser import ALL, INTERNET, Rule
 from smeg.rules.services import EVERYTHING, Services, shared, united
 
 

@@ -11,7 +11,7 @@ import pytest
 from smeg.cli.rules import _EXAMPLE
 from smeg.cli.rules_preview import show_changes
 from smeg.errors import Problem
-from smeg.rules.reading import read
+from smeg.rules.parser import read
 from tests.cli.commands import STEP, WHY, process, read_terminal, run
 
 CHECKED = {"mistakes": [], "warnings": [], "changes": [], "unable": [], "moved": [], "blocks_everything": False}

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from smeg.cli.main import main
 from smeg.config.reading import read
-from smeg.rules.reading import read as read_rules
+from smeg.rules.parser import read as read_rules
 
 SECRET = "c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2VjcmV0c2U="
 FILES = {

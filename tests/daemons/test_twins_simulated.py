@@ -11,7 +11,7 @@ from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
-from smeg.local.own.duplicate_identity import RETURN_AFTER
+from smeg.local.identity.duplicate_identity import RETURN_AFTER
 from smeg.replacing import replace
 from smeg.wire import PayloadKind
 from tests.daemons.simulated import HB, problems

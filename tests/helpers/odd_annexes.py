@@ -33,8 +33,8 @@ from smeg.documents.signed_settings import seal_setting
 from smeg.documents.signing import parse
 from smeg.errors import LocalError
 from smeg.host.dry_run import DryRunRulesTable
-from smeg.local.admin import renewing
-from smeg.local.own import restore_annex
+from smeg.local.admin import certificate_renewal
+from smeg.local.identity import restore_annex
 from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices import details as device_details
 from smeg.model.devices import evictions as device_evictions
@@ -181,7 +181,7 @@ class MeshWithLiar(World):
             exit_chains.LABEL: exit_chains.body(exit_chains.ExitChain((node_id(self.victim.key),), True)),
             ipv4.LABEL: ipv4.body(7),
             key_rotation.LABEL: key_rotation.KeyRequest(x25519_public(new_key), proof, 51820, 60).body(),
-            renewing.LABEL: pack(PayloadKind.DOCUMENTS, [self._admin.raw]),
+            certificate_renewal.LABEL: pack(PayloadKind.DOCUMENTS, [self._admin.raw]),
             restore_annex.LABEL: restore_annex.body(WALL_START),
             seniority.LABEL: seniority.body({seniority.number_claim(7): 60}),
             shares.LABEL: shares.body([share]),

@@ -8,7 +8,7 @@ from smeg.commands.catalogue import COMMANDS
 from smeg.commands.meshes import TEST_PORTS
 from smeg.commands.profile import PUT_ALIAS
 from smeg.local.behaviours import Behaviours
-from smeg.local.requests import function_for
+from smeg.local.command_queue import function_for
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from tests.helpers.builders import MadeMesh
 from tests.local.worlds import context_of

@@ -10,7 +10,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.commands.catalogue import COMMANDS
-from smeg.local.saving import RETRY_AFTER
+from smeg.local.changes import RETRY_AFTER
 from tests.helpers.seeds import SEED
 from tests.helpers.variations import long_cases
 from tests.local.admins_world import MESH, AdminsWorld

@@ -9,8 +9,8 @@ import dns.rrset
 import pytest
 
 from smeg.model.settings.dns_records import DnsServer, Forwarding, GivenName
-from smeg.names.choice import ThisHost, choose_answerer
 from smeg.names.forwarding import ToUpstream
+from smeg.names.query_routing import ThisHost, choose_answerer
 from tests.names.office import GATE, MOVED, NAS, WEB, zone_with
 
 QUERY = dns.message.make_query("nas.office.lan", "A")

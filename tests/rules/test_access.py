@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from smeg.rules.access import Target, indexes, targets
 from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind
-from smeg.rules.reading import read
+from smeg.rules.parser import read
 from smeg.rules.services import EVERYTHING, Service
 from smeg.rules.signed_rules import SignedRules, check, pack, unpack
 from tests.helpers.builders import QUICK

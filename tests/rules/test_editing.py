@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from smeg.errors import LocalError
 from smeg.rules.editing import with_rule
-from smeg.rules.reading import canonical_name, read
+from smeg.rules.parser import canonical_name, read
 
 NEW = "{from: ada, to: tag:web, ports: [ssh, 53/udp]}"
 LAYOUTS = [

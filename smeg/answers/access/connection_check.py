@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model.membership.name_resolution import ambiguous, suggestion
 from smeg.rules.entities import Entity, Kind, as_network, naming_of_hosts
-from smeg.rules.reading import ALL, INTERNET, PREFIXES, canonical_name
+from smeg.rules.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.rebinding import command_to_rebind
 from smeg.rules.services import EVERYTHING, listed, read_service
 from smeg.rules.signed_rules import SignedRules

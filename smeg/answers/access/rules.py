@@ -19,15 +19,15 @@ from smeg.membership.admins import is_founder
 from smeg.model.settings.enforced_rules import read_body
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.rules.access import Access, indexes
-from smeg.rules.based_on import objection_to_base
 from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind, in_words, known_entities
 from smeg.rules.lockout import Incoming, ends
 from smeg.rules.name_lookup import Remarks
 from smeg.rules.older_members import FIXED_IN, wrongly_allowed
-from smeg.rules.reading import read
+from smeg.rules.parser import read
 from smeg.rules.rebinding import stale_names
 from smeg.rules.signed_rules import SignedRules, check_proposal, rules_of
+from smeg.rules.version_check import objection_to_base
 
 _FORGEABLE = {
     Kind.PHONE: "a device's peer can spoof its address",

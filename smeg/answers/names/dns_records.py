@@ -16,8 +16,8 @@ from smeg.gossip_versions import Since
 from smeg.messages import CheckResult, NamesInForce
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.settings.dns_records import GivenName, Machine, full_name
+from smeg.names.external_domains import OutsideNames
 from smeg.names.hosts_file import may_be_written
-from smeg.names.outside import OutsideNames
 from smeg.names.record_warnings import older_members
 from smeg.problems.kind import USUAL
 from smeg.problems.names import (

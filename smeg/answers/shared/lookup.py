@@ -20,7 +20,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.membership.device_names import find_device
 from smeg.model.settings.dns_records import GivenName, Machine, full_name, key_of
-from smeg.names.outside import OutsideNames
+from smeg.names.external_domains import OutsideNames
 
 Views = Mapping[str, MeshView]
 

@@ -38,7 +38,7 @@ from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder
 from smeg.edges.disk.restored_name import write_name
 from smeg.errors import LocalError, RemoteError
-from smeg.local.remembered import about, remember
+from smeg.local.persisted_state import about, remember
 from smeg.replacing import replace
 
 MESHES = "meshes"

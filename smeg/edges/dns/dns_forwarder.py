@@ -33,7 +33,7 @@ from smeg.model.settings.dns_records import DnsServer
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from smeg.names.dns_messages import rcode_of
 from smeg.names.forwarding import ToOffice
-from smeg.names.office_silence import OfficeSilence, Suspect
+from smeg.names.split_dns_health import OfficeSilence, Suspect
 from smeg.schedule import Schedule
 
 TURN = 1.0

@@ -5,8 +5,8 @@ stops after `QUERY`. libzmq sends the beginning of its own greeting, and waits f
 silent connections anyway. It finds one on which exactly so many bytes have arrived, writes the answer, and ends it.
 
 The answer has one box for each mesh of the node, sealed with the id of that mesh. So it is noise to a stranger. It
-proves nothing: `smeg/local/via.py` then asks for the certificates of the key. `docs/internals/formats.md` has the
-format.
+proves nothing: `smeg/local/bootstrap_search.py` then asks for the certificates of the key. `docs/internals/formats.md`
+has the format.
 """
 
 from __future__ import annotations

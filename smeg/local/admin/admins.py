@@ -34,13 +34,13 @@ from smeg.documents.keys import KEY_BYTES, NodeKey, Secret, node_key
 from smeg.documents.records import PREFIX_BYTES, Member
 from smeg.documents.removes import AdminChange
 from smeg.errors import LocalError
-from smeg.local.admin.still_valid import MAX_STILL_VALID, documents_in_use
+from smeg.local.admin.retained_documents import MAX_STILL_VALID, documents_in_use
 from smeg.local.authority import Authority
-from smeg.local.carrying_out import carries_out
+from smeg.local.changes import Change
+from smeg.local.command_handlers import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.lookup import as_member, find_member, find_node
-from smeg.local.saving import Change
 from smeg.replacing import replace
 
 

@@ -22,14 +22,14 @@ from smeg.documents.version_vectors import ChangeId
 from smeg.domains import MAX_DOMAINS, USUAL_ZONE, closest
 from smeg.errors import LocalError
 from smeg.local.admin.name_targets import TargetFinder, refused_askers
-from smeg.local.carrying_out import method_carries_out
+from smeg.local.changes import Change
+from smeg.local.command_handlers import method_carries_out
 from smeg.local.context import MeshContext
-from smeg.local.saving import Change
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.settings import forwardings
 from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, Forwarding, GivenName, GivenNames, full_name, key_of
 from smeg.model.settings.name_merging import SETTING, Decision, pack
-from smeg.names.outside import endpoint_names
+from smeg.names.external_domains import endpoint_names
 from smeg.names.record_warnings import incomplete_name, kept_from_server, older_members
 
 _MAKE_ROOM = "remove some with `smeg-cli name remove`; a wildcard can replace many names"

@@ -27,12 +27,12 @@ from smeg.errors import LocalError
 from smeg.local.admin.admins import remove_if_admin
 from smeg.local.admin.evicting_devices import evict_static_client
 from smeg.local.admin.invitations import usable_tokens
-from smeg.local.admin.leftovers import leftovers
-from smeg.local.carrying_out import carries_out
+from smeg.local.admin.stale_references import leftovers
+from smeg.local.changes import Change
+from smeg.local.command_handlers import carries_out
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.lookup import as_member, check_is_other, find_node_or_device
-from smeg.local.saving import Change
 
 MAX_REASON_BYTES = 200
 

@@ -7,8 +7,8 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
+from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.model.devices.evictions import LABEL as EVICTED
 from smeg.model.devices.evictions import MAX_EVICTED, evictions, read_evictions, setting_name, setting_value
 from smeg.model.devices.static_clients import StaticClient

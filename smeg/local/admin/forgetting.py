@@ -21,13 +21,13 @@ from smeg.documents.records import MAX_ADMITTED, Member
 from smeg.documents.tokens import MAX_CONTACTS
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
-from smeg.local.admin.leftovers import leftovers
-from smeg.local.carrying_out import carries_out
+from smeg.local.admin.stale_references import leftovers
+from smeg.local.changes import Change
+from smeg.local.command_handlers import carries_out
 from smeg.local.contacts import introduce
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.lookup import check_is_other, find_member, nodes_called
-from smeg.local.saving import Change
 from smeg.schedule import Schedule
 
 

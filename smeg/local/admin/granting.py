@@ -18,12 +18,12 @@ from smeg.documents.records import Member
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
-from smeg.local.admin.renewing import Renewing
-from smeg.local.carrying_out import method_carries_out
+from smeg.local.admin.certificate_renewal import Renewing
+from smeg.local.changes import Change
+from smeg.local.command_handlers import method_carries_out
 from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import grant_to_device
 from smeg.local.lookup import as_member, find_node_or_device
-from smeg.local.saving import Change
 from smeg.model.addressing.ipv4 import plain, read
 from smeg.model.settings import tags
 from smeg.replacing import replace

@@ -12,8 +12,8 @@ from smeg.documents.admin_documents import seal_history_list
 from smeg.documents.records import MAX_ADMITTED
 from smeg.documents.remove_keys import HISTORY_LISTS, history_list_key
 from smeg.documents.removes import HistoryList
+from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.schedule import Schedule
 
 INTERVAL_SECONDS = 600.0

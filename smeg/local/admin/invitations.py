@@ -39,10 +39,10 @@ from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
 from smeg.local.admin.granting import grant_as_json
 from smeg.local.admin.retiring_tokens import exempt_new_token
-from smeg.local.carrying_out import carries_out
+from smeg.local.changes import Change
+from smeg.local.command_handlers import carries_out
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.saving import Change
 from smeg.model.settings import tags
 from smeg.schedule import Schedule
 

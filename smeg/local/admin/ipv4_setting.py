@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from smeg.commands.shares import SET_IPV4, SignedRange, SigningRange
 from smeg.errors import LocalError
-from smeg.local.carrying_out import carries_out
+from smeg.local.changes import Change
+from smeg.local.command_handlers import carries_out
 from smeg.local.context import MeshContext
-from smeg.local.saving import Change
 from smeg.model.addressing.ipv4 import NONE, PRIVATE, SETTING, read_range
 
 

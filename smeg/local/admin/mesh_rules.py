@@ -16,17 +16,17 @@ from smeg.documents.addresses import node_id
 from smeg.documents.version_vectors import SettingChange
 from smeg.errors import LocalError
 from smeg.local.admin.setting_conflicts import signers
-from smeg.local.carrying_out import method_carries_out
+from smeg.local.changes import Change
+from smeg.local.command_handlers import method_carries_out
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.model.settings import enforced_rules
 from smeg.model.settings.enforced_rules import SETTING
 from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.replacing import replace
-from smeg.rules.based_on import HINT, check_base, later_version
 from smeg.rules.entities import known_entities
-from smeg.rules.reading import read
+from smeg.rules.parser import read
 from smeg.rules.signed_rules import NO_RULES, Checked, SignedRules, check_proposal, pack, rules_of
+from smeg.rules.version_check import HINT, check_base, later_version
 
 SHOWN_MISTAKES = 10
 

@@ -16,8 +16,8 @@ from smeg.documents.records import MAX_ADMITTED, PREFIX_BYTES
 from smeg.documents.removes import ExpiredTokens
 from smeg.documents.token_facts import TokenFacts
 from smeg.errors import LocalError
+from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.schedule import Schedule
 
 CHECK_INTERVAL = 60.0

@@ -15,8 +15,8 @@ from smeg.documents.certificates import AdminCertificate
 from smeg.documents.version_vectors import ChangeId
 from smeg.errors import Problem
 from smeg.local.admin.setting_conflicts import conflicts, mesh_and_signers
+from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.local.setting_signer import Signed
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.rules_value import summary

@@ -10,8 +10,8 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
+from smeg.local.devices.backup_peers import find_spare, spare_answer
 from smeg.local.devices.better_peer import better_peer
-from smeg.local.devices.spares import find_spare, spare_answer
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.files import FileFacts, FileOptions, best_endpoint
 from smeg.model.devices.static_clients import StaticClient

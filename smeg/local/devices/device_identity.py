@@ -8,8 +8,8 @@ from smeg.commands.admins import ChangingRights, RightsOfNode
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
+from smeg.local.changes import Change
 from smeg.local.context import MeshContext
-from smeg.local.saving import Change
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import choose_address
 from smeg.model.devices.static_clients import StaticClient, listed_by_anybody

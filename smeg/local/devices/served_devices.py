@@ -14,8 +14,8 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.devices.ended_devices import expired_here
-from smeg.local.devices.spares import MAX_AS_SPARE, naming
+from smeg.local.devices.backup_peers import MAX_AS_SPARE, naming
+from smeg.local.devices.device_expiry import expired_here
 from smeg.model.devices import sightings as device_sightings
 from smeg.model.devices.sightings import MAX_TURN, NOT_SEEN, Sighting, sighting
 from smeg.model.devices.static_clients import MAX_STATIC, StaticClient, holder

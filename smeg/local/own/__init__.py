@@ -1,5 +1,6 @@
 """This node's decisions about itself: its role, its relay, its keys, and whether it has a twin.
 
-A laptop arrives in a network where it can be dialled. `reachability.py` has other members try that, `hysteresis.py`
-waits until the outcome is steady, and `own_role.py` makes the laptop a peer.
+A laptop arrives in a network where it can be dialled. `smeg/local/connectivity/reachability.py` has other members try
+that, `smeg/local/connectivity/hysteresis.py` waits until the outcome is steady, and
+`smeg/local/connectivity/own_role.py` makes the laptop a peer.
 """

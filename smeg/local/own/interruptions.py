@@ -10,7 +10,7 @@ from collections.abc import Collection
 from math import inf
 
 from smeg import messages as m
-from smeg.local.own.discovery import MAX_REPORTS, Address, seen_address
+from smeg.local.connectivity.address_discovery import MAX_REPORTS, Address, seen_address
 
 SHORTEST_SUSPENSION = 1.0
 """Seconds. The two clocks whose difference shows a suspension are not read at the same instant."""

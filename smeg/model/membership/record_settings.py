@@ -55,7 +55,7 @@ class MeshSettings(Struct, frozen=True):
 
     def own_record(self, allowed: Role, port: int) -> OwnRecord:
         """The record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard
-        listens on `port`. `smeg/local/own/own_role.py` adds the results of dial-back tests."""
+        listens on `port`. `smeg/local/connectivity/own_role.py` adds the results of dial-back tests."""
         return replace(self._record_for_role(allowed, port), protocol=self.protocol)
 
     def _record_for_role(self, allowed: Role, port: int) -> OwnRecord:

@@ -13,8 +13,8 @@ from smeg import messages as m
 from smeg.documents.annexes import read_annex
 from smeg.documents.certificates import Grant, Role
 from smeg.errors import LocalError
+from smeg.local.admin.certificate_renewal import LABEL, Renewing
 from smeg.local.admin.granting import changed_grant
-from smeg.local.admin.renewing import LABEL, Renewing
 from smeg.local.context import MeshContext
 from smeg.replacing import replace
 from smeg.schedule import Schedule

@@ -10,7 +10,7 @@ from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.signed_settings import Setting
 from smeg.errors import LocalError
-from smeg.rules.reading import Rules
+from smeg.rules.parser import Rules
 from smeg.rules.signed_rules import rules_of
 from tests.local.worlds import quick_mesh
 

@@ -12,8 +12,8 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.keys import wireguard_text
+from smeg.local.devices.backup_peers import naming
 from smeg.local.devices.served_devices import GONE_AFTER_SECONDS, TURN_INTERVAL_SECONDS, TURNS_AT_ONCE
-from smeg.local.devices.spares import naming
 from smeg.membership.core import Membership
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.sightings import LABEL, sighting

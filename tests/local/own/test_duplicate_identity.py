@@ -12,7 +12,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey, new_secret
 from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
-from smeg.local.own.duplicate_identity import CHALLENGE_LASTS, RETURN_AFTER, Twins
+from smeg.local.identity.duplicate_identity import CHALLENGE_LASTS, RETURN_AFTER, Twins
 from smeg.local.settings import Keys
 from smeg.membership.double_counters import TWIN_MARGIN
 from smeg.schedule import act_until_settled

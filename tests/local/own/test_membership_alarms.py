@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from smeg import messages as m
 from smeg.documents.records import OwnRecord
-from smeg.local.own.membership_alarms import MembershipAlarms, expiry_warning
+from smeg.local.identity.membership_alarms import MembershipAlarms, expiry_warning
 from smeg.local.record import OwnRecordWriter
 from smeg.schedule import Schedule
 from tests.helpers.builders import DAY, WALL, MadeMesh, NodeLedger

@@ -8,7 +8,7 @@ from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import OwnRecord, Route
-from smeg.local.own.relay import OwnRelay
+from smeg.local.connectivity.own_relay import OwnRelay
 from smeg.local.record import OwnRecordWriter
 from smeg.paths.relays import RETURN_AFTER
 from smeg.schedule import Schedule

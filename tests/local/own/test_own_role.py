@@ -8,7 +8,7 @@ from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
-from smeg.local.own.own_role import OwnRole
+from smeg.local.connectivity.own_role import OwnRole
 from smeg.local.record import OwnRecordWriter
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting

@@ -15,9 +15,9 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
-from smeg.local.own.dial_backs import BURST, DialBacks, Outcome, majority_outcome
-from smeg.local.own.hysteresis import LONGEST_HOLD, LONGEST_INTERVAL, RETRIES, Hysteresis
-from smeg.local.own.reachability import STAND_IN_AFTER, Reachability
+from smeg.local.connectivity.dial_backs import BURST, DialBacks, Outcome, majority_outcome
+from smeg.local.connectivity.hysteresis import LONGEST_HOLD, LONGEST_INTERVAL, RETRIES, Hysteresis
+from smeg.local.connectivity.reachability import STAND_IN_AFTER, Reachability
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule, act_until_settled

@@ -2,7 +2,7 @@
 
 import dns.message
 
-from smeg.names.resolver_silence import ResolverSilence
+from smeg.names.upstream_health import ResolverSilence
 from smeg.schedule import Schedule
 
 GOOD, BAD = "www.example.org.", "broken.example.org."

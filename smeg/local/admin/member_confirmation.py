@@ -17,8 +17,8 @@ from smeg.documents.records import MAX_ADMITTED, PREFIX_BYTES
 from smeg.documents.remove_keys import confirmation_key
 from smeg.documents.removes import Confirmation
 from smeg.errors import Problem
+from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.membership.roster import Verdict
 from smeg.problems.members import TOKEN_OVERDRAWN
 from smeg.schedule import Schedule

@@ -1,4 +1,4 @@
-"""What two daemons with the keys of one node say to each other (`duplicate_identity.py`), as bytes.
+"""What two daemons with the keys of one node say to each other (`smeg/local/identity/duplicate_identity.py`), as bytes.
 
 A greeting is sealed with the node's identity key, which only these daemons have. So the member that passes a greeting
 on can neither invent nor change it.

@@ -6,7 +6,7 @@ import pytest
 
 from smeg.edges.dns.host_resolver import name_sources
 from smeg.messages import CheckResult
-from smeg.names.checks import Checks, dns_failure, hosts_file_failure
+from smeg.names.resolver_checks import Checks, dns_failure, hosts_file_failure
 
 HOME, DAY = "home.smeg", 24 * 3600
 

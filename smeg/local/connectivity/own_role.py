@@ -23,9 +23,9 @@ from smeg.documents.certificates import Grant, Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_private
 from smeg.documents.records import OwnRecord, Record
 from smeg.errors import RemoteError
+from smeg.local.connectivity.dial_backs import DialBacks, Outcome
+from smeg.local.connectivity.reachability import Reachability
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.own.dial_backs import DialBacks, Outcome
-from smeg.local.own.reachability import Reachability
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.replacing import replace
 from smeg.schedule import Schedule

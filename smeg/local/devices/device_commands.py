@@ -34,15 +34,15 @@ from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.documents.certificates import TERM, Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
-from smeg.local.carrying_out import method_carries_out
+from smeg.local.changes import Change
+from smeg.local.command_handlers import method_carries_out
 from smeg.local.context import MeshContext
+from smeg.local.devices.backup_peers import spare_answer, with_proof, with_spare
 from smeg.local.devices.better_peer import better_peer
 from smeg.local.devices.device_files import prepared, with_file
 from smeg.local.devices.device_identity import change_tags, with_address
 from smeg.local.devices.device_renewal import carry_over, inheriting
 from smeg.local.devices.served_devices import ServedDevices
-from smeg.local.devices.spares import spare_answer, with_proof, with_spare
-from smeg.local.saving import Change
 from smeg.model.addressing.ipv4 import static_client_address
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.numbers import address_in_file

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from smeg.edges.gossip.frames import HELLO_ANSWER, hello_answer, parse
 from smeg.errors import RemoteError
-from smeg.local.own.discovery import MAX_EXTRA_DIALS, MAX_REPORTS, Discovery, seen_address
+from smeg.local.connectivity.address_discovery import MAX_EXTRA_DIALS, MAX_REPORTS, Discovery, seen_address
 from tests.helpers.builders import QUICK
 
 TRUE, LIE, LOCAL = "192.0.2.7", "198.51.100.66", "10.0.0.5"

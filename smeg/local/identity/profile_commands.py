@@ -29,9 +29,9 @@ from smeg.documents.addresses import node_id
 from smeg.documents.profile import PROTOCOLS, NodeProfile, read_service
 from smeg.documents.records import Record
 from smeg.errors import LocalError, Problem, set_by_key
-from smeg.local.carrying_out import method_carries_out
+from smeg.local.changes import Change
+from smeg.local.command_handlers import method_carries_out
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.names.aliases import may_share_alias
 from smeg.notation import single_spaced

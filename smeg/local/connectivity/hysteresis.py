@@ -15,7 +15,7 @@ from __future__ import annotations
 from math import inf
 
 from smeg.backoff import Backoff
-from smeg.local.own.dial_backs import Outcome
+from smeg.local.connectivity.dial_backs import Outcome
 
 QUICK_PAUSES = (1.0,)
 """Seconds between the rounds that have to contradict the accepted outcome."""

@@ -3,13 +3,14 @@
 Nothing on this host tells a clone from a machine that has moved. So a twin exists only while it answers a fresh
 challenge:
 
-1. When something has changed, a daemon sends a call to its witnesses (`witnesses.py`).
+1. When something has changed, a daemon sends a call to its witnesses (`smeg/local/identity/reflectors.py`).
 2. A witness mirrors the call to every connection that has proved the caller's key. It keeps no state.
 3. A twin answers the same way, and says for how long it has been at work. No wall clock is read.
 4. The daemon that started later gives way (`actors/node/duplicate_identity.py`). It goes on calling, and answers no
    calls. When its calls are no longer answered, it returns, and counts as newly started.
 
-A daemon that was restored from a backup never gives way. The other daemon ends its membership (`restored.py`).
+A daemon that was restored from a backup never gives way. The other daemon ends its membership
+(`smeg/local/identity/backup_recovery.py`).
 """
 
 from __future__ import annotations
@@ -24,7 +25,14 @@ from smeg.core import Message
 from smeg.documents.keys import x25519_public
 from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
-from smeg.local.own.identity_challenges import GREETING_BYTES, RANDOM_BYTES, Greeting, GreetingPurpose, seal, unseal
+from smeg.local.identity.identity_challenges import (
+    GREETING_BYTES,
+    RANDOM_BYTES,
+    Greeting,
+    GreetingPurpose,
+    seal,
+    unseal,
+)
 from smeg.local.settings import Keys
 from smeg.membership.double_counters import TWIN_MARGIN
 from smeg.rate_limits import TokenBuckets

@@ -7,10 +7,10 @@ import pytest
 from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.local.admin import invitations
-from smeg.local.admin.confirming import Confirming
 from smeg.local.admin.invitations import TokenExpiry
+from smeg.local.admin.member_confirmation import Confirming
+from smeg.local.background_tasks import RETRY_AFTER_SECONDS, UnaskedWork
 from smeg.local.publishing import Publishing
-from smeg.local.unasked_work import RETRY_AFTER_SECONDS, UnaskedWork
 from smeg.schedule import Schedule
 from tests.local.worlds import codes, quick_mesh, started_world
 

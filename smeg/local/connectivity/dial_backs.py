@@ -27,7 +27,7 @@ from smeg.documents.endpoints import is_private
 from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret, new_secret, x25519_public
 from smeg.documents.records import Record
 from smeg.gossip_versions import Since
-from smeg.local.own.discovery import seen_address
+from smeg.local.connectivity.address_discovery import seen_address
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.rate_limits import TokenBucket, TokenBuckets

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from smeg.rules.access import Access
 from smeg.rules.entities import Kind
-from smeg.rules.reading import ALL, PREFIXES, Rules, Test
+from smeg.rules.parser import ALL, PREFIXES, Rules, Test
 from smeg.rules.services import EVERYTHING, listed
 from smeg.rules.verdicts import Judge, is_same_place
 

@@ -24,8 +24,8 @@ from smeg.documents.endpoints import is_private, may_be_public_ipv4
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.documents.records import Record
 from smeg.gossip_versions import Since
-from smeg.local.own.dial_backs import Outcome, Round, majority_outcome
-from smeg.local.own.hysteresis import Hysteresis
+from smeg.local.connectivity.dial_backs import Outcome, Round, majority_outcome
+from smeg.local.connectivity.hysteresis import Hysteresis
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT
 from smeg.public_addresses import is_public

@@ -8,9 +8,9 @@ from smeg import messages as m
 from smeg.documents.keys import node_key
 from smeg.errors import LocalError, Problem
 from smeg.local.behaviours import Behaviours
-from smeg.local.progress import State
-from smeg.local.requests import Requests
-from smeg.local.saving import RETRY_AFTER, Change, Saving
+from smeg.local.changes import RETRY_AFTER, Change, Saving
+from smeg.local.command_queue import Requests
+from smeg.local.lifecycle import State
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.model.storage.stored_mesh import StoredMesh

@@ -9,8 +9,8 @@ from __future__ import annotations
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.records import Record
+from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

@@ -10,8 +10,8 @@ from functools import partial
 from typing import Any, TypeVar
 
 from smeg.commands.declaration import A, Command, R
+from smeg.local.changes import Change
 from smeg.local.context import MeshContext
-from smeg.local.saving import Change
 
 _Owner = TypeVar("_Owner")
 Function = Callable[[_Owner, A], Change[R]]

@@ -7,8 +7,8 @@ import pytest
 
 from smeg import messages as m
 from smeg.model.settings.dns_records import DnsServer, Forwarding, GivenName
-from smeg.names.choice import ThisHost, choose_answerer
-from smeg.names.office_silence import WATCH_SECONDS, OfficeSilence
+from smeg.names.query_routing import ThisHost, choose_answerer
+from smeg.names.split_dns_health import WATCH_SECONDS, OfficeSilence
 from smeg.schedule import Schedule
 from tests.names.named_meshes import HOME
 from tests.names.office import GATE, WEB, snapshots, zone_with

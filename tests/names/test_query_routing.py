@@ -9,10 +9,10 @@ import pytest
 
 from smeg import messages as m
 from smeg.model.settings.dns_records import GivenName
-from smeg.names.choice import Asker, Container, Device, ExitUser, OtherMember, Reply, ThisHost, choose_answerer
 from smeg.names.container_names import ContainerZone
 from smeg.names.device_names import NamesForDevices
 from smeg.names.exit_queries import OtherMeshes
+from smeg.names.query_routing import Asker, Container, Device, ExitUser, OtherMember, Reply, ThisHost, choose_answerer
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import APEX
 from tests.names.named_meshes import HOME

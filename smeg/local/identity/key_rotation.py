@@ -21,9 +21,9 @@ from smeg.documents.records import CertifiedNode
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.interface.interface_names import interface_name
-from smeg.local.carrying_out import method_carries_out
+from smeg.local.changes import Change
+from smeg.local.command_handlers import method_carries_out
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.model.devices.static_clients import still_valid
 from smeg.model.membership.key_rotation import LABEL, KeptKey, KeyRequest, PlannedKey
 from smeg.model.storage.stored_mesh import StoredMesh

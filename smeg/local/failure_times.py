@@ -15,8 +15,8 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES
+from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 

@@ -1,6 +1,6 @@
 """Carries out the commands that a user gives to this node in one mesh.
 
-The function of a command is marked as `carrying_out.py` describes. It returns a `Change`, which `saving` writes,
+The function of a command is marked as `command_handlers.py` describes. It returns a `Change`, which `saving` writes,
 publishes and answers.
 
 Commands take turns. A command begins only when all earlier changes of this node are on disk and in the directory, or
@@ -20,7 +20,7 @@ from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.local.admin import admins, evicting, invitations, ipv4_setting
 from smeg.local.behaviours import Behaviours
-from smeg.local.carrying_out import function_for
+from smeg.local.command_handlers import function_for
 from smeg.local.joining import join_again
 from smeg.schedule import Schedule
 

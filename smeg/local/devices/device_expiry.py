@@ -10,8 +10,8 @@ from collections.abc import Callable, Iterable
 
 from smeg import messages as m
 from smeg.core import Message
+from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.saving import Change
 from smeg.model.devices.static_clients import NEVER, StaticClient, listed_by_anybody
 from smeg.replacing import replace
 from smeg.schedule import Schedule

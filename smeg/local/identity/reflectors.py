@@ -1,4 +1,4 @@
-"""Chooses the witnesses through which this daemon looks for a twin (`duplicate_identity.py`).
+"""Chooses the witnesses through which this daemon looks for a twin (`smeg/local/identity/duplicate_identity.py`).
 
 Witnesses are members whose connections this node watches. A twin watches the same members, so they have a connection
 with both daemons. There may be no such member, as for the only peer of a mesh. So the twin is also dialled directly,

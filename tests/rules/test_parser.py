@@ -10,7 +10,7 @@ import pytest
 
 from smeg.errors import LocalError
 from smeg.rules.access import indexes
-from smeg.rules.reading import MAX_TEXT, read
+from smeg.rules.parser import MAX_TEXT, read
 from smeg.rules.services import EVERYTHING, Service, listed, read_service, united, without
 from smeg.rules.signed_rules import SignedRules, check, check_proposal, pack
 from tests.rules.entities import BO, ENTITIES

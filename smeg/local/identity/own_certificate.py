@@ -18,12 +18,12 @@ from smeg.documents.certificates import NodeCertificate
 from smeg.documents.keys import base64, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.errors import Problem, RemoteError
-from smeg.local.admin.renewing import LABEL, offered_certificates, renewed_at
+from smeg.local.admin.certificate_renewal import LABEL, offered_certificates, renewed_at
+from smeg.local.changes import RETRY_AFTER, Change
+from smeg.local.connectivity.own_role import OwnRole
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.own.own_role import OwnRole
-from smeg.local.own.rekeying import Rekeying
-from smeg.local.remembered import verify_admission
-from smeg.local.saving import RETRY_AFTER, Change
+from smeg.local.identity.key_rotation import Rekeying
+from smeg.local.persisted_state import verify_admission
 from smeg.model.membership.annex_table import labelled
 from smeg.replacing import replace
 from smeg.schedule import Schedule

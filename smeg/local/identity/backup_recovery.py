@@ -14,11 +14,11 @@ from smeg.core import Message
 from smeg.documents.annexes import Annex
 from smeg.documents.records import Record, read_record
 from smeg.errors import Problem
+from smeg.local.changes import Change
 from smeg.local.contacts import introduce
 from smeg.local.context import MeshContext
-from smeg.local.own.restore_annex import LABEL, body, restored_at
+from smeg.local.identity.restore_annex import LABEL, body, restored_at
 from smeg.local.record import resigned_far_ahead
-from smeg.local.saving import Change
 from smeg.model.devices.evictions import LABEL as EVICTED
 from smeg.model.devices.static_clients import LABEL as STATIC
 from smeg.model.devices.static_clients import published
