@@ -26,7 +26,7 @@ from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, NEW_MESH, Founding, Join
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackedUp
 from smeg.commands.rules import RULES_APPLY, ApplyingRules
 from smeg.commands.values import InMesh, Nothing
-from smeg.config.accepting import checked_domain, mesh_zones
+from smeg.config.accepted_domains import checked_domain, mesh_zones
 from smeg.core import Message
 from smeg.documents.tokens import read_token
 from smeg.edges.device_host import read_peer_host

@@ -61,7 +61,7 @@ class ConfigFile:
     def check(self) -> list[str]:
         """Raises `LocalError` for mistakes. Returns remarks on settings that are valid, but may be unintended."""
         # A daemon that runs needs neither.
-        from smeg.config.remarks import remarks
+        from smeg.config.lint import remarks
         from smeg.edges.serving.known_meshes import known_meshes
 
         found = self.source.read()

@@ -18,8 +18,8 @@ from smeg.commands.exits import EXIT_OFFER, EXIT_PAUSE, EXIT_USE, ChoosingExit, 
 from smeg.commands.node import RENAME, Renamed, Renaming
 from smeg.commands.shares import IPV4, SHARE, UNSHARE, AskingForIpv4, NewShare, OneNetwork
 from smeg.commands.values import ID_SHOWN, Changed
+from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.configuration import Config, defaults
-from smeg.config.offers import ANY_EXIT, NO_EXIT
 from smeg.dns_labels import LABEL_RULE, is_label, label
 from smeg.documents.addresses import node_id
 from smeg.edges.as_root.host_files import with_accepted

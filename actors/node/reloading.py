@@ -22,7 +22,7 @@ from smeg.argument_limits import LONGEST_PAUSE
 from smeg.commands.catalogue import find
 from smeg.commands.names import ChangedDomain
 from smeg.commands.node import Reloaded
-from smeg.config.accepting import after_accepting
+from smeg.config.accepted_domains import after_accepting
 from smeg.config.configuration import Config
 from smeg.config.reloading import Change, compare
 from smeg.core import Message

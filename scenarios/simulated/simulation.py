@@ -23,7 +23,7 @@ from scenarios.simulated.stand_ins import Console, LiteralUnderlay, MemoryDisk, 
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.config.configuration import Config
-from smeg.config.former_orders import with_former_orders
+from smeg.config.legacy_arguments import with_former_orders
 from smeg.core import Message
 from smeg.documents.keys import NodeKey, new_secret, node_key, x25519_public
 from smeg.documents.verifier import Verifier

@@ -15,7 +15,7 @@ from smeg.commands.routes import PLAN
 from smeg.commands.values import InMesh, Value
 from smeg.errors import LocalError
 from smeg.interface.wg_quick import wg_quick
-from smeg.steps.device_remarks import default_endpoint_warning
+from smeg.steps.device_warnings import default_endpoint_warning
 from smeg.steps.devices import NewClient, NewFiles, add_static_client, new_device
 
 router = APIRouter()

@@ -27,7 +27,7 @@ from smeg.api.responses import json
 from smeg.api.schemas import answer_model
 from smeg.commands.node import EVENTS, Events, Watching
 from smeg.errors import SmegError
-from smeg.steps.errors import problem_fields
+from smeg.steps.redaction import problem_fields
 
 router = APIRouter()
 

@@ -13,7 +13,7 @@ from smeg.commands.declaration import Http
 from smeg.commands.members import MEMBERS
 from smeg.commands.values import InMesh, Value
 from smeg.steps import fleets
-from smeg.steps.queries import MAX_EXPRESSION_CHARACTERS
+from smeg.steps.member_query import MAX_EXPRESSION_CHARACTERS
 
 router = APIRouter()
 

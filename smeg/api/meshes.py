@@ -13,8 +13,8 @@ from smeg.commands.meshes import JOIN_MESH, Losses, MadeMesh, Parting
 from smeg.commands.values import Value
 from smeg.local.codes.short_codes import is_code, parse_code
 from smeg.steps.joining import join_arguments
-from smeg.steps.losses import losses_of
 from smeg.steps.new_mesh import create_mesh
+from smeg.steps.removal_impact import losses_of
 
 router = APIRouter()
 

@@ -14,7 +14,7 @@ from typing import Any
 import orjson
 
 from smeg.errors import LocalError
-from smeg.steps.queries import search
+from smeg.steps.member_query import search
 
 TIMEOUT_SECONDS = 5
 MEMORY = 1024 * 1024 * 1024

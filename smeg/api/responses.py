@@ -14,7 +14,7 @@ from starlette.exceptions import HTTPException
 from smeg.api.daemon import status_of
 from smeg.errors import Problem, SmegError
 from smeg.notation import short_repr
-from smeg.steps.errors import problem_fields
+from smeg.steps.redaction import problem_fields
 
 PREDECESSOR_PREFIX = "/api/v1"
 _SECRETS = ("token", "bootstrap", "secret")

@@ -29,7 +29,7 @@ from smeg.edges.ssh.connection import log_in
 from smeg.edges.ssh.destinations import with_default_port
 from smeg.edges.ssh.settings import Setting, as_options
 from smeg.errors import SmegError
-from smeg.steps.errors import problem_fields
+from smeg.steps.redaction import problem_fields
 from smeg.steps.remote.adding import Addition, AddRequest, mesh_to_add_to
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.machine import RemoteMachine

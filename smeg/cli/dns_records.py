@@ -28,7 +28,7 @@ from smeg.commands.names import (
     NameList,
     NameRow,
 )
-from smeg.config.accepting import with_domain
+from smeg.config.accepted_domains import with_domain
 from smeg.default_paths import default_config_file
 from smeg.domains import is_within, outside_domain
 from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted

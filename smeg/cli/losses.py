@@ -11,7 +11,7 @@ import click
 
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
-from smeg.steps.losses import losses_of
+from smeg.steps.removal_impact import losses_of
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 

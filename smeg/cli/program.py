@@ -30,7 +30,7 @@ from smeg.edges.system.argument_types import seconds
 from smeg.edges.system.standard_streams import drop_unwritten, open_closed, refuses_output
 from smeg.errors import Problem, SmegError
 from smeg.replacing import replace
-from smeg.steps.errors import problem_fields, without_token
+from smeg.steps.redaction import problem_fields, without_token
 
 FAILED = 1
 USAGE = 2

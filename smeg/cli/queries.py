@@ -14,7 +14,7 @@ from smeg.cli.program import with_settings
 from smeg.cli.settings import TABLE, CliSettings, write_json
 from smeg.cli.tables import clean, show_table
 from smeg.commands.members import MEMBERS
-from smeg.steps.queries import search
+from smeg.steps.member_query import search
 
 
 @click.command("query-mesh")

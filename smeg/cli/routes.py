@@ -23,7 +23,7 @@ from smeg.cli.tables import (
 )
 from smeg.commands.routes import PLAN, ROUTES, WHY, InterfacePlan, PeerRow, RouteList, RouteRow, Trace
 from smeg.commands.rules import ALLOWED, Allowed, Connection
-from smeg.steps.trying_port import TriedPort, try_port
+from smeg.steps.port_probe import TriedPort, try_port
 
 
 @click.command()

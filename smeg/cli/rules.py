@@ -37,9 +37,9 @@ from smeg.commands.rules import (
 )
 from smeg.edges.system.user_files import read_text
 from smeg.errors import LocalError
-from smeg.steps.errors import problem_fields
 from smeg.steps.granting import not_an_admin
 from smeg.steps.inviting import may_be_admin
+from smeg.steps.redaction import problem_fields
 from smeg.text_decoding import UNDECODED
 
 _EXAMPLE = """\

@@ -56,7 +56,7 @@ def status(settings: CliSettings, mesh: str | None) -> int:
         raise
     if settings.machine_format is not None and result.get("problems"):
         # Only an unhealthy node needs the catalogue of problems.
-        from smeg.steps.overlooked import set_overlooked_apart
+        from smeg.steps.upgrade_status import set_overlooked_apart
 
         result = set_overlooked_apart(result)
     settings.show(result, show_status)

@@ -19,7 +19,7 @@ from smeg.commands.members import IDENTIFY, MEMBERS, MemberList, MemberRow
 from smeg.edges.ssh.destinations import MAX_PORT
 from smeg.edges.ssh.settings import Setting
 from smeg.errors import LocalError, SmegError
-from smeg.steps.errors import problem_fields
+from smeg.steps.redaction import problem_fields
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.member_logins import MemberLogins
 from smeg.steps.remote.members import members_called

@@ -13,10 +13,10 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any
 
+from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.declaration import Key
-from smeg.config.former_orders import with_former_orders
 from smeg.config.keys import KEYS, FileConfig
-from smeg.config.offers import ANY_EXIT, NO_EXIT
+from smeg.config.legacy_arguments import with_former_orders
 from smeg.config.reading import read
 from smeg.config.values import PublicEndpoint
 from smeg.default_paths import control_socket, default_folders

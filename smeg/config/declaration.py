@@ -6,7 +6,7 @@ from typing import Any
 from msgspec import Struct
 
 from smeg import notation
-from smeg.config import offers
+from smeg.config import command_keys
 from smeg.config.values import Check, hook, one_of, read_prefix_rule, seconds, truth, whole
 from smeg.notation import duration_text
 
@@ -16,7 +16,7 @@ class ValueType(Struct, frozen=True):
     """The type and range, in words."""
     check: Check
     unit: str = ""
-    check_mapping: Callable[[offers.Options], object] | None = None
+    check_mapping: Callable[[command_keys.Options], object] | None = None
     """The check for a value that is written as a mapping. None if it cannot be."""
     check_together: Callable[[list[Any]], None] = lambda values: None
     """The check for the values of a list as a whole."""

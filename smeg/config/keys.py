@@ -17,9 +17,9 @@ from pathlib import Path
 from typing import Annotated, Literal, get_args
 
 from smeg import notation
-from smeg.config import offers
+from smeg.config import command_keys
 from smeg.config.declaration import BOOLEAN, COMMANDS, ROUTE_FILTER, Key, ValueType, choice, duration_in, number_in
-from smeg.config.former_orders import with_former_orders
+from smeg.config.legacy_arguments import with_former_orders
 from smeg.config.values import (
     MAX_SOCKET_PATH,
     PublicEndpoint,
@@ -240,18 +240,18 @@ class FileConfig:
 
     # The settings of `share` and `exit`.
 
-    share: Annotated[tuple[offers.ConfiguredShare, ...], Key(
+    share: Annotated[tuple[command_keys.ConfiguredShare, ...], Key(
         ValueType("a network, or a mapping of network, as, site, translate and bothWays; or a list of them",
-                  offers.share, "", offers.share_with_options, offers.different_networks),
+                  command_keys.share, "", command_keys.share_with_options, command_keys.different_networks),
         f"The subnets that this node shares, as with `smeg-cli share`; at most {MAX_SHARES}. The node's token, or "
         "`smeg-cli grant`, must allow them.",
         max_values=MAX_SHARES)] = field(default=(), kw_only=True)
     exit_offer: Annotated[bool | None, Key(
-        ValueType("true or false", offers.optional_truth),
+        ValueType("true or false", command_keys.optional_truth),
         "Whether this node is an exit node, as with `smeg-cli exit offer`. That needs an admin's permission.",
         default="none")] = field(default=None, kw_only=True)
     exit_use: Annotated[str, Key(
-        ValueType("the name or id of an exit node, any, or off", offers.exit_choice),
+        ValueType("the name or id of an exit node, any, or off", command_keys.exit_choice),
         "The exit node for this host, as with `smeg-cli exit use`. While it is unreachable, the kill switch blocks "
         "internet traffic.",
         default="none")] = field(default="", kw_only=True)
@@ -267,12 +267,12 @@ class FileConfig:
     # Names.
 
     alias: Annotated[str, Key(
-        ValueType(f"a name: {NAME_WORDS}", offers.optional_label),
+        ValueType(f"a name: {NAME_WORDS}", command_keys.optional_label),
         "A second name of this node, as with `smeg-cli put-alias`.", default="none", each_mesh=True,
     )] = field(default="", kw_only=True)
     services: Annotated[tuple[Service, ...], Key(
         ValueType("NAME:PORT, NAME:PORT/udp, or a mapping of name, port, protocol and text; or a list of them",
-                  offers.service, "", offers.service_with_options, offers.fitting_services),
+                  command_keys.service, "", command_keys.service_with_options, command_keys.fitting_services),
         f"Services to announce, as with `smeg-cli set-service`; at most {MAX_SERVICES}.",
         max_values=MAX_SERVICES, each_mesh=True)] = field(default=(), kw_only=True)
     dns_address: Annotated[tuple[IPv4Address | IPv6Address, ...], Key(

@@ -18,7 +18,7 @@ from smeg.config.declaration import Key
 from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.keys import KEYS, MAX_TEXT, MESHES
 from smeg.config.writing import value_text
-from smeg.config.yaml_causes import with_usual_blanks
+from smeg.config.yaml_diagnostics import with_usual_blanks
 from smeg.config.yaml_nodes import compose, line_of, scalar, shape, shown_key
 from smeg.errors import LocalError
 from smeg.notation import short_repr

@@ -9,10 +9,10 @@ from typing import Any
 
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
+from smeg.config.command_keys import Options
 from smeg.config.declaration import Key
 from smeg.config.foreign_keys import NO_LONGER_USED, OF_OTHER_PROGRAMS
 from smeg.config.keys import FOR_ONE_MESH, KEYS, MAX_MESHES, MAX_TEXT, MESHES
-from smeg.config.offers import Options
 from smeg.config.values import label
 from smeg.config.yaml_nodes import is_empty, line_of, scalar, shown_key
 from smeg.config.yaml_reader import YamlReader, read_as_meant

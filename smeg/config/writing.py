@@ -11,10 +11,10 @@ from pathlib import PurePath
 from textwrap import wrap
 from typing import Any
 
+from smeg.config.command_keys import ConfiguredShare
 from smeg.config.configuration import Config, default_text
 from smeg.config.declaration import Key
 from smeg.config.keys import FOR_ONE_MESH, KEYS, MESHES
-from smeg.config.offers import ConfiguredShare
 from smeg.config.reading import ParsedFile
 from smeg.documents.profile import Service
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import yaml
 from yaml.nodes import Node, ScalarNode, SequenceNode
 
-from smeg.config.yaml_causes import BREAK, cause
+from smeg.config.yaml_diagnostics import BREAK, cause
 from smeg.notation import short_repr
 from smeg.text_decoding import UNDECODED, encoding_problem, with_straight_quotes
 

@@ -12,7 +12,7 @@ from typing import TypeVar
 from yaml.nodes import MappingNode, Node, ScalarNode
 
 from smeg.config.foreign_files import foreign_file
-from smeg.config.yaml_causes import with_usual_blanks
+from smeg.config.yaml_diagnostics import with_usual_blanks
 from smeg.config.yaml_nodes import ONE_A_LINE, compose, last_line, line_of, no_mapping, scalar, shape, shown_key
 
 DID_YOU_MEAN = "did you mean"

@@ -6,7 +6,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from smeg.config.yaml_causes import BREAK
+from smeg.config.yaml_diagnostics import BREAK
 from smeg.text_decoding import character_name
 
 NO_EXCEPTIONS = "rules have no exceptions: list only what is allowed"

@@ -24,7 +24,7 @@ from ipaddress import ip_network
 from msgspec import Struct, field
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from smeg.config.yaml_causes import BREAK
+from smeg.config.yaml_diagnostics import BREAK
 from smeg.config.yaml_nodes import is_empty, line_of, shown_key
 from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_as_meant
 from smeg.dns_labels import label

@@ -18,7 +18,7 @@ import orjson
 from msgspec import Struct, field
 
 from smeg.config.foreign_files import foreign_file
-from smeg.config.yaml_causes import BREAK
+from smeg.config.yaml_diagnostics import BREAK
 from smeg.dns_labels import label_or_text, readable
 from smeg.documents.signed_settings import LONGEST, Setting
 from smeg.errors import LocalError

@@ -10,8 +10,8 @@ from typing import NotRequired, TypedDict
 
 from smeg.config.configuration import Config, defaults, parse
 from smeg.config.keys import KEYS
+from smeg.config.lint import remarks
 from smeg.config.predecessor import is_predecessor_file, translate
-from smeg.config.remarks import remarks
 from smeg.config.variables import with_variables
 from smeg.config.writing import value_text
 from smeg.dns_labels import readable

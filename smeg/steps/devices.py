@@ -43,7 +43,7 @@ from smeg.model.routes.load_balancing import part_of
 from smeg.steps.configuring import configured
 from smeg.steps.device_file_names import SPARE_SUFFIX, file_name
 from smeg.steps.device_plan import FilePlan, plan_files
-from smeg.steps.device_remarks import endpoint_warnings, notes, other_warnings
+from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
 
 
 class NewClient(Changed):

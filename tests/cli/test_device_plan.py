@@ -8,7 +8,7 @@ from smeg.errors import LocalError
 from smeg.model.devices.files import MAX_NETWORKS, FileOptions
 from smeg.steps.device_file_names import SPARE_SUFFIX, file_name, is_accepted
 from smeg.steps.device_plan import plan_files
-from smeg.steps.device_remarks import endpoint_warnings, notes, other_warnings
+from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
 
 HOME, OFFICE, GARAGE, LARGE = "192.168.1.0/24", "192.168.2.0/24", "192.168.4.0/24", "172.16.0.0/16"
 MESH, RANGE, RESOLVER = "10.98.0.0/16", "10.201.0.0/24", "203.0.113.53"

@@ -8,7 +8,7 @@ from pathlib import Path
 from smeg.cli.old_names import ARGUMENTS, COMMANDS, GONE
 from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.predecessor import RENAMED
-from smeg.steps.queries import OLD_FIELDS
+from smeg.steps.member_query import OLD_FIELDS
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "reference/comparison.md").read_text()

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from smeg.steps import trying_port
+from smeg.steps import port_probe
 from tests.daemons.lans import plug
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
@@ -93,7 +93,7 @@ def test_only_this_machines_own_traffic_is_tried(home: Home) -> None:
 
 
 def test_nothing_is_tried_from_another_network_namespace(home: Home, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(trying_port, "_attempt", lambda address, port: address)  # So no packet can leave.
+    monkeypatch.setattr(port_probe, "_attempt", lambda address, port: address)  # So no packet can leave.
     assert home.laptop.ask_in_process("why", "server", "--port", "80")["tried"] == []
 
 

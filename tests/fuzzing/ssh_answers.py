@@ -9,10 +9,10 @@ from tempfile import TemporaryDirectory
 from smeg.edges.ssh.connection import Output
 from smeg.edges.ssh.destinations import MAX_PORT
 from smeg.errors import LocalError
-from smeg.steps.errors import problem_fields
+from smeg.steps.redaction import problem_fields
 from smeg.steps.remote import adding
 from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.findings import silence_error, with_hints
+from smeg.steps.remote.daemon_reports import silence_error, with_hints
 from smeg.steps.remote.machine import RemoteMachine
 from smeg.steps.remote.upgrading import plan
 from tests.fuzzing.target import Target, choose, choosing

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from smeg.commands.rules import Judgement
-from smeg.config.yaml_causes import BREAK
+from smeg.config.yaml_diagnostics import BREAK
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey

@@ -34,7 +34,7 @@ from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.steps.configuring import configured
 from smeg.steps.granting import not_an_admin, typed_name
 from smeg.steps.polling import poll_for
-from smeg.steps.remote.findings import Reported, silence_error, with_hints
+from smeg.steps.remote.daemon_reports import Reported, silence_error, with_hints
 from smeg.steps.remote.members import address_of, find_member, why_silent
 from smeg.steps.remote.newcomer import Newcomer
 from smeg.steps.remote.own_node import OwnNode

@@ -4,7 +4,7 @@ The new version is first copied to the member or built there (`delivery.py`). Th
 switches to the new version. This side confirms the upgrade when the member has answered for some seconds, and neither
 daemon has a new problem. Without a confirmation the timer puts the former version back, so a member that the new
 version has cut off returns by itself. A problem that the former version did not look for is not new
-(`smeg/steps/overlooked.py`).
+(`smeg/steps/upgrade_status.py`).
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.cli.remote import report_failure
-from smeg.steps.remote.findings import MAX_CHARACTERS, MAX_FINDINGS, Finding, Reported, silence_error, with_hints
+from smeg.steps.remote.daemon_reports import MAX_CHARACTERS, MAX_FINDINGS, Finding, Reported, silence_error, with_hints
 
 PORTS = ["open its ports"]
 NOTHING = Reported()

@@ -6,7 +6,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.config.configuration import parse
-from smeg.config.remarks import remarks
+from smeg.config.lint import remarks
 
 ID = "eiehhxu3aihogwyahn6p5ix6y3k6jnfy"
 MESHES = {ID: "home", "z3fa4xodguhdlnwieuiirowpevefy7vh": "office"}

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from smeg.cli.old_names import ARGUMENTS, GONE, modernised
 from smeg.errors import LocalError, Problem
-from smeg.steps.queries import search
+from smeg.steps.member_query import search
 from tests.cli.commands import ALL_COMMANDS, run
 from tests.helpers.canned_daemon import CannedDaemon
 
