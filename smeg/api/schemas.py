@@ -18,6 +18,39 @@ from pydantic import BaseModel, ConfigDict, Field, create_model
 from smeg.api.notations import request_type
 from smeg.commands.checking import fields_of, value_of
 
+_SCHEMA_NAMES = {
+    "AddRecordRequest": "NewName",
+    "AddedAdmin": "MadeAdmin",
+    "AdmissionArguments": "Admitting",
+    "AliasRequest": "NewAlias",
+    "ChangedProfile": "ChangedCard",
+    "CreateFilesRequest": "WantedFiles",
+    "CreatedDevice": "MadeDevice",
+    "DaemonPrivileges": "Rights",
+    "DescriptionRequest": "NewDescription",
+    "DraftRequest": "Drafting",
+    "EvictRequest": "Evicting",
+    "ForgetRequest": "ChoosingDead",
+    "ForwardDomainRequest": "NewForward",
+    "GrantArguments": "Granting",
+    "InviteWithQrRequest": "InvitingWithQr",
+    "JoinRequest": "Joining",
+    "JoinedMesh": "MadeMesh",
+    "MemberArguments": "OneMember",
+    "MemberPermissions": "MemberRights",
+    "NodePermissions": "RightsOfNode",
+    "PermissionArguments": "NamingRights",
+    "PingRequest": "Pinging",
+    "RenameRequest": "Renaming",
+    "RenewFilesRequest": "RenewedFiles",
+    "RotateKeyRequest": "Rotating",
+    "ServiceRequest": "ServiceHere",
+    "ShareSubnetRequest": "Sharing",
+    "UseExitArguments": "UsingExit",
+}
+"""Classes whose OpenAPI schema has another name. Generated clients depend on the schema names, so these never
+change."""
+
 
 class Body(BaseModel):
     """A request with an unknown field is rejected."""
@@ -29,7 +62,7 @@ def body_model(typed: type, names: Collection[str]) -> type[BaseModel]:
     """The model of a body with these fields of `typed`."""
     fields = {name: (request_type(field.type), _field(typed, name)) for name, field in fields_of(typed).items()}
     chosen: dict[str, Any] = {name: fields[name] for name in names}
-    return create_model(f"{typed.__name__}Body", __base__=Body, **chosen)
+    return create_model(f"{_schema_name(typed)}Body", __base__=Body, **chosen)
 
 
 @cache
@@ -38,7 +71,7 @@ def answer_model(typed: type) -> type[BaseModel]:
     fields: dict[str, Any] = {
         name: (answer_type(each.type), _field(typed, name)) for name, each in fields_of(typed).items()
     }
-    return create_model(typed.__name__, **fields)
+    return create_model(_schema_name(typed), **fields)
 
 
 def answer_type(hint: Any) -> Any:
@@ -51,6 +84,10 @@ def answer_type(hint: Any) -> Any:
     if origin in (None, Literal, Annotated):
         return hint
     return GenericAlias(origin, tuple(map(answer_type, inner)))
+
+
+def _schema_name(typed: type) -> str:
+    return _SCHEMA_NAMES.get(typed.__name__, typed.__name__)
 
 
 def _field(typed: type, name: str) -> Any:
