@@ -14,7 +14,7 @@ from scenarios.script.reading import parse as parse_script
 from scenarios.script.values import offset, share
 from smeg.api.schemas import body_model
 from smeg.cli import parameters
-from smeg.commands.invitations import Inviting
+from smeg.commands.invitations import InviteRequest
 from smeg.config.configuration import parse
 from smeg.config.values import endpoint, listening_endpoint, prefix, read_prefix_rule
 from smeg.dns_labels import label
@@ -185,4 +185,4 @@ def test_a_duration_is_written_in_the_same_way_everywhere(written: str, meaning:
     assert parse(f"restartGrace: '{written}'", "node.yaml").restart_grace == meaning
     assert parse_script(f"hosts: {{peers: {{count: 3}}}}\nlasts: '{written}'", "made.yaml").lasts == meaning
     assert parameters.Duration(10**9)(written) == argument_types.seconds(written) == meaning
-    assert body_model(Inviting, ["expires"]).model_validate({"expires": written}).expires == meaning
+    assert body_model(InviteRequest, ["expires"]).model_validate({"expires": written}).expires == meaning

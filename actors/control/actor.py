@@ -32,7 +32,7 @@ from smeg.answers.shared.mesh_view import SHORT_ID_LENGTH
 from smeg.commands.catalogue import find
 from smeg.commands.checking import checked
 from smeg.commands.exits import EXIT_CHECK
-from smeg.commands.node import METRICS, MetricsText, Rights
+from smeg.commands.node import METRICS, DaemonPrivileges, MetricsText
 from smeg.commands.routes import WHY
 from smeg.config.configuration import Config
 from smeg.control_protocol import Command
@@ -70,7 +70,7 @@ class _Pending(Struct, frozen=True):
 class ControlActor(Actor):
     kind = ActorKind.CONTROL
 
-    def __init__(self, runtime: Runtime, keys: Keys, config: Config, rights: Rights | None = None) -> None:
+    def __init__(self, runtime: Runtime, keys: Keys, config: Config, rights: DaemonPrivileges | None = None) -> None:
         super().__init__(runtime)
         self._path = config.control_socket
         self._group = config.control_group

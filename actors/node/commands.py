@@ -21,11 +21,11 @@ from smeg.commands.admins import ROOT_EXPORTED
 from smeg.commands.catalogue import find
 from smeg.commands.checking import checked
 from smeg.commands.declaration import A, Command
-from smeg.commands.devices import ADD_DEVICE, DEVICE_HOST, RENEW_DEVICE, AddingWithDetails
-from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, NEW_MESH, Founding, JoiningMesh
-from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackedUp
-from smeg.commands.rules import RULES_APPLY, ApplyingRules
-from smeg.commands.values import InMesh, Nothing
+from smeg.commands.devices import ADD_DEVICE, DEVICE_HOST, RENEW_DEVICE, AddDeviceRequest
+from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, NEW_MESH, JoinMeshRequest, NewMeshRequest
+from smeg.commands.node import BACKUP, BACKUP_WRITTEN, RELOAD, BackupWrittenRequest
+from smeg.commands.rules import RULES_APPLY, ApplyRulesRequest
+from smeg.commands.values import InMesh, NoArguments
 from smeg.config.accepted_domains import checked_domain, mesh_zones
 from smeg.core import Message
 from smeg.documents.tokens import read_token
@@ -90,7 +90,7 @@ def carry_out(task: Task) -> list[Message]:
 
 
 @carries_out(NEW_MESH)
-def _create_mesh(task: Task, arguments: Founding) -> list[Message]:
+def _create_mesh(task: Task, arguments: NewMeshRequest) -> list[Message]:
     if task.factory.config.is_client:
         message = "this node is a client, so others could not connect to it to join its mesh"
         raise LocalError("client-founds", message, "create the mesh on a peer, then join it from this node")
@@ -100,7 +100,7 @@ def _create_mesh(task: Task, arguments: Founding) -> list[Message]:
 
 
 @carries_out(JOIN_MESH)
-def _join_mesh(task: Task, arguments: JoiningMesh) -> list[Message]:
+def _join_mesh(task: Task, arguments: JoinMeshRequest) -> list[Message]:
     token = read_token(arguments["token"], arguments.get("given_at", ""))
     entry = task.meshes.get(token.mesh)
     if entry is not None and (entry.is_ending or entry.is_joining_unasked):
@@ -123,7 +123,7 @@ def _leave_mesh(task: Task, arguments: InMesh) -> list[Message]:
 
 
 @carries_out(RULES_APPLY)
-def _apply_rules(task: Task, arguments: ApplyingRules) -> list[Message]:
+def _apply_rules(task: Task, arguments: ApplyRulesRequest) -> list[Message]:
     """The rules may name other meshes, which the actors of one mesh do not know."""
     return task.to_mesh(meshes=task.meshes.names())
 
@@ -137,7 +137,7 @@ def _device_host(task: Task, arguments: InMesh) -> list[Message]:
 
 @carries_out(RENEW_DEVICE)
 @carries_out(ADD_DEVICE)
-def _add_device(task: Task, arguments: AddingWithDetails) -> list[Message]:
+def _add_device(task: Task, arguments: AddDeviceRequest) -> list[Message]:
     mesh = task.meshes.find_running(arguments["mesh"]).stored
     task.devices.check(mesh, arguments.get("exit", False))
     return task.to_mesh()
@@ -152,28 +152,28 @@ FUNCTIONS.update(dict.fromkeys((names.ADD_NAME, names.FORWARD_DOMAIN, names.REMO
 
 
 @carries_out(names.ACCEPT_DOMAIN)
-def _accept_domain(task: Task, arguments: names.DomainOfMesh) -> list[Message]:
+def _accept_domain(task: Task, arguments: names.AcceptDomainRequest) -> list[Message]:
     mesh = task.meshes.find_running(arguments["mesh"]).stored.id
     return task.reloading.accept(task.request.ticket, checked_domain(arguments["domain"]), mesh, task.now)
 
 
 @carries_out(names.DECLINE_DOMAIN)
-def _decline_domain(task: Task, arguments: names.OneDomain) -> list[Message]:
+def _decline_domain(task: Task, arguments: names.DomainArguments) -> list[Message]:
     return task.reloading.accept(task.request.ticket, checked_domain(arguments["domain"]), None, task.now)
 
 
 @carries_out(RELOAD)
-def _reload(task: Task, arguments: Nothing) -> list[Message]:
+def _reload(task: Task, arguments: NoArguments) -> list[Message]:
     return task.reloading.reload(task.request.ticket, task.now)
 
 
 @carries_out(BACKUP)
-def _back_up(task: Task, arguments: Nothing) -> list[Message]:
+def _back_up(task: Task, arguments: NoArguments) -> list[Message]:
     return task.to_store(m.TakeBackup(task.request.ticket))
 
 
 @carries_out(BACKUP_WRITTEN)
-def _note_backup(task: Task, arguments: BackedUp) -> list[Message]:
+def _note_backup(task: Task, arguments: BackupWrittenRequest) -> list[Message]:
     known = tuple(mesh for mesh in arguments.get("meshes", ()) if mesh in task.meshes)
     return task.to_store(m.NoteBackup(task.request.ticket, known))
 

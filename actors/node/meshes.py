@@ -18,7 +18,7 @@ from actors.runtimes.runtime import Runtime
 from actors.runtimes.wiring import Directory, Slot
 from smeg import messages as m
 from smeg.answers.shared.mesh_view import find_mesh
-from smeg.commands.meshes import LeftMesh, MadeMesh
+from smeg.commands.meshes import JoinedMesh, LeftMesh
 from smeg.commands.values import MeshName
 from smeg.core import Message
 from smeg.dns_labels import label_or_text
@@ -148,7 +148,7 @@ class Meshes(dict[str, MeshEntry]):
         entry.progress, entry.token, entry.is_ephemeral = MeshProgress.HAS_WORKED, None, started.ephemeral
         mesh = MeshName(name=started.name, id=started.mesh)
         return entry.answer_tickets(
-            MadeMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
+            JoinedMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
         )
 
     # Restarting.

@@ -14,9 +14,9 @@ from typing import Any
 
 from smeg.answers.queries import Query, objects_to
 from smeg.commands.declaration import A, Command, R
-from smeg.commands.exits import EXIT_OFFER, EXIT_PAUSE, EXIT_USE, ChoosingExit, OfferingExit, Pausing
-from smeg.commands.node import RENAME, Renamed, Renaming
-from smeg.commands.shares import IPV4, SHARE, UNSHARE, AskingForIpv4, NewShare, OneNetwork
+from smeg.commands.exits import EXIT_OFFER, EXIT_PAUSE, EXIT_USE, AdvertiseExitRequest, PauseExitRequest, UseExitRequest
+from smeg.commands.node import RENAME, Renamed, RenameRequest
+from smeg.commands.shares import IPV4, SHARE, UNSHARE, Ipv4Request, ShareRequest, SubnetArguments
 from smeg.commands.values import ID_SHOWN, Changed
 from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.configuration import Config, defaults
@@ -68,7 +68,7 @@ def save_switches(before: Config, after: Config) -> None:
 
 
 @switches(EXIT_USE)
-def _use_exit(config: Config, arguments: ChoosingExit, wall: int) -> tuple[Config, Changed]:
+def _use_exit(config: Config, arguments: UseExitRequest, wall: int) -> tuple[Config, Changed]:
     node, or_direct = arguments.get("node", ""), arguments.get("or_direct", False)
     switch = ExitSwitch(arguments["use"], node, or_direct, config.exit.offer, arguments.get("local_names", False))
     if not switch.use:
@@ -98,12 +98,12 @@ def overridden_keys(config: Config) -> list[Problem]:
 
 
 @switches(EXIT_PAUSE)
-def _pause_exit(config: Config, arguments: Pausing, wall: int) -> tuple[Config, Changed]:
+def _pause_exit(config: Config, arguments: PauseExitRequest, wall: int) -> tuple[Config, Changed]:
     return _with(config, exit=replace(config.exit, paused_until=wall + arguments["for"]))
 
 
 @switches(EXIT_OFFER)
-def _offer_exit(config: Config, arguments: OfferingExit, wall: int) -> tuple[Config, Changed]:
+def _offer_exit(config: Config, arguments: AdvertiseExitRequest, wall: int) -> tuple[Config, Changed]:
     if config.exit_offer is None:
         return _with(config, exit=replace(config.exit, offer=arguments["offer"]))
     if config.exit_offer != arguments["offer"]:
@@ -112,7 +112,7 @@ def _offer_exit(config: Config, arguments: OfferingExit, wall: int) -> tuple[Con
 
 
 @switches(SHARE)
-def _share(config: Config, arguments: NewShare, wall: int) -> tuple[Config, Changed]:
+def _share(config: Config, arguments: ShareRequest, wall: int) -> tuple[Config, Changed]:
     if not _is_in_key(config, arguments["network"]):
         return _with(config, shared=config.shared.shared(arguments))
     if config.shared_in_force.shared(arguments) != config.shared_in_force:
@@ -125,7 +125,7 @@ def _is_in_key(config: Config, network: str) -> bool:
 
 
 @switches(UNSHARE)
-def _unshare(config: Config, arguments: OneNetwork, wall: int) -> tuple[Config, Changed]:
+def _unshare(config: Config, arguments: SubnetArguments, wall: int) -> tuple[Config, Changed]:
     if _is_in_key(config, arguments["network"]):
         raise set_by_key("share", f"that {arguments['network']} is shared")
     # For its error, which lists all shared networks.
@@ -134,7 +134,7 @@ def _unshare(config: Config, arguments: OneNetwork, wall: int) -> tuple[Config, 
 
 
 @switches(IPV4)
-def _ask_for_ipv4(config: Config, arguments: AskingForIpv4, wall: int) -> tuple[Config, Changed]:
+def _ask_for_ipv4(config: Config, arguments: Ipv4Request, wall: int) -> tuple[Config, Changed]:
     return _with(config, shared=replace(config.shared, ipv4_for_all=arguments["on"]))
 
 
@@ -144,7 +144,7 @@ def _with(config: Config, **settings: Any) -> tuple[Config, Changed]:
 
 
 @objects_to(RENAME)
-def _refuse_taken_name(query: Query, arguments: Renaming) -> None:
+def _refuse_taken_name(query: Query, arguments: RenameRequest) -> None:
     name, own = _label(arguments["name"]), query.board.node
     for view in query.board.meshes.values():
         if own in view.table and view.table[own].record.name == name:
@@ -163,7 +163,7 @@ def _refuse_taken_name(query: Query, arguments: Renaming) -> None:
 
 
 @switches(RENAME)
-def _rename(config: Config, arguments: Renaming, wall: int) -> tuple[Config, Renamed]:
+def _rename(config: Config, arguments: RenameRequest, wall: int) -> tuple[Config, Renamed]:
     name, configured = _label(arguments["name"]), _configured_name(config)
     replaces = "" if name == configured else configured
     answer = Renamed(name=name, former=config.name, replaces=replaces, changed=name != config.name)

@@ -34,7 +34,7 @@ from smeg.answers.status.problems import name_conflicts, path_problems
 from smeg.answers.why.trace import Tracer
 from smeg.commands.members import MemberList, MemberState
 from smeg.commands.meshes import MeshList
-from smeg.commands.node import ActorRow, DnsStatus, Events, GossipStatus, Rights, Status
+from smeg.commands.node import ActorRow, DaemonPrivileges, DnsStatus, Events, GossipStatus, Status
 from smeg.commands.routes import InterfacePlan, Trace
 from smeg.commands.values import problem_row
 from smeg.core import Message
@@ -75,7 +75,7 @@ class Dashboard:
         """By id."""
         self._keepalive = keepalive
         self._name = name
-        self.rights: Rights | None = None
+        self.rights: DaemonPrivileges | None = None
         """None in the simulator."""
         self._started = started
         self._supervised = m.SupervisorReport(())

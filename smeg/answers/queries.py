@@ -19,8 +19,8 @@ from smeg.answers.routes.shares import shares_answer
 from smeg.answers.status.convergence import convergence
 from smeg.commands import devices, exits, members, meshes, names, node, routes, rules, shares
 from smeg.commands.declaration import A, Command, R
-from smeg.commands.details import SHOW, Details, Showing
-from smeg.commands.values import InAnyMesh, InMesh, Nothing
+from smeg.commands.details import SHOW, Details, ShowRequest
+from smeg.commands.values import InAnyMesh, InMesh, NoArguments
 from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
 from smeg.rules.lockout import Incoming
@@ -66,14 +66,14 @@ def _status(query: Query, arguments: InAnyMesh) -> node.Status:
 
 
 @answers(node.EVENTS)
-def _events(query: Query, arguments: node.Watching) -> node.Events:
+def _events(query: Query, arguments: node.EventsRequest) -> node.Events:
     return query.board.events(
         arguments.get("mesh"), arguments.get("run"), arguments.get("since"), arguments.get("last")
     )
 
 
 @answers(meshes.LIST_MESHES)
-def _list_meshes(query: Query, arguments: Nothing) -> meshes.MeshList:
+def _list_meshes(query: Query, arguments: NoArguments) -> meshes.MeshList:
     return query.board.list_meshes()
 
 
@@ -83,12 +83,12 @@ def _converge(query: Query, arguments: InMesh) -> meshes.Convergence:
 
 
 @answers(members.MEMBERS)
-def _members(query: Query, arguments: members.ChoosingMembers) -> members.MemberList:
+def _members(query: Query, arguments: members.MembersRequest) -> members.MemberList:
     return query.board.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
 
 
 @answers(SHOW)
-def _show(query: Query, arguments: Showing) -> Details:
+def _show(query: Query, arguments: ShowRequest) -> Details:
     return details(query.board, arguments.get("name"), arguments.get("mesh"), query.now, query.wall)
 
 
@@ -105,12 +105,12 @@ def _device_template(query: Query, arguments: InMesh) -> devices.FileTemplate:
 
 
 @answers(exits.EXITS)
-def _exits(query: Query, arguments: Nothing) -> exits.ExitList:
+def _exits(query: Query, arguments: NoArguments) -> exits.ExitList:
     return exits_answer(query.board.meshes.values(), query.board.node, query.board.policy)
 
 
 @answers(shares.SHARES)
-def _shares(query: Query, arguments: shares.AboutNetworks) -> shares.ShareList:
+def _shares(query: Query, arguments: shares.SharesRequest) -> shares.ShareList:
     board = query.board
     return shares_answer(board.meshes.values(), board.node, board.policy, arguments.get("networks", ()))
 
@@ -127,12 +127,12 @@ def _routes(query: Query, arguments: InAnyMesh) -> routes.RouteList:
 
 
 @answers(routes.PLAN)
-def _plan(query: Query, arguments: routes.Planning) -> routes.InterfacePlan:
+def _plan(query: Query, arguments: routes.PlanRequest) -> routes.InterfacePlan:
     return query.board.plan(arguments["mesh"], arguments.get("without", ()), query.wall)
 
 
 @answers(routes.WHY)
-def _why(query: Query, arguments: routes.Tracing) -> routes.Trace:
+def _why(query: Query, arguments: routes.TraceRequest) -> routes.Trace:
     return query.board.why(arguments["destination"], query.wall, query.now)
 
 
@@ -144,7 +144,7 @@ def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
 
 
 @answers(rules.RULES_CHECK)
-def _check_rules(query: Query, arguments: rules.CheckingRules) -> rules.CheckedRules:
+def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.CheckedRules:
     client, server, port = arguments.get("client"), arguments.get("server"), arguments.get("port")
     try:
         connection = Incoming.between(client, server, port) if client and server and port else None

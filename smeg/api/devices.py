@@ -10,7 +10,7 @@ from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.api.qr import WantsQr, WithQr, svg, with_qr
 from smeg.commands.declaration import Http
-from smeg.commands.devices import PREPARE_DEVICE, DeviceWishes, TimedDevice
+from smeg.commands.devices import PREPARE_DEVICE, DeviceOptions, ExpiringDeviceArguments
 from smeg.commands.routes import PLAN
 from smeg.commands.values import InMesh, Value
 from smeg.errors import LocalError
@@ -21,7 +21,7 @@ from smeg.steps.devices import NewClient, NewFiles, add_static_client, new_devic
 router = APIRouter()
 
 
-class NewDevice(TimedDevice, WantsQr):
+class NewDevice(ExpiringDeviceArguments, WantsQr):
     dns: NotRequired[Annotated[list[str], Value("addresses", example=["9.9.9.9"])]]
     """DNS servers for the device."""
 
@@ -30,19 +30,19 @@ class Configuration(TypedDict):
     configuration: str
 
 
-class MadeDevice(NewClient, Configuration, WithQr):
+class CreatedDevice(NewClient, Configuration, WithQr):
     pass
 
 
 @operation(router, Http("POST /meshes/{mesh}/devices", status=201, query=("qr",)))
-def add_device(daemon: Daemon, arguments: NewDevice) -> MadeDevice:
+def add_device(daemon: Daemon, arguments: NewDevice) -> CreatedDevice:
     """Add a device as `export --static` does, without names. The answer has the only copy of its private key."""
     mesh, name, expires = arguments["mesh"], arguments["name"], arguments.get("expires")
     client, text = add_static_client(daemon.ask, mesh, name, expires, arguments.get("dns", ()))
     return {**client, "configuration": text, **with_qr(arguments, text)}
 
 
-class WantedFiles(DeviceWishes, WantsQr):
+class CreateFilesRequest(DeviceOptions, WantsQr):
     public_key: NotRequired[Annotated[str, Value(high=64)]]
     """A key that was made on the device. Then the files have no private key, and there are no QR codes."""
 
@@ -53,18 +53,18 @@ class FilesWithQr(NewFiles, WithQr):
 
 
 @operation(router, Http("POST /meshes/{mesh}/device-files", status=201, query=("qr",)))
-def device_add(daemon: Daemon, arguments: WantedFiles) -> FilesWithQr:
+def device_add(daemon: Daemon, arguments: CreateFilesRequest) -> FilesWithQr:
     """Add a phone or a computer with the WireGuard app. The answer has the only copy of its private key."""
     return _files(daemon, arguments, renew=False)
 
 
-class RenewedFiles(WantedFiles):
+class RenewFilesRequest(CreateFilesRequest):
     no_spare: NotRequired[bool]
     """Make no second file any more. An empty `spare` does the same."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/devices/{name}/files", status=201, query=("qr",)))
-def device_renew(daemon: Daemon, arguments: RenewedFiles) -> FilesWithQr:
+def device_renew(daemon: Daemon, arguments: RenewFilesRequest) -> FilesWithQr:
     """Give a device of this node a new file with a new key, and end its old key. Whatever is left out stays as it was.
     The answer has the only copy of the private key."""
     if arguments.pop("no_spare", False):
@@ -88,8 +88,8 @@ def device_endpoint(daemon: Daemon, arguments: InMesh) -> DefaultEndpoint:
     return {"endpoint": device["endpoint"], "warning": warning}
 
 
-def _files(daemon: Daemon, arguments: WantedFiles, renew: bool) -> FilesWithQr:
-    wishes = WantedFiles(**arguments)
+def _files(daemon: Daemon, arguments: CreateFilesRequest, renew: bool) -> FilesWithQr:
+    wishes = CreateFilesRequest(**arguments)
     wants_codes, public_key = wishes.pop("qr", False), wishes.pop("public_key", None)
     with new_device(daemon.ask, wishes, public_key, renew) as made:
         files = cast("FilesWithQr", made)

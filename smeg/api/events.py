@@ -25,7 +25,7 @@ from smeg.api.notations import (
 )
 from smeg.api.responses import json
 from smeg.api.schemas import answer_model
-from smeg.commands.node import EVENTS, Events, Watching
+from smeg.commands.node import EVENTS, Events, EventsRequest
 from smeg.errors import SmegError
 from smeg.steps.redaction import problem_fields
 
@@ -122,7 +122,7 @@ async def _event_stream(
         _PERMITS.release()
 
 
-def _after(mesh: str | None, text: str | None) -> Watching | None:
+def _after(mesh: str | None, text: str | None) -> EventsRequest | None:
     """The arguments that ask for the events after the one with this id. None if the text is not an id."""
     run, _, number = (text or "").rpartition(":")
     is_id = run and number.isascii() and number.isdigit()

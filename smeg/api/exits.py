@@ -10,14 +10,14 @@ from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.commands.declaration import Http
 from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, ExitList, ExitOptions, Pause
-from smeg.commands.values import Changed, NodeText, Nothing
+from smeg.commands.values import Changed, NoArguments, NodeText
 from smeg.steps.exits import UsedExits, offer_exit, pause_exit, use_exit
 
 router = APIRouter()
-LeavingExit = TypedDict("LeavingExit", {"for": NotRequired[Pause | None]})
+StopExitRequest = TypedDict("LeavingExit", {"for": NotRequired[Pause | None]})
 
 
-class UsingExit(ExitOptions):
+class UseExitArguments(ExitOptions):
     node: NotRequired[NodeText | None]
     """The exit node to use. Default: balance the load over all exit nodes."""
 
@@ -27,7 +27,7 @@ class ChangedExits(ExitList, Changed):
 
 
 @operation(router, Http("PUT /exits/used"))
-def use(daemon: Daemon, arguments: UsingExit) -> UsedExits:
+def use(daemon: Daemon, arguments: UseExitArguments) -> UsedExits:
     """Route this host's internet traffic through exit nodes. The kill switch blocks it while none is reachable.
 
     The answer comes when the exit works, or after about 20 seconds.
@@ -37,7 +37,7 @@ def use(daemon: Daemon, arguments: UsingExit) -> UsedExits:
 
 
 @operation(router, Http("DELETE /exits/used"))
-def use_none(daemon: Daemon, arguments: LeavingExit) -> ChangedExits:
+def use_none(daemon: Daemon, arguments: StopExitRequest) -> ChangedExits:
     """Stop using an exit node. With `for`, it is used again after that time."""
     if seconds := arguments.get("for"):
         return {**pause_exit(daemon.ask, seconds), "changed": True}
@@ -45,13 +45,13 @@ def use_none(daemon: Daemon, arguments: LeavingExit) -> ChangedExits:
 
 
 @operation(router, Http("PUT /exits/own"))
-def offer(daemon: Daemon, arguments: Nothing) -> ChangedExits:
+def offer(daemon: Daemon, arguments: NoArguments) -> ChangedExits:
     """Make this host an exit node."""
     return _listed(daemon, {"changed": offer_exit(daemon.ask)})
 
 
 @operation(router, Http("DELETE /exits/own"))
-def offer_none(daemon: Daemon, arguments: Nothing) -> ChangedExits:
+def offer_none(daemon: Daemon, arguments: NoArguments) -> ChangedExits:
     """Stop being an exit node."""
     return _listed(daemon, daemon.ask(EXIT_OFFER({"offer": False})))
 

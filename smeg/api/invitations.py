@@ -10,14 +10,14 @@ from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.api.qr import WantsQr, WithQr, with_qr
 from smeg.commands.declaration import Http
-from smeg.commands.invitations import Admitting, Inviting, Tokens
+from smeg.commands.invitations import AdmissionArguments, InviteRequest, Tokens
 from smeg.commands.values import Changed, InMesh
 from smeg.steps.inviting import CODE_SECONDS, new_code, new_token, private_address_note, tokens_of
 
 router = APIRouter()
 
 
-class InvitingWithQr(Inviting, WantsQr):
+class InviteWithQrRequest(InviteRequest, WantsQr):
     pass
 
 
@@ -27,7 +27,7 @@ class Invite(Changed, WithQr):
 
 
 @operation(router, Http("POST /meshes/{mesh}/invites", status=201, query=("qr",)))
-def invite(daemon: Daemon, arguments: InvitingWithQr) -> Invite:
+def invite(daemon: Daemon, arguments: InviteWithQrRequest) -> Invite:
     """Create a token with which others can join. Needs the mesh's admin key on this node."""
     token = new_token(daemon.ask, arguments)
     return {"token": token, "changed": True, **with_qr(arguments, token)}
@@ -45,19 +45,19 @@ class ShortCode(Changed):
 
 
 @operation(router, Http("POST /meshes/{mesh}/codes", status=201))
-def make_code(daemon: Daemon, arguments: Admitting) -> ShortCode:
+def make_code(daemon: Daemon, arguments: AdmissionArguments) -> ShortCode:
     """Create a short code with which one machine can join within ten minutes. Needs an admin key on this node."""
     code = new_code(daemon.ask, arguments, daemon.socket)
     command, note = f"sudo smeg-cli up {code}", private_address_note(daemon.ask, code)
     return {"code": str(code), "seconds": CODE_SECONDS, "command": command, "note": note, "changed": True}
 
 
-class ChoosingTokens(InMesh):
+class ListTokensRequest(InMesh):
     all: NotRequired[bool]
     """Include expired, cancelled and used tokens."""
 
 
 @operation(router, Http("GET /meshes/{mesh}/tokens"))
-def list_tokens(daemon: Daemon, arguments: ChoosingTokens) -> Tokens:
+def list_tokens(daemon: Daemon, arguments: ListTokensRequest) -> Tokens:
     """The tokens with which nodes can join. A node knows the tokens that it created, and all used tokens."""
     return tokens_of(daemon.ask, arguments["mesh"], arguments.get("all", False))

@@ -18,7 +18,7 @@ from smeg.steps.member_query import MAX_EXPRESSION_CHARACTERS
 router = APIRouter()
 
 
-class Querying(InMesh):
+class QueryRequest(InMesh):
     expression: Annotated[str, Value(low=1, high=MAX_EXPRESSION_CHARACTERS, example="[?leader].name")]
     """JMESPath."""
 
@@ -29,7 +29,7 @@ class Found(TypedDict):
 
 
 @operation(router, Http("GET /meshes/{mesh}/query"))
-def query(daemon: Daemon, arguments: Querying) -> Found:
+def query(daemon: Daemon, arguments: QueryRequest) -> Found:
     """Evaluate a JMESPath expression over the members, with at most five seconds and 1 GiB."""
     return {"found": evaluate(arguments["expression"], daemon.ask(MEMBERS({"mesh": arguments["mesh"]}))["members"])}
 
@@ -40,7 +40,7 @@ def inventory(daemon: Daemon, arguments: InMesh) -> dict[str, object]:
     return fleets.inventory(daemon.ask, arguments["mesh"])
 
 
-class Scraping(InMesh):
+class TargetsRequest(InMesh):
     port: NotRequired[Annotated[int, Value(low=1, high=65535, example=9478)]]
     """The port to scrape on every member. Give this or `service`."""
     service: NotRequired[Annotated[str, Value("service")]]
@@ -50,7 +50,7 @@ class Scraping(InMesh):
 
 
 @operation(router, Http("GET /meshes/{mesh}/targets"))
-def targets(daemon: Daemon, arguments: Scraping) -> list[fleets.TargetGroup]:
+def targets(daemon: Daemon, arguments: TargetsRequest) -> list[fleets.TargetGroup]:
     """The members as targets for `http_sd` of Prometheus, including the offline ones."""
     port, service, tags = arguments.get("port"), arguments.get("service"), arguments.get("tag", ())
     return fleets.targets(daemon.ask, arguments["mesh"], port, service, tags)

@@ -9,7 +9,7 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.commands.declaration import Http
-from smeg.commands.meshes import JOIN_MESH, Losses, MadeMesh, Parting
+from smeg.commands.meshes import JOIN_MESH, JoinedMesh, Losses, LossesRequest
 from smeg.commands.values import Value
 from smeg.local.codes.short_codes import is_code, parse_code
 from smeg.steps.joining import join_arguments
@@ -26,24 +26,24 @@ class NewMesh(TypedDict):
 
 
 @operation(router, Http("POST /meshes", status=201))
-def new_mesh(daemon: Daemon, arguments: NewMesh) -> MadeMesh:
+def new_mesh(daemon: Daemon, arguments: NewMesh) -> JoinedMesh:
     """Create a mesh. This node becomes its first member and has its admin key."""
     return create_mesh(daemon.ask, arguments["name"], arguments.get("ipv4"))
 
 
-class Joining(TypedDict):
+class JoinRequest(TypedDict):
     token: Annotated[str, Value("invitation", example="smeg1.AAAA")]
     """A token, also with other text around it; or a short code."""
 
 
 @operation(router, Http("POST /meshes/join", status=201))
-def join_mesh(daemon: Daemon, arguments: Joining) -> MadeMesh:
+def join_mesh(daemon: Daemon, arguments: JoinRequest) -> JoinedMesh:
     """Join a mesh with a token or a short code. Answers when this node is a member, or with the reason why not."""
     text = arguments["token"]
     return daemon.ask(JOIN_MESH(join_arguments(daemon.ask, parse_code(text) if is_code(text) else text)))
 
 
 @operation(router, Http("GET /meshes/{mesh}/losses"))
-def losses(daemon: Daemon, arguments: Parting) -> Losses:
+def losses(daemon: Daemon, arguments: LossesRequest) -> Losses:
     """Whether a mesh would lose its last admin or its root key if a member is evicted or leaves."""
     return {"losses": losses_of(daemon.ask, arguments["mesh"], arguments.get("node"))}

@@ -7,18 +7,18 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.commands.declaration import Http
-from smeg.commands.profile import SET_SERVICE, ChangedCard, OwnService
+from smeg.commands.profile import SET_SERVICE, ChangedProfile, OwnService
 from smeg.commands.values import InMesh
 
 router = APIRouter()
 
 
-class ServiceHere(InMesh, OwnService):
+class ServiceRequest(InMesh, OwnService):
     pass
 
 
 @operation(router, Http("PUT /meshes/{mesh}/services/{name}"))
-def set_service(daemon: Daemon, arguments: ServiceHere) -> ChangedCard:
+def set_service(daemon: Daemon, arguments: ServiceRequest) -> ChangedProfile:
     """Announce a service of this node. An earlier announcement of it is replaced."""
     protocol, text = arguments.get("protocol", "tcp"), arguments.get("text", [])
     service = OwnService(name=arguments["name"].lower(), port=arguments["port"], protocol=protocol, text=text)

@@ -22,7 +22,7 @@ Format = Literal["json", "dot", "mermaid", "svg", "png"]
 _GRAPH_TYPES = {"dot": "text/vnd.graphviz", "mermaid": "text/vnd.mermaid", "svg": "image/svg+xml", "png": "image/png"}
 
 
-class Pinging(TypedDict):
+class PingRequest(TypedDict):
     node: NodeText
     """A member or an address."""
     count: NotRequired[Annotated[int, Value(low=1, high=10, example=1)]]
@@ -30,7 +30,7 @@ class Pinging(TypedDict):
 
 
 @operation(router, Http("POST /pings"))
-def ping(daemon: Daemon, arguments: Pinging) -> Pinged:
+def ping(daemon: Daemon, arguments: PingRequest) -> Pinged:
     """Ping a member or an address through the mesh, and show the path to it."""
     return ping_along(daemon.ask(WHY({"destination": arguments["node"]})), arguments.get("count", 3), daemon.ask)
 

@@ -17,7 +17,7 @@ from smeg.commands.rules import (
     Allowed,
     AppliedRules,
     CheckedRules,
-    CheckingRules,
+    CheckRulesRequest,
     Connection,
     ProposedRules,
     RulesText,
@@ -47,7 +47,7 @@ class CheckedForClient(CheckedRules):
 def check_rules(daemon: Daemon, arguments: RulesText, request: Request) -> CheckedForClient:
     """Find errors in new rules, and the access that members would gain or lose by them. Nothing is changed."""
     client, (server, port) = request.scope["client"][0], request.scope["server"]
-    connection: CheckingRules = {**arguments, "client": client, "server": server, "port": port}
+    connection: CheckRulesRequest = {**arguments, "client": client, "server": server, "port": port}
     checked = daemon.ask(RULES_CHECK(connection))
     message = f"the rules would block this browser or script: they deny {client} access to TCP port {port}"
     lockout = Lockout(client=client, port=port, message=message)
@@ -57,7 +57,7 @@ def check_rules(daemon: Daemon, arguments: RulesText, request: Request) -> Check
 Word = Annotated[str, Value(low=1, high=256)]
 
 
-class Drafting(TypedDict):
+class DraftRequest(TypedDict):
     text: Annotated[str, Value("rules", example="allow: []")]
     """The rules in YAML."""
     source: NotRequired[Word | None]
@@ -77,7 +77,7 @@ class Draft(TypedDict):
 
 
 @operation(router, Http("POST /rule-drafts"))
-def draft_rules(daemon: Daemon, arguments: Drafting) -> Draft:
+def draft_rules(daemon: Daemon, arguments: DraftRequest) -> Draft:
     """Add a rule to a text, and keep its comments and layout. Nothing is applied."""
     text, line = arguments["text"], None
     source, destination, ports = arguments.get("source"), arguments.get("destination"), arguments.get("ports")

@@ -9,8 +9,8 @@ from fastapi import APIRouter
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
 from smeg.commands.declaration import Http
-from smeg.commands.shares import SHARES, UNSHARE, OneNetwork, ShareList
-from smeg.commands.values import Changed, InMesh, Nothing, Value
+from smeg.commands.shares import SHARES, UNSHARE, ShareList, SubnetArguments
+from smeg.commands.values import Changed, InMesh, NoArguments, Value
 from smeg.steps.ipv4 import disable_ipv4, enable_ipv4
 from smeg.steps.sharing import SharedNetwork, share_network
 
@@ -18,7 +18,7 @@ router = APIRouter()
 _AlsoAs = TypedDict("_AlsoAs", {"as": NotRequired[Annotated[str, Value("network", example="10.201.0.0/24")] | None]})
 
 
-class Sharing(OneNetwork, _AlsoAs):
+class ShareSubnetRequest(SubnetArguments, _AlsoAs):
     site: NotRequired[Annotated[str, Value("label", example="office")] | None]
     """A name for the site; by default the name of this node. Subnet routers with the same subnet and site fail
     over to each other."""
@@ -36,19 +36,19 @@ class Shared(SharedNetwork, ShareList):
     pass
 
 
-class WithRange(InMesh):
+class EnableIpv4Request(InMesh):
     range: NotRequired[Annotated[str, Value("range", example="10.20.0.0/16")] | None]
     """The IPv4 network of the mesh."""
 
 
 @operation(router, Http("GET /shares"))
-def shares(daemon: Daemon, arguments: Nothing) -> ShareList:
+def shares(daemon: Daemon, arguments: NoArguments) -> ShareList:
     """The shared subnets and their subnet routers."""
     return daemon.ask(SHARES({}))
 
 
 @operation(router, Http("PUT /shares"))
-def share(daemon: Daemon, arguments: Sharing) -> Shared:
+def share(daemon: Daemon, arguments: ShareSubnetRequest) -> Shared:
     """Make this host a subnet router. `as` adds a mapped subnet (1:1 NAT), for subnets that overlap."""
     options = arguments.get("translate", True), arguments.get("as") or "", arguments.get("both_ways", False)
     result = share_network(daemon.ask, arguments["network"], arguments.get("site"), *options)
@@ -56,13 +56,13 @@ def share(daemon: Daemon, arguments: Sharing) -> Shared:
 
 
 @operation(router, Http("DELETE /shares"))
-def unshare(daemon: Daemon, arguments: OneNetwork) -> ChangedShares:
+def unshare(daemon: Daemon, arguments: SubnetArguments) -> ChangedShares:
     """Stop sharing a subnet."""
     return _listed(daemon, daemon.ask(UNSHARE(arguments)))
 
 
 @operation(router, Http("PUT /meshes/{mesh}/ipv4", query=("range",)))
-def ask_for_ipv4(daemon: Daemon, arguments: WithRange) -> ChangedShares:
+def ask_for_ipv4(daemon: Daemon, arguments: EnableIpv4Request) -> ChangedShares:
     """Give all members IPv4 addresses."""
     return _listed(daemon, enable_ipv4(daemon.ask, arguments["mesh"], arguments.get("range") or ""))
 

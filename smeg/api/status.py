@@ -17,7 +17,7 @@ from smeg.api.schemas import answer_model
 from smeg.commands.declaration import Http
 from smeg.commands.meshes import CONVERGE, Convergence
 from smeg.commands.node import METRICS
-from smeg.commands.values import Nothing, Value
+from smeg.commands.values import NoArguments, Value
 from smeg.config.writing import commented
 from smeg.edges.serving.known_meshes import known_meshes
 from smeg.steps.configuring import CheckedConfiguration, checked, default_config
@@ -35,7 +35,7 @@ def metrics(daemon: DaemonParam) -> Response:
 
 
 @operation(router, Http("GET /doctor"))
-def doctor(daemon: Daemon, arguments: Nothing) -> Checkup:
+def doctor(daemon: Daemon, arguments: NoArguments) -> Checkup:
     """Check this host for problems that affect meshes, as far as the user of this service can."""
     return checkup(daemon.ask, None)
 
@@ -62,7 +62,7 @@ async def convergence(
 
 
 @operation(router, Http("GET /configuration"))
-def configuration(daemon: Daemon, arguments: Nothing) -> Configuration:
+def configuration(daemon: Daemon, arguments: NoArguments) -> Configuration:
     """A configuration file of smeg-node with every key explained, all of it commented out."""
     return {"configuration": commented(default_config())}
 

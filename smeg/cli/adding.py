@@ -22,7 +22,7 @@ from smeg.cli.parameters import name as name_type
 from smeg.cli.parameters import one_of, only_mesh
 from smeg.cli.program import FAILED, report, with_settings
 from smeg.cli.settings import CliSettings
-from smeg.commands.invitations import Admitting
+from smeg.commands.invitations import AdmissionArguments
 from smeg.commands.members import RoleName
 from smeg.edges.ssh.accounts import ssh_accounts
 from smeg.edges.ssh.connection import log_in
@@ -105,7 +105,7 @@ def add(
             if chosen is None:
                 bring_up(settings, mesh)
                 chosen = mesh_to_add_to(own, mesh or only_mesh(own))
-            rights = Admitting(
+            rights = AdmissionArguments(
                 mesh=chosen["id"], tags=list(tags), prefixes=list(prefixes), exit=exit_, ephemeral=ephemeral
             )
             if role is not None:

@@ -30,7 +30,7 @@ from smeg.commands.devices import (
     MIN_DEVICE_MTU,
     PREPARE_DEVICE,
     DeviceList,
-    DeviceWishes,
+    DeviceOptions,
 )
 from smeg.commands.members import DeviceRow
 from smeg.edges.system.user_files import PRIVATE, new_file
@@ -137,10 +137,10 @@ def renew(settings: CliSettings, no_spare: bool, spare: str | None, **options: A
 def _hand_over(
     settings: CliSettings, is_renewal: bool, output: Path | None, qr: bool, public_key: str | None, **options: object
 ) -> None:
-    """Make the files of a device, and show or write them. The other `options` are named as in `DeviceWishes`."""
+    """Make the files of a device, and show or write them. The other `options` are named as in `DeviceOptions`."""
     if options["expires"] == NEVER:
         options |= {"expires": None, "never_expires": True}
-    wishes = msgspec.convert({name: value for name, value in options.items() if value not in (None, ())}, DeviceWishes)
+    wishes = msgspec.convert({name: value for name, value in options.items() if value not in (None, ())}, DeviceOptions)
     if qr and public_key is not None:
         raise click.UsageError(
             "the WireGuard apps cannot import a QR code without a private key: leave out --qr or --public-key"

@@ -17,7 +17,7 @@ from smeg.cli.same_name import check_same_name
 from smeg.cli.settings import CliSettings
 from smeg.commands.invitations import LIST_TOKENS
 from smeg.commands.members import MEMBERS
-from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, LIST_MESHES, JoiningMesh, MeshRow
+from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, LIST_MESHES, JoinMeshRequest, MeshRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import InMesh
 from smeg.config.variables import TOKEN_VARIABLE
@@ -46,7 +46,7 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
     Until the monotonic time `deadline`, this is tried again while nobody answers. Without one, it is tried once.
     """
 
-    def arguments() -> JoiningMesh | str:
+    def arguments() -> JoinMeshRequest | str:
         try:
             return kept_or_new_arguments(settings.ask, invitation)
         except LocalError as error:

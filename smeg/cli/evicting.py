@@ -18,7 +18,7 @@ from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.short_prefixes import confirmed_node
 from smeg.cli.tables import name_and_id, names_of, short_id
-from smeg.commands.members import EVICT, EVICTED, FORGET, ChoosingDead, Evicted, EvictionProgress, Forgotten
+from smeg.commands.members import EVICT, EVICTED, FORGET, Evicted, EvictionProgress, ForgetRequest, Forgotten
 from smeg.commands.values import NodeName, ProblemRow
 from smeg.steps.polling import poll_until
 
@@ -135,7 +135,7 @@ def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: 
         mesh, node = None, mesh
     if (node is None) == (dead_for is None):
         raise click.UsageError("give either NODE or --dead-for")
-    arguments: ChoosingDead = {"mesh": only_mesh(settings) if mesh is None else mesh, "dry_run": dry_run}
+    arguments: ForgetRequest = {"mesh": only_mesh(settings) if mesh is None else mesh, "dry_run": dry_run}
     if node is not None:
         arguments["node"] = node if dry_run else confirmed_node(settings, arguments["mesh"], node, "Forget {}")
     if dead_for is not None:
@@ -144,7 +144,7 @@ def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: 
     settings.show(result, lambda _: _show_forgotten(arguments, result))
 
 
-def _show_forgotten(arguments: ChoosingDead, result: Forgotten) -> None:
+def _show_forgotten(arguments: ForgetRequest, result: Forgotten) -> None:
     if result["changed"]:
         report("done", f"forgot {_some_names(result['forgotten'])} in {arguments['mesh']}")
     elif result["forgotten"]:

@@ -10,7 +10,7 @@ from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.cli.short_prefixes import confirmed_node
 from smeg.cli.tables import name_and_id
-from smeg.commands.admins import GRANT, RightsOfNode
+from smeg.commands.admins import GRANT, NodePermissions
 from smeg.commands.members import RoleName
 
 
@@ -74,7 +74,9 @@ def revoke(
     settings.show(result, lambda _: _show_rights(result, bool(tags), bool(prefixes), exit_, False))
 
 
-def _show_rights(result: RightsOfNode, with_tags: bool, with_prefixes: bool, with_exit: bool, with_role: bool) -> None:
+def _show_rights(
+    result: NodePermissions, with_tags: bool, with_prefixes: bool, with_exit: bool, with_role: bool
+) -> None:
     """Report the present state of those rights that the command was about."""
     found = name_and_id(result.get("name"), result.get("node"), result.get("device") is True)
     if with_tags and "tags" in result:

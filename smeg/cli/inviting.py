@@ -22,8 +22,8 @@ from smeg.cli.tables import Cell, local_time, show_rows
 from smeg.commands.invitations import (
     CANCEL_TOKEN,
     TOKEN_HOURS,
-    Admitting,
-    Inviting,
+    AdmissionArguments,
+    InviteRequest,
     TokenRow,
     Tokens,
 )
@@ -90,7 +90,13 @@ def invite(
 
     `smeg-cli list-tokens` lists the tokens, and `smeg-cli cancel-token ID` cancels one.
     """
-    rights: Admitting = {"mesh": mesh, "role": role, "prefixes": list(prefixes), "exit": exit_, "tags": list(tags)}
+    rights: AdmissionArguments = {
+        "mesh": mesh,
+        "role": role,
+        "prefixes": list(prefixes),
+        "exit": exit_,
+        "tags": list(tags),
+    }
     if ephemeral:
         rights["ephemeral"] = True
     if via:
@@ -103,7 +109,7 @@ def invite(
         return
     if qr:
         raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
-    arguments: Inviting = {**rights, "uses": uses, "expires": expires}
+    arguments: InviteRequest = {**rights, "uses": uses, "expires": expires}
     if output is None:
         token, token_id = new_token_with_id(settings.ask, arguments)
         settings.show({"token": token, "changed": True}, lambda _: click.echo(token))
@@ -130,7 +136,7 @@ def _explain_token(mesh: str, token_id: str | None, uses: int, expires: int) -> 
         report("note", f"its ID is {token_id}; to cancel it, run `{command}`")
 
 
-def _show_code(settings: CliSettings, rights: Admitting, qr: bool) -> None:
+def _show_code(settings: CliSettings, rights: AdmissionArguments, qr: bool) -> None:
     code = new_code(settings.ask, rights, settings.socket)
     settings.show({"code": str(code), "seconds": CODE_SECONDS, "changed": True}, lambda _: click.echo(str(code)))
     if settings.machine_format is None:

@@ -18,7 +18,7 @@ import orjson
 
 from smeg.cli.program import report
 from smeg.commands.declaration import Ask
-from smeg.commands.meshes import JoiningMesh
+from smeg.commands.meshes import JoinMeshRequest
 from smeg.default_paths import default_folders
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, beside, private_folder, write_file
 from smeg.errors import LocalError
@@ -30,7 +30,7 @@ _PASSING = ("no-answer", "timeout", "mesh-not-ready", "busy", "daemon-stopping",
 """The codes of the errors after which the same token may work."""
 
 
-def kept_or_new_arguments(ask: Ask, invitation: str | Code) -> JoiningMesh:
+def kept_or_new_arguments(ask: Ask, invitation: str | Code) -> JoinMeshRequest:
     """The arguments of `join-mesh`. A code is exchanged unless its token was kept. Raises `SmegError`."""
     if isinstance(invitation, Code):
         with suppress(OSError, ValueError, LookupError, LocalError):
@@ -43,7 +43,7 @@ def kept_or_new_arguments(ask: Ask, invitation: str | Code) -> JoiningMesh:
 
 
 @contextmanager
-def token_kept_on_failure(invitation: str | Code, arguments: JoiningMesh) -> Iterator[None]:
+def token_kept_on_failure(invitation: str | Code, arguments: JoinMeshRequest) -> Iterator[None]:
     """Keep the token if the block is interrupted, or fails for a reason that may pass."""
     try:
         yield
@@ -60,7 +60,7 @@ def token_kept_on_failure(invitation: str | Code, arguments: JoiningMesh) -> Ite
         raise
 
 
-def keep_token(invitation: str | Code, arguments: JoiningMesh) -> bool:
+def keep_token(invitation: str | Code, arguments: JoinMeshRequest) -> bool:
     """Returns whether the token is kept. Only the token of a code is, because the user has any other token."""
     if not isinstance(invitation, Code):
         return False

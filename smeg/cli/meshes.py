@@ -14,8 +14,8 @@ from smeg.commands.meshes import (
     LEAVE_MESH,
     LIST_MESHES,
     AcceptedLoss,
+    JoinedMesh,
     LeftMesh,
-    MadeMesh,
     MeshList,
     MeshRow,
 )
@@ -86,7 +86,7 @@ def _show_accepted(result: AcceptedLoss) -> None:
         report("warning", "this node has no access rules, so all traffic is allowed until `smeg-cli rules apply`")
 
 
-def show_membership(result: MadeMesh) -> None:
+def show_membership(result: JoinedMesh) -> None:
     """Print the mesh that this node has just created or joined."""
     mesh: Row = result.get("mesh", {})
     show_fields(

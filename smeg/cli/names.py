@@ -16,7 +16,7 @@ from smeg.commands.profile import (
     PUT_ALIAS,
     PUT_DESCRIPTION,
     SET_SERVICE,
-    DeletingService,
+    DeleteServiceRequest,
     OwnService,
     ServiceProtocol,
 )
@@ -136,5 +136,5 @@ def set_service(
 @with_settings
 def delete_service(settings: CliSettings, mesh: str, name: str, protocol: ServiceProtocol | None) -> None:
     """Withdraw a service that this node has announced."""
-    arguments: DeletingService = {"mesh": mesh, "name": name, "protocol": protocol}
+    arguments: DeleteServiceRequest = {"mesh": mesh, "name": name, "protocol": protocol}
     show_done(settings, settings.ask(DELETE_SERVICE(arguments)), f"{name.lower()} is no longer announced to {mesh}")

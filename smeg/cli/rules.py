@@ -29,7 +29,7 @@ from smeg.commands.rules import (
     RULES_REMOVE,
     RULES_UNDO,
     AppliedRules,
-    ApplyingRules,
+    ApplyRulesRequest,
     CheckedRules,
     EnforcingMember,
     LostRules,
@@ -129,7 +129,7 @@ def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replac
     return UNHEALTHY if status is None else status
 
 
-def _apply(settings: CliSettings, name: str, arguments: ApplyingRules, yes: bool) -> int | None:
+def _apply(settings: CliSettings, name: str, arguments: ApplyRulesRequest, yes: bool) -> int | None:
     """Returns the exit status, or None if the text has mistakes. `name` is the name of its file."""
     mesh = arguments["mesh"]
     result = check_rules(settings, mesh, arguments["text"])
@@ -212,7 +212,7 @@ def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
             os.unlink(name)
             report("done", "nothing was changed")
             return 0
-        arguments: ApplyingRules = {"mesh": mesh, "text": text, "version": version, "strict": True, "trial": trial}
+        arguments: ApplyRulesRequest = {"mesh": mesh, "text": text, "version": version, "strict": True, "trial": trial}
         try:
             status = _apply(settings, name, arguments, yes=False)
         except (LocalError, click.Abort):

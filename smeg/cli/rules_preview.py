@@ -10,7 +10,7 @@ from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.cli.tables import clean, coloured
 from smeg.cli.wrapping import wrapped
-from smeg.commands.rules import RULES_CHECK, CheckedRules, CheckingRules, RulesChange
+from smeg.commands.rules import RULES_CHECK, CheckedRules, CheckRulesRequest, RulesChange
 from smeg.edges.system.processes import ssh_login
 
 ROLLBACK_SECONDS = 60
@@ -20,7 +20,7 @@ _MAX_CHANGES = 20
 
 
 def check_rules(settings: CliSettings, mesh: str, text: str) -> CheckedRules:
-    arguments: CheckingRules = {"mesh": mesh, "text": text}
+    arguments: CheckRulesRequest = {"mesh": mesh, "text": text}
     if (login := ssh_login()) is not None:
         arguments |= {"client": str(login.client), "server": str(login.server), "port": login.port}
     return settings.ask(RULES_CHECK(arguments))

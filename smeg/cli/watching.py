@@ -16,7 +16,7 @@ from smeg.cli.parameters import MESH
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings, write_yaml
 from smeg.cli.tables import EVERYDAY_STATES, clean, coloured, print_message
-from smeg.commands.node import EVENTS, EventRow, Watching
+from smeg.commands.node import EVENTS, EventRow, EventsRequest
 from smeg.edges.system.argument_types import Whole, seconds
 from smeg.errors import LocalError
 
@@ -42,7 +42,7 @@ def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None,
     An event is a member that joined, left, was evicted, failed or came back, a new leader, a changed route, or a
     problem. With --json, each event is one line of JSON.
     """
-    arguments: Watching = {"mesh": mesh, "last": last}
+    arguments: EventsRequest = {"mesh": mesh, "last": last}
     shown = 0
     was_gone = False
     while True:

@@ -5,7 +5,7 @@ from typing import Annotated, NotRequired, TypedDict
 from smeg.argument_limits import LIFETIME
 from smeg.commands.declaration import Command, Http
 from smeg.commands.invitations import Prefixes, Tags
-from smeg.commands.members import MemberRights, RoleName
+from smeg.commands.members import MemberPermissions, RoleName
 from smeg.commands.values import Changed, InMesh, NodeName, NodeText, Value
 
 
@@ -34,12 +34,12 @@ ADMIN_LIST = Command(
 )  # fmt: skip
 
 
-class OneMember(InMesh):
+class MemberArguments(InMesh):
     node: NodeText
     """The name or id of a member."""
 
 
-class MadeAdmin(Changed):
+class AddedAdmin(Changed):
     admin: str
     """The name of the new admin."""
     node: str
@@ -47,13 +47,13 @@ class MadeAdmin(Changed):
 
 
 ADMIN_ADD = Command(
-    "admin-add", OneMember, MadeAdmin,
+    "admin-add", MemberArguments, AddedAdmin,
     "Make a member an admin, who can invite and evict. Needs the root key on this node.",
     by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/admins", "add_admin", 201),
 )  # fmt: skip
 
 
-class RemovingAdmin(InMesh):
+class RemoveAdminRequest(InMesh):
     node: NodeText
     """The name or id of a member, or a prefix of an admin's key."""
     undo: NotRequired[Annotated[int, Value("duration", 0, LIFETIME)] | None]
@@ -71,12 +71,12 @@ class RemovedAdmin(Changed):
 
 
 ADMIN_REMOVE = Command(
-    "admin-remove", RemovingAdmin, RemovedAdmin, "Revoke the permissions of an admin. The node stays a member.",
+    "admin-remove", RemoveAdminRequest, RemovedAdmin, "Revoke the permissions of an admin. The node stays a member.",
     by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/admins/{node}", "remove_admin"),
 )  # fmt: skip
 
 
-class UsingRoot(InMesh):
+class UseRootRequest(InMesh):
     root: str
     """The root key in base64."""
 
@@ -86,7 +86,9 @@ class RootKeyMoved(Changed):
     already: NotRequired[bool]
 
 
-ROOT_USE = Command("root-use", UsingRoot, RootKeyMoved, "Save the root key on this node.", by="mesh", effect="changes")
+ROOT_USE = Command(
+    "root-use", UseRootRequest, RootKeyMoved, "Save the root key on this node.", by="mesh", effect="changes"
+)
 ROOT_FORGET = Command(
     "root-forget", InMesh, RootKeyMoved,
     "Delete the root key from this node. It must have been exported before, with `smeg-cli root export`.",
@@ -97,7 +99,7 @@ ROOT_EXPORTED = Command(
 )
 
 
-class NamingRights(OneMember):
+class PermissionArguments(MemberArguments):
     prefixes: NotRequired[Prefixes]
     """The networks that the member may advertise from now on, or may no longer advertise."""
     exit: NotRequired[bool]
@@ -106,16 +108,16 @@ class NamingRights(OneMember):
     """Tags to add or remove."""
 
 
-class Granting(NamingRights):
+class GrantArguments(PermissionArguments):
     role: NotRequired[RoleName | None]
     """With `client`, the member can only be a client."""
 
 
-class ChangingRights(Granting):
+class GrantRequest(GrantArguments):
     revoke: NotRequired[bool]
 
 
-class RightsOfNode(NodeName, MemberRights, Changed):
+class NodePermissions(NodeName, MemberPermissions, Changed):
     tags: list[str]
     """All tags that the member or device has now."""
     device: bool
@@ -124,12 +126,12 @@ class RightsOfNode(NodeName, MemberRights, Changed):
 
 
 GRANT = Command(
-    "grant", ChangingRights, RightsOfNode, "Grant permissions or tags to a member, or with `revoke` remove them.",
+    "grant", GrantRequest, NodePermissions, "Grant permissions or tags to a member, or with `revoke` remove them.",
     by="mesh", effect="changes", needs=("documents",),
 )  # fmt: skip
 
 
-class ReadingHistory(InMesh):
+class HistoryRequest(InMesh):
     documents: NotRequired[bool]
     """Whether to include the signed documents that prove the history."""
 
@@ -161,7 +163,7 @@ class History(TypedDict):
 
 
 HISTORY = Command(
-    "history", ReadingHistory, History,
+    "history", HistoryRequest, History,
     "The audit log: the admissions, changes, evictions, new admins and settings of a mesh, each with its time and "
     "its signer.",
     by="membership", http=Http("GET /meshes/{mesh}/history"),

@@ -8,7 +8,7 @@ from smeg.commands.names import NameRow
 from smeg.commands.values import InAnyMesh, MeshName, ProblemRow, Value
 
 
-class Showing(InAnyMesh):
+class ShowRequest(InAnyMesh):
     name: NotRequired[Annotated[str, Value(low=1, high=256, example="web")] | None]
     """The name, id or address of a member or a device, or a DNS record. The default is this node."""
 
@@ -30,6 +30,6 @@ class Details(TypedDict):
 
 
 SHOW = Command(
-    "show", Showing, Details, "All that this node knows about a member, a device or a DNS record.",
+    "show", ShowRequest, Details, "All that this node knows about a member, a device or a DNS record.",
     by="control", who="viewers", needs=("members",), http=Http("GET /show"),
 )  # fmt: skip

@@ -11,21 +11,21 @@ MAX_STATIC_LIFETIME = 10 * 365 * 24 * 3600
 """Seconds for which a static client can be valid."""
 
 
-class OneDevice(InMesh):
+class DeviceArguments(InMesh):
     name: Annotated[str, Value("label", example="phone")]
 
 
-class TimedDevice(OneDevice):
+class ExpiringDeviceArguments(DeviceArguments):
     expires: NotRequired[Annotated[int, Value("duration", 1, MAX_STATIC_LIFETIME, example=2592000)] | None]
     """How long the device may connect. Default: a year."""
 
 
-class AddingDevice(TimedDevice):
+class AddStaticRequest(ExpiringDeviceArguments):
     wireguard: str
     """The public WireGuard key of the device."""
 
 
-class SparePeer(TypedDict):
+class BackupPeer(TypedDict):
     name: str
     wireguard: str
     """The public WireGuard key of the spare peer."""
@@ -43,13 +43,13 @@ class AddedDevice(Changed):
     expires: int
     endpoints: list[str]
     """The endpoints of this node."""
-    spare: NotRequired[SparePeer]
+    spare: NotRequired[BackupPeer]
     remarks: list[str]
     """Always empty. The command line of release 4 reads this field."""
 
 
 ADD_STATIC = Command(
-    "add-static", AddingDevice, AddedDevice, "Let a device connect to this node.", by="mesh", effect="makes"
+    "add-static", AddStaticRequest, AddedDevice, "Let a device connect to this node.", by="mesh", effect="makes"
 )
 
 
@@ -57,7 +57,7 @@ MIN_DEVICE_MTU, MAX_DEVICE_MTU = 1280, 9000
 """IPv6 needs the lower limit, and every device has an IPv6 address."""
 
 
-class FileChoices(TypedDict):
+class ConfigFileOptions(TypedDict):
     networks: NotRequired[list[str]]
     """More shared subnets that the device reaches at their real addresses. With the word `ranges`, the device reaches
     other shared IPv4 subnets only at their mapped addresses, and its file does not route all of `fd00::/8`. An empty
@@ -72,7 +72,7 @@ class FileChoices(TypedDict):
     settings of the device unchanged. An empty list or `auto` restores the default."""
 
 
-class DeviceWishes(InMesh, FileChoices):
+class DeviceOptions(InMesh, ConfigFileOptions):
     name: Annotated[str, Value("typed label", example="phone")]
     expires: NotRequired[Annotated[int, Value("duration", 1, MAX_STATIC_LIFETIME, example=2592000)] | None]
     """How long the device may connect. Default: until it is removed."""
@@ -86,7 +86,7 @@ class DeviceWishes(InMesh, FileChoices):
     """Whether a device that is renewed loses its expiry. It has no effect together with `expires`."""
 
 
-class AddingWithDetails(DeviceWishes):
+class AddDeviceRequest(DeviceOptions):
     """Here `networks` and `endpoint` are the values in the file, and `options` has what the user chose."""
 
     wireguard: str
@@ -100,19 +100,19 @@ class AddingWithDetails(DeviceWishes):
 
 
 ADD_DEVICE = Command(
-    "add-device", AddingWithDetails, AddedDevice, "Let a device connect to this node, with names and an IPv4 address.",
+    "add-device", AddDeviceRequest, AddedDevice, "Let a device connect to this node, with names and an IPv4 address.",
     by="mesh", effect="makes", needs=("documents",),
 )  # fmt: skip
 
 
-class RenewingDevice(AddingWithDetails):
+class RenewDeviceRequest(AddDeviceRequest):
     replaces: NotRequired[str | None]
     """The public WireGuard key that the device had when its options were read. If the device has another key now, the
     renewal is refused."""
 
 
 RENEW_DEVICE = Command(
-    "renew-device", RenewingDevice, AddedDevice, "Replace the key and the file of a device of this node.",
+    "renew-device", RenewDeviceRequest, AddedDevice, "Replace the key and the file of a device of this node.",
     by="mesh", effect="makes", needs=("documents",),
 )  # fmt: skip
 
@@ -138,7 +138,7 @@ class PeerHost(TypedDict):
 DEVICE_HOST = Command("device-host", InMesh, PeerHost, "The facts about this host that a file depends on.", by="node")
 
 
-class PreparingDevice(InMesh):
+class PrepareDeviceRequest(InMesh):
     name: NotRequired[str]
     renew: NotRequired[bool]
     spare: NotRequired[str | None]
@@ -151,7 +151,7 @@ class PreparedDevice(TypedDict):
     """The best endpoint of this node."""
     better_peer: NotRequired[str]
     """If devices may not reach this node from outside: the name of an online peer that accepts connections."""
-    spare: NotRequired[SparePeer]
+    spare: NotRequired[BackupPeer]
     spare_id: str
     wireguard: NotRequired[str]
     """For a device that is renewed: its present public WireGuard key."""
@@ -165,11 +165,11 @@ class PreparedDevice(TypedDict):
 
 
 PREPARE_DEVICE = Command(
-    "prepare-device", PreparingDevice, PreparedDevice, "What this node knows for a device's next file.", by="mesh"
+    "prepare-device", PrepareDeviceRequest, PreparedDevice, "What this node knows for a device's next file.", by="mesh"
 )
 
 
-class DeletingDevice(OneDevice):
+class DeleteDeviceRequest(DeviceArguments):
     wireguard: NotRequired[str]
     """Remove the device only if it has this public WireGuard key."""
 
@@ -179,7 +179,7 @@ class DeletedDevice(Changed):
 
 
 DELETE_STATIC = Command(
-    "delete-static", DeletingDevice, DeletedDevice, "Remove a device that this node has added.",
+    "delete-static", DeleteDeviceRequest, DeletedDevice, "Remove a device that this node has added.",
     by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/devices/{name}", "delete_device"),
 )  # fmt: skip
 
@@ -191,11 +191,11 @@ class SwitchedDevice(Changed):
 
 
 DISABLE_DEVICE = Command(
-    "disable-device", OneDevice, SwitchedDevice, "Suspend a device of this node. It keeps its name and its addresses.",
+    "disable-device", DeviceArguments, SwitchedDevice, "Suspend a device of this node. It keeps its name and its addresses.",
     by="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/devices/{name}/disabled"),
 )  # fmt: skip
 ENABLE_DEVICE = Command(
-    "enable-device", OneDevice, SwitchedDevice, "Let a disabled device connect again, with the file that it has.",
+    "enable-device", DeviceArguments, SwitchedDevice, "Let a disabled device connect again, with the file that it has.",
     by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/devices/{name}/disabled"),
 )  # fmt: skip
 

@@ -4,7 +4,7 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.argument_limits import LONGEST_PAUSE
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, MeshName, NodeName, Nothing, ProblemRow, Value
+from smeg.commands.values import Changed, MeshName, NoArguments, NodeName, ProblemRow, Value
 
 OFFER_SECONDS = 45.0
 """How long an offer may take. The first one may have to reload firewalld."""
@@ -57,7 +57,7 @@ class ExitList(TypedDict):
 
 
 EXITS = Command(
-    "exits", Nothing, ExitList, "The members that offer to be an exit node, and what this node is set to do.",
+    "exits", NoArguments, ExitList, "The members that offer to be an exit node, and what this node is set to do.",
     by="control", who="viewers", needs=("members",), http=Http("GET /exits"),
 )  # fmt: skip
 
@@ -69,7 +69,7 @@ class ExitOptions(TypedDict):
     """Let queries to the local network's DNS server bypass the exit node."""
 
 
-class ChoosingExit(ExitOptions):
+class UseExitRequest(ExitOptions):
     use: bool
     node: NotRequired[str]
     """The id of the only exit node to use. If it is empty, traffic is load-balanced across all."""
@@ -78,23 +78,23 @@ class ChoosingExit(ExitOptions):
 
 
 EXIT_USE = Command(
-    "exit", ChoosingExit, Changed, "Send the internet traffic of this host through an exit node, or directly.",
+    "exit", UseExitRequest, Changed, "Send the internet traffic of this host through an exit node, or directly.",
     by="host", effect="changes",
 )  # fmt: skip
 
-Pausing = TypedDict("Pausing", {"use": Literal[False], "for": Pause})
+PauseExitRequest = TypedDict("Pausing", {"use": Literal[False], "for": Pause})
 EXIT_PAUSE = Command(
-    "exit", Pausing, Changed, "Pause the use of the exit node, so that traffic leaves directly.",
+    "exit", PauseExitRequest, Changed, "Pause the use of the exit node, so that traffic leaves directly.",
     by="host", effect="makes", given=("for",),
 )  # fmt: skip
 
 
-class OfferingExit(TypedDict):
+class AdvertiseExitRequest(TypedDict):
     offer: bool
 
 
 EXIT_OFFER = Command(
-    "exit", OfferingExit, Changed, "Be an exit node for the other members, or stop being one.",
+    "exit", AdvertiseExitRequest, Changed, "Be an exit node for the other members, or stop being one.",
     by="host", effect="changes", given=("offer",), timeout_seconds=OFFER_SECONDS,
 )  # fmt: skip
 
@@ -109,4 +109,4 @@ class ExitTest(TypedDict):
     """True if the problem will not go away by waiting."""
 
 
-EXIT_CHECK = Command("exit-check", Nothing, ExitTest, "Test whether the exit node in use works.", by="control")
+EXIT_CHECK = Command("exit-check", NoArguments, ExitTest, "Test whether the exit node in use works.", by="control")

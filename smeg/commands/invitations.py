@@ -4,7 +4,7 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.argument_limits import LIFETIME, MAX_USES
 from smeg.commands.declaration import Command, Http
-from smeg.commands.members import MemberRights, RoleName
+from smeg.commands.members import MemberPermissions, RoleName
 from smeg.commands.values import Changed, InMesh, Value
 
 TOKEN_HOURS = 24
@@ -13,7 +13,7 @@ Prefixes = Annotated[list[str], Value("prefixes", example=["2001:db8:1::/48"])]
 Tags = Annotated[list[str], Value("tags", example=["server"])]
 
 
-class Admitting(InMesh):
+class AdmissionArguments(InMesh):
     role: NotRequired[RoleName]
     """With `client`, the new node can never be a peer. Default: `peer`."""
     prefixes: NotRequired[Prefixes]
@@ -29,7 +29,7 @@ class Admitting(InMesh):
     """Up to four names or addresses, with or without a port, at which any peer may admit the new node."""
 
 
-class Inviting(Admitting):
+class InviteRequest(AdmissionArguments):
     uses: NotRequired[Annotated[int, Value(low=1, high=MAX_USES, example=1)]]
     """How many nodes may join with the token. Default: 1."""
     expires: NotRequired[Annotated[int, Value("duration", 1, LIFETIME, example=3600)]]
@@ -44,14 +44,14 @@ class NewToken(Changed):
 
 
 INVITE = Command(
-    "invite", Inviting, NewToken, "Create a token with which others can join. Needs the mesh's admin key on this node.",
+    "invite", InviteRequest, NewToken, "Create a token with which others can join. Needs the mesh's admin key on this node.",
     by="mesh", effect="makes",
 )  # fmt: skip
 
 TokenState = Literal["valid", "expired", "cancelled", "used up"]
 
 
-class TokenRow(MemberRights):
+class TokenRow(MemberPermissions):
     id: str
     state: TokenState
     made: int
@@ -76,7 +76,7 @@ LIST_TOKENS = Command(
 )
 
 
-class Cancelling(InMesh):
+class CancelTokenRequest(InMesh):
     token: Annotated[str, Value("name", example="mfrggzdfmztw")]
     """The id of the token, as the list of tokens shows it."""
 
@@ -88,6 +88,6 @@ class CancelledToken(Changed):
 
 
 CANCEL_TOKEN = Command(
-    "cancel-token", Cancelling, CancelledToken, "Cancel a token. Nodes that have joined with it stay.",
+    "cancel-token", CancelTokenRequest, CancelledToken, "Cancel a token. Nodes that have joined with it stay.",
     by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/tokens/{token}"),
 )  # fmt: skip

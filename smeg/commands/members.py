@@ -13,7 +13,7 @@ RoleName = Literal["peer", "client"]
 PathKind = Literal["self", "direct", "relay", "tcp", "none"]
 
 
-class MemberRights(TypedDict):
+class MemberPermissions(TypedDict):
     role: RoleName
     """With `client`, the member cannot be a peer."""
     prefixes: list[str]
@@ -29,7 +29,7 @@ class ServiceRow(TypedDict):
     text: list[str]
 
 
-class Card(TypedDict):
+class MemberProfile(TypedDict):
     alias: str
     description: str
     services: list[ServiceRow]
@@ -84,14 +84,14 @@ class OtherAddresses(TypedDict):
     """When the former address stops working, in seconds since 1970."""
 
 
-class Offers(TypedDict):
+class Advertisements(TypedDict):
     exit: bool
     """Whether the member offers to be an exit node now, even if nobody uses it."""
     shares: list[str]
     """The subnets that the member shares now."""
 
 
-class MemberRow(NodeName, DnsName, Card, Traffic, PathFields, Offers, OtherAddresses):
+class MemberRow(NodeName, DnsName, MemberProfile, Traffic, PathFields, Advertisements, OtherAddresses):
     address: str
     """The member's IPv6 address in the mesh."""
     tags: list[str]
@@ -132,7 +132,7 @@ class MemberRow(NodeName, DnsName, Card, Traffic, PathFields, Offers, OtherAddre
     """The member that admitted this member, or null if an admin did."""
     expires: int
     """When the member's certificate expires unless an admin renews it, in seconds since 1970."""
-    rights: MemberRights
+    rights: MemberPermissions
     """The permissions that the member's certificate gives it."""
 
 
@@ -197,7 +197,7 @@ class DeviceRow(DnsName, Traffic):
     """The reasons why the device needs a new file."""
 
 
-class ChoosingMembers(InMesh):
+class MembersRequest(InMesh):
     state: NotRequired[Annotated[list[MemberState], Value(high=5)]]
     """List only the members in these states."""
 
@@ -216,12 +216,12 @@ def _add_empty_tags(answer: MemberList) -> None:
 
 
 MEMBERS = Command(
-    "members", ChoosingMembers, MemberList, "The members of a mesh, and their states as this node sees them.",
+    "members", MembersRequest, MemberList, "The members of a mesh, and their states as this node sees them.",
     by="control", who="viewers", needs=("members",), http=Http("GET /meshes/{mesh}/members"), complete=_add_empty_tags,
 )  # fmt: skip
 
 
-class Identifying(InMesh):
+class IdentifyRequest(InMesh):
     node: NodeText
     devices: NotRequired[bool]
     """Whether the text can also be the name of a device."""
@@ -233,11 +233,11 @@ class Identified(TypedDict):
 
 
 IDENTIFY = Command(
-    "identify", Identifying, Identified, "Whether a text means another node only as a prefix of its id.", by="mesh"
+    "identify", IdentifyRequest, Identified, "Whether a text means another node only as a prefix of its id.", by="mesh"
 )
 
 
-class Evicting(InMesh):
+class EvictRequest(InMesh):
     node: NodeText
     """The name or id of a member, or the name or address of a device."""
     reason: NotRequired[Annotated[str, Value(high=200, example="lost")]]
@@ -268,12 +268,12 @@ class Evicted(Changed):
 
 
 EVICT = Command(
-    "evict", Evicting, Evicted, "Remove a member permanently, on all members. Needs the mesh's admin key on this node.",
+    "evict", EvictRequest, Evicted, "Remove a member permanently, on all members. Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/evictions", status=201),
 )  # fmt: skip
 
 
-class ChoosingDead(InMesh):
+class ForgetRequest(InMesh):
     node: NotRequired[NodeText]
     """The name or id of an offline member. Give either `node` or `dead_for`."""
     dead_for: NotRequired[Annotated[int, Value("duration", 0, LIFETIME, example=604800)]]
@@ -293,13 +293,13 @@ class Forgotten(Changed):
 
 
 FORGET = Command(
-    "forget", ChoosingDead, Forgotten,
+    "forget", ForgetRequest, Forgotten,
     "Remove offline members, without revoking their tokens. Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/forgotten"),
 )  # fmt: skip
 
 
-class EvictedTunnel(InMesh):
+class EvictionProgressRequest(InMesh):
     wireguard: Annotated[str, Value(high=64)]
     """One of the `tunnels` in the answer to an eviction."""
 
@@ -314,13 +314,13 @@ class EvictionProgress(TypedDict):
 
 
 EVICTED = Command(
-    "evicted", EvictedTunnel, EvictionProgress,
+    "evicted", EvictionProgressRequest, EvictionProgress,
     "The members that have removed their tunnel to an evicted node. Poll this until `waiting` is empty.",
     by="paths", http=Http("GET /meshes/{mesh}/evictions"),
 )  # fmt: skip
 
 
-class Rotating(InMesh):
+class RotateKeyRequest(InMesh):
     overlap: NotRequired[Annotated[int, Value("duration", 0, MAX_OVERLAP, example=86400)]]
     """How long the old address keeps working beside the new address. Default: a day."""
     end_old: NotRequired[bool]
@@ -342,7 +342,7 @@ class Rotated(Changed):
 
 
 ROTATE_KEY = Command(
-    "rotate-key", Rotating, Rotated,
+    "rotate-key", RotateKeyRequest, Rotated,
     "Replace this node's WireGuard key and address, as soon as an admin has signed the new key.",
     by="mesh", effect="makes", http=Http("POST /meshes/{mesh}/keys", status=202),
 )  # fmt: skip

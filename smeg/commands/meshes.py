@@ -3,7 +3,7 @@
 from typing import NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.values import Changed, DnsName, InMesh, MeshName, NodeName, NodeText, Nothing, ProblemRow
+from smeg.commands.values import Changed, DnsName, InMesh, MeshName, NoArguments, NodeName, NodeText, ProblemRow
 
 
 class MeshRow(MeshName, DnsName):
@@ -43,12 +43,12 @@ class MeshList(TypedDict):
 
 
 LIST_MESHES = Command(
-    "list-meshes", Nothing, MeshList, "The meshes of this node.",
+    "list-meshes", NoArguments, MeshList, "The meshes of this node.",
     by="control", who="viewers", needs=("interface",), http=Http("GET /meshes"),
 )  # fmt: skip
 
 
-class Founding(TypedDict):
+class NewMeshRequest(TypedDict):
     name: str
 
 
@@ -61,7 +61,7 @@ class OtherTags(TypedDict):
     """The tags that the token would have given to this node."""
 
 
-class MadeMesh(Changed):
+class JoinedMesh(Changed):
     mesh: MeshName
     address: str
     interface: str
@@ -71,19 +71,19 @@ class MadeMesh(Changed):
 
 
 NEW_MESH = Command(
-    "new-mesh", Founding, MadeMesh, "Create a mesh. This node becomes its first member and has its admin key.",
+    "new-mesh", NewMeshRequest, JoinedMesh, "Create a mesh. This node becomes its first member and has its admin key.",
     by="node", effect="makes",
 )  # fmt: skip
 
 
-class JoiningMesh(TypedDict):
+class JoinMeshRequest(TypedDict):
     token: str
     given_at: NotRequired[str]
     """The endpoint that has exchanged a short code for the token."""
 
 
 JOIN_MESH = Command(
-    "join-mesh", JoiningMesh, MadeMesh, "Join a mesh. Answers when this node is a member, or with the reason why not.",
+    "join-mesh", JoinMeshRequest, JoinedMesh, "Join a mesh. Answers when this node is a member, or with the reason why not.",
     by="node", effect="changes", timeout_seconds=60.0,
 )  # fmt: skip
 
@@ -118,7 +118,7 @@ ACCEPT_LOSS = Command(
 )  # fmt: skip
 
 
-class Parting(InMesh):
+class LossesRequest(InMesh):
     node: NotRequired[NodeText | None]
     """The member that would be evicted. Without it, the answer is about this node leaving the mesh."""
 
@@ -128,7 +128,7 @@ class Losses(TypedDict):
 
 
 PARTING = Command(
-    "parting", Parting, Losses,
+    "parting", LossesRequest, Losses,
     "Whether a mesh would lose its last admin, its root key or a change of permissions if a member is evicted or "
     "leaves.",
     by="mesh",

@@ -56,16 +56,16 @@ LIST_NAMES = Command(
 )  # fmt: skip
 
 
-class OneName(InMesh):
+class RecordArguments(InMesh):
     name: NameText
     """A label in the mesh's zone, or a full name, which may begin with `*.`."""
 
 
-class OneDomain(TypedDict):
+class DomainArguments(TypedDict):
     domain: DomainText
 
 
-class NameTarget(InMesh):
+class TargetArguments(InMesh):
     target: Annotated[str, Value("name", example="web")]
     """A member, or the IPv4 address of a machine in a shared subnet. A DNS server may end in `:PORT`."""
     site: NotRequired[Annotated[str, Value("label", example="office")] | None]
@@ -75,11 +75,11 @@ class NameTarget(InMesh):
     """Change the target of an existing record."""
 
 
-class NewName(OneName, NameTarget):
+class AddRecordRequest(RecordArguments, TargetArguments):
     pass
 
 
-class NewForward(OneDomain, NameTarget):
+class ForwardDomainRequest(DomainArguments, TargetArguments):
     second: NotRequired[Annotated[str, Value("name", example="192.168.1.2")] | None]
     """A second DNS server, which is asked if the first does not answer."""
 
@@ -98,23 +98,23 @@ class ChangedName(Changed):
 
 
 ADD_NAME = Command(
-    "add-name", NewName, ChangedName,
+    "add-name", AddRecordRequest, ChangedName,
     "Add a DNS record for a member, or an address in a shared subnet. Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("documents",), http=Http("PUT /meshes/{mesh}/names/{name}"),
 )  # fmt: skip
 FORWARD_DOMAIN = Command(
-    "forward-domain", NewForward, ChangedName,
+    "forward-domain", ForwardDomainRequest, ChangedName,
     "Forward a domain to a DNS server in the mesh (split DNS). Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("documents",), http=Http("PUT /meshes/{mesh}/forwarded-domains/{domain}"),
 )  # fmt: skip
 REMOVE_NAME = Command(
-    "remove-name", OneName, ChangedName,
+    "remove-name", RecordArguments, ChangedName,
     "Remove a DNS record or a split DNS domain. Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/names/{name}"),
 )  # fmt: skip
 
 
-class DomainOfMesh(OneDomain, InMesh):
+class AcceptDomainRequest(DomainArguments, InMesh):
     pass
 
 
@@ -123,12 +123,12 @@ class ChangedDomain(Changed):
 
 
 ACCEPT_DOMAIN = Command(
-    "accept-domain", DomainOfMesh, ChangedDomain,
+    "accept-domain", AcceptDomainRequest, ChangedDomain,
     "Accept a mesh's DNS records in a domain on this host. For the system's service, only `sudo smeg-cli` can do this.",
     by="node", effect="changes", http=Http("PUT /meshes/{mesh}/accepted-domains/{domain}"),
 )  # fmt: skip
 DECLINE_DOMAIN = Command(
-    "decline-domain", OneDomain, ChangedDomain,
+    "decline-domain", DomainArguments, ChangedDomain,
     "Stop accepting a domain on this host. For the system's service, only `sudo smeg-cli` can do this.",
     by="node", effect="changes", http=Http("DELETE /accepted-domains/{domain}"),
 )  # fmt: skip

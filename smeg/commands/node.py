@@ -4,7 +4,7 @@ from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
 from smeg.commands.meshes import MeshRow
-from smeg.commands.values import Changed, InAnyMesh, Nothing, ProblemRow, Value
+from smeg.commands.values import Changed, InAnyMesh, NoArguments, ProblemRow, Value
 
 
 class ActorRow(TypedDict):
@@ -32,7 +32,7 @@ class Uplink(TypedDict):
     reached: bool
 
 
-class Rights(TypedDict):
+class DaemonPrivileges(TypedDict):
     user: str
     """The user as which the daemon runs."""
     capabilities: list[str]
@@ -84,7 +84,7 @@ class Status(TypedDict):
     """Whether the targets of `exitProbe` answer."""
     metrics: NotRequired[str]
     """The address at which metrics are served."""
-    rights: NotRequired[Rights]
+    rights: NotRequired[DaemonPrivileges]
 
 
 STATUS = Command(
@@ -98,12 +98,12 @@ class MetricsText(TypedDict):
 
 
 METRICS = Command(
-    "metrics", Nothing, MetricsText, "The metrics of the daemon, in the text format of Prometheus.",
+    "metrics", NoArguments, MetricsText, "The metrics of the daemon, in the text format of Prometheus.",
     by="control", who="viewers",
 )  # fmt: skip
 
 
-class Watching(InAnyMesh):
+class EventsRequest(InAnyMesh):
     last: NotRequired[int]
     """The number of past events to begin with, if there is no `since`."""
     run: NotRequired[Annotated[str, Value(high=64)] | None]
@@ -135,7 +135,7 @@ class Events(TypedDict):
 
 
 EVENTS = Command(
-    "events", Watching, Events, "The last events, or those since an earlier answer.", by="control", who="viewers"
+    "events", EventsRequest, Events, "The last events, or those since an earlier answer.", by="control", who="viewers"
 )
 
 
@@ -147,12 +147,12 @@ class Reloaded(TypedDict):
 
 
 RELOAD = Command(
-    "reload", Nothing, Reloaded, "Have the daemon read its configuration file again, without dropping a tunnel.",
+    "reload", NoArguments, Reloaded, "Have the daemon read its configuration file again, without dropping a tunnel.",
     by="node", effect="changes", http=Http("POST /reload"),
 )  # fmt: skip
 
 
-class Renaming(TypedDict):
+class RenameRequest(TypedDict):
     name: Annotated[str, Value("label", example="berlin")]
 
 
@@ -164,7 +164,7 @@ class Renamed(Changed):
 
 
 RENAME = Command(
-    "rename", Renaming, Renamed,
+    "rename", RenameRequest, Renamed,
     "Give this node another name in all its meshes. The name applies until `name` in the configuration is changed.",
     by="host", effect="changes", needs=("members",), http=Http("PUT /name"),
 )  # fmt: skip
@@ -178,16 +178,16 @@ class Archive(Changed):
 
 
 BACKUP = Command(
-    "backup", Nothing, Archive, "Write the state folder into an archive.",
+    "backup", NoArguments, Archive, "Write the state folder into an archive.",
     by="node", effect="makes", timeout_seconds=60.0,
 )  # fmt: skip
 
 
-class BackedUp(TypedDict):
+class BackupWrittenRequest(TypedDict):
     meshes: NotRequired[list[str]]
 
 
 BACKUP_WRITTEN = Command(
-    "backup-written", BackedUp, Changed, "Record that the keys of these meshes are in a backup.",
+    "backup-written", BackupWrittenRequest, Changed, "Record that the keys of these meshes are in a backup.",
     by="node", effect="changes",
 )  # fmt: skip

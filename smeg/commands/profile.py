@@ -3,41 +3,41 @@
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command, Http
-from smeg.commands.members import Card
+from smeg.commands.members import MemberProfile
 from smeg.commands.values import Changed, InMesh, Value
 
 ServiceName = Annotated[str, Value("service", example="http")]
 ServiceProtocol = Literal["tcp", "udp"]
 
 
-class ChangedCard(Card, Changed):
+class ChangedProfile(MemberProfile, Changed):
     pass
 
 
-class NewAlias(InMesh):
+class AliasRequest(InMesh):
     alias: Annotated[str, Value("alias", example="web")]
     """A second name of this node. An empty text removes the alias."""
 
 
-class ChangedAlias(ChangedCard):
+class ChangedAlias(ChangedProfile):
     replaced: str
     """The alias that the node had before, and has no longer. Empty if there is none."""
 
 
 PUT_ALIAS = Command(
-    "put-alias", NewAlias, ChangedAlias,
+    "put-alias", AliasRequest, ChangedAlias,
     "Give this node a second name. An alias that another member has is rejected.",
     by="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/alias"),
 )  # fmt: skip
 
 
-class NewDescription(InMesh):
+class DescriptionRequest(InMesh):
     description: Annotated[str, Value("description", example="the shop's front end")]
     """One line of text. An empty text removes the description."""
 
 
 PUT_DESCRIPTION = Command(
-    "put-description", NewDescription, ChangedCard, "Describe this node to the members.",
+    "put-description", DescriptionRequest, ChangedProfile, "Describe this node to the members.",
     by="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/description"),
 )  # fmt: skip
 
@@ -51,24 +51,24 @@ class OwnService(TypedDict):
     """The attributes of the service in DNS, each written as `key=value`."""
 
 
-class NewService(InMesh):
+class SetServiceRequest(InMesh):
     service: OwnService
 
 
 SET_SERVICE = Command(
-    "set-service", NewService, ChangedCard,
+    "set-service", SetServiceRequest, ChangedProfile,
     "Announce a service of this node. An earlier announcement of it is replaced.",
     by="mesh", effect="changes",
 )  # fmt: skip
 
 
-class DeletingService(InMesh):
+class DeleteServiceRequest(InMesh):
     name: ServiceName
     protocol: NotRequired[ServiceProtocol | None]
     """Withdraw the service only for this protocol. Default: both protocols."""
 
 
 DELETE_SERVICE = Command(
-    "delete-service", DeletingService, ChangedCard, "Withdraw a service of this node.",
+    "delete-service", DeleteServiceRequest, ChangedProfile, "Withdraw a service of this node.",
     by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/services/{name}"),
 )  # fmt: skip

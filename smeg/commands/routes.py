@@ -43,7 +43,7 @@ ROUTES = Command(
 )  # fmt: skip
 
 
-class Planning(InMesh):
+class PlanRequest(InMesh):
     without: NotRequired[Annotated[list[NodeText], Value(high=64)]]
     """Show only what would change if these members failed."""
 
@@ -79,13 +79,13 @@ class InterfacePlan(TypedDict):
 
 
 PLAN = Command(
-    "plan", Planning, InterfacePlan,
+    "plan", PlanRequest, InterfacePlan,
     "The configuration of a mesh's interface, and what would change: now, or if some nodes were gone.",
     by="control", who="viewers", needs=("members", "interface"), http=Http("GET /meshes/{mesh}/plan"),
 )  # fmt: skip
 
 
-class Tracing(TypedDict):
+class TraceRequest(TypedDict):
     destination: NodeText
     """The name or id of a member, or an address."""
 
@@ -120,6 +120,6 @@ class Trace(DnsName, PathFields):
 
 
 WHY = Command(
-    "why", Tracing, Trace, "The hops of a packet to a destination, and the reason for each hop.",
+    "why", TraceRequest, Trace, "The hops of a packet to a destination, and the reason for each hop.",
     by="control", who="viewers", needs=("members",), http=Http("GET /why"),
 )  # fmt: skip

@@ -66,7 +66,7 @@ class RulesText(InMesh):
     """The rules in YAML."""
 
 
-class CheckingRules(RulesText):
+class CheckRulesRequest(RulesText):
     client: NotRequired[Annotated[str, Value(high=64, example="10.77.0.1")] | None]
     """The source address of an open TCP connection to this node. See `ends_connection` in the answer."""
     server: NotRequired[Annotated[str, Value(high=64, example="10.77.0.2")] | None]
@@ -100,7 +100,7 @@ class CheckedRules(TypedDict):
 
 
 RULES_CHECK = Command(
-    "rules-check", CheckingRules, CheckedRules,
+    "rules-check", CheckRulesRequest, CheckedRules,
     "Validate new rules, and preview the access that members would gain or lose by them. Nothing is changed.",
     by="control", who="viewers", needs=("members",),
 )  # fmt: skip
@@ -115,7 +115,7 @@ class ProposedRules(RulesText):
     """Apply the rules even if the rules have changed meanwhile."""
 
 
-class ApplyingRules(ProposedRules):
+class ApplyRulesRequest(ProposedRules):
     trial: NotRequired[Annotated[int, Value("duration", 0, LONGEST_TRIAL_SECONDS)] | None]
     """Roll back after this time, unless an admin confirms the new rules."""
     meshes: NotRequired[dict[str, str]]
@@ -133,7 +133,7 @@ class AppliedRules(Changed):
 
 
 RULES_APPLY = Command(
-    "rules-apply", ApplyingRules, AppliedRules, "Apply new rules. Needs the mesh's admin key on this node.",
+    "rules-apply", ApplyRulesRequest, AppliedRules, "Apply new rules. Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("members", "documents"),
 )  # fmt: skip
 RULES_CONFIRM = Command(
@@ -162,7 +162,7 @@ class Connection(TypedDict):
 _Ends = TypedDict("_Ends", {"from": str, "to": str})
 
 
-class Judgement(_Ends):
+class AccessVerdict(_Ends):
     allowed: bool
     line: int | None
     """The line number of the rule that allows the connection."""
@@ -175,7 +175,7 @@ class Judgement(_Ends):
     """Further remarks, for example that another mesh decides differently."""
 
 
-class Allowed(Judgement):
+class Allowed(AccessVerdict):
     mesh: str
     version: int
 

@@ -43,7 +43,7 @@ class MeshOfShare(MeshName):
     may_ask_for_ipv4: bool
 
 
-class AboutNetworks(TypedDict):
+class SharesRequest(TypedDict):
     networks: NotRequired[list[str]]
 
 
@@ -55,17 +55,17 @@ class ShareList(TypedDict):
 
 
 SHARES = Command(
-    "shares", AboutNetworks, ShareList, "The subnets that members share.",
+    "shares", SharesRequest, ShareList, "The subnets that members share.",
     by="control", who="viewers", needs=("members",),
 )  # fmt: skip
 
 
-class OneNetwork(TypedDict):
+class SubnetArguments(TypedDict):
     network: NetworkText
     """A network that this host reaches."""
 
 
-class NewShare(OneNetwork):
+class ShareRequest(SubnetArguments):
     site: str
     translated: bool
     range: NotRequired[str]
@@ -73,35 +73,35 @@ class NewShare(OneNetwork):
 
 
 SHARE = Command(
-    "share", NewShare, Changed, "Make this host a subnet router for a network.",
+    "share", ShareRequest, Changed, "Make this host a subnet router for a network.",
     by="host", effect="changes", timeout_seconds=OFFER_SECONDS,
 )  # fmt: skip
 UNSHARE = Command(
-    "unshare", OneNetwork, Changed, "Stop sharing a subnet.",
+    "unshare", SubnetArguments, Changed, "Stop sharing a subnet.",
     by="host", effect="changes", timeout_seconds=OFFER_SECONDS,
 )  # fmt: skip
 
 
-class AskingForIpv4(TypedDict):
+class Ipv4Request(TypedDict):
     on: bool
 
 
 IPV4 = Command(
-    "ipv4", AskingForIpv4, Changed, "Ask the members of all meshes to have IPv4 addresses, or stop that.",
+    "ipv4", Ipv4Request, Changed, "Ask the members of all meshes to have IPv4 addresses, or stop that.",
     by="host", effect="changes",
 )  # fmt: skip
 
 
-class SigningRange(InMesh):
+class SetIpv4Request(InMesh):
     range: NotRequired[str]
     """The IPv4 network of the members, or `none`. An empty text means the network that the mesh has already."""
 
 
-class SignedRange(Changed):
+class SignedIpv4Network(Changed):
     range: str
 
 
 SET_IPV4 = Command(
-    "set-ipv4", SigningRange, SignedRange, "Sign the IPv4 network of a mesh. Needs the mesh's admin key on this node.",
+    "set-ipv4", SetIpv4Request, SignedIpv4Network, "Sign the IPv4 network of a mesh. Needs the mesh's admin key on this node.",
     by="mesh", effect="changes", needs=("documents",),
 )  # fmt: skip

@@ -29,7 +29,7 @@ MeshText = Annotated[str, Value("name", example="paris")]
 NodeText = Annotated[str, Value("name", example="tokyo")]
 
 
-class Nothing(TypedDict):
+class NoArguments(TypedDict):
     pass
 
 

@@ -12,7 +12,7 @@ from ipaddress import IPv4Network, IPv6Network
 from typing import NamedTuple, TypeVar
 
 from smeg import notation
-from smeg.commands.shares import NewShare
+from smeg.commands.shares import ShareRequest
 from smeg.config.values import label, normalised_text, truth, whole
 from smeg.documents.profile import NodeProfile, Service
 from smeg.errors import LocalError
@@ -37,7 +37,7 @@ class ConfiguredShare(NamedTuple):
     translate: bool = True
     both_ways: bool = False
 
-    def request(self, node_name: str) -> NewShare:
+    def request(self, node_name: str) -> ShareRequest:
         """The arguments of the command that does the same."""
         return {
             "network": str(self.network),

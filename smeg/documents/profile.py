@@ -129,7 +129,7 @@ class NodeProfile(Struct, frozen=True):
             fields["services"] = [service.fields() for service in self.services]
         return fields
 
-    def json(self) -> members.Card:
+    def json(self) -> members.MemberProfile:
         """The profile in the form that users see, with its empty fields."""
         services = [service.json() for service in self.services]
         return {"alias": self.alias, "description": self.description, "services": services}

@@ -14,7 +14,7 @@ from ipaddress import IPv4Network
 from smeg import messages as m
 from smeg.argument_limits import LIFETIME
 from smeg.clock_check import check_clock
-from smeg.commands.invitations import TOKEN_HOURS, Inviting
+from smeg.commands.invitations import TOKEN_HOURS, InviteRequest
 from smeg.config.keys import DEFAULT_GOSSIP_PORT
 from smeg.config.values import public_endpoint
 from smeg.core import Message
@@ -166,7 +166,7 @@ class Authority:
         assert isinstance(certificate, AdminCertificate)
         return certificate, seed
 
-    def invite(self, arguments: Inviting, contacts: tuple[Contact, ...]) -> tuple[Secret, tuple[bytes, ...]]:
+    def invite(self, arguments: InviteRequest, contacts: tuple[Contact, ...]) -> tuple[Secret, tuple[bytes, ...]]:
         """Make a token. Returns it with the documents that record it, of which the last is the invitation. Raises
         `LocalError`."""
         admin, seed = self.admin()

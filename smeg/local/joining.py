@@ -24,7 +24,7 @@ from datetime import UTC, datetime
 from msgspec import Struct
 
 from smeg import messages as m
-from smeg.commands.meshes import MadeMesh
+from smeg.commands.meshes import JoinedMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.annexes import Annex
@@ -382,7 +382,7 @@ def join_again(
     out = introduce(stored, publishing.record, token.contacts)
     if token.contacts and token.contacts[0].found is not None:
         out += contacts.add(token.contacts[0])
-    answer: MadeMesh = {
+    answer: JoinedMesh = {
         "mesh": {"name": stored.name, "id": stored.id},
         "address": str(publishing.address),
         "interface": stored.interface,

@@ -6,7 +6,7 @@ A leave is a signed document. The mesh ends on this node shortly after the docum
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.commands.meshes import LEAVE_MESH, PARTING, LeftMesh, Losses, Parting
+from smeg.commands.meshes import LEAVE_MESH, PARTING, LeftMesh, Losses, LossesRequest
 from smeg.commands.values import InMesh, problem_row
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
@@ -69,7 +69,7 @@ class Leaving:
         return schedule.is_due(self._over_at)
 
     @method_carries_out(PARTING)
-    def list_losses(self, arguments: Parting) -> Change[Losses]:
+    def list_losses(self, arguments: LossesRequest) -> Change[Losses]:
         """Answer with what the mesh would lose together with a member: its last admin, the root key, or the changes of
         rights that only this node offers."""
         losses = _losses(self._context.directory, self._context.authority, arguments.get("node"))

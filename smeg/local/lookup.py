@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from enum import IntEnum
 from ipaddress import IPv6Address, ip_address
 
-from smeg.commands.members import IDENTIFY, Identified, Identifying
+from smeg.commands.members import IDENTIFY, Identified, IdentifyRequest
 from smeg.commands.values import ID_SHOWN
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
@@ -70,7 +70,7 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
 
 
 @carries_out(IDENTIFY)
-def identify(context: MeshContext, arguments: Identifying) -> Change[Identified]:
+def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[Identified]:
     directory, text = context.directory, arguments["node"]
     node = find_node_or_device(context, text) if arguments.get("devices") else find_node(directory, text)
     if isinstance(node, tuple) or node == directory.own or _is_called(directory, node, text):

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from ipaddress import ip_network
 
-from smeg.commands.devices import FileChoices
+from smeg.commands.devices import ConfigFileOptions
 from smeg.commands.members import ChosenOptions
 from smeg.config.values import address, public_endpoint
 from smeg.errors import LocalError
@@ -15,7 +15,7 @@ from smeg.model.devices.files import MAX_DNS_SERVERS, MAX_NETWORKS, MESH_DNS, NO
 _DEFAULT = "auto"
 
 
-def read_options(given: FileChoices, before: ChosenOptions) -> FileOptions:
+def read_options(given: ConfigFileOptions, before: ChosenOptions) -> FileOptions:
     """An option that is not `given` stays as it was `before`. Raises `LocalError`."""
     with _explaining("networks", "write shared subnets such as 192.168.2.0/24, or `ranges`"):
         words = _words(given.get("networks", before["networks"]), MAX_NETWORKS)

@@ -8,7 +8,7 @@ from ipaddress import ip_network
 
 from msgspec import Struct
 
-from smeg.commands.devices import MIN_DEVICE_MTU, DeviceWishes, FileTemplate, PeerHost, PreparedDevice
+from smeg.commands.devices import MIN_DEVICE_MTU, DeviceOptions, FileTemplate, PeerHost, PreparedDevice
 from smeg.config.values import public_endpoint
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.errors import LocalError
@@ -24,7 +24,7 @@ Resolve = Callable[[str], Collection[str]]
 
 
 def plan_files(
-    wishes: DeviceWishes, device: PreparedDevice, peer: FileTemplate, host: PeerHost, resolve: Resolve
+    wishes: DeviceOptions, device: PreparedDevice, peer: FileTemplate, host: PeerHost, resolve: Resolve
 ) -> FilePlan:
     """Raises `LocalError` if the wishes cannot be met."""
     options = read_options(wishes, device["options"])
@@ -55,7 +55,7 @@ class FilePlan(Struct, frozen=True, dict=True):
     """The endpoint of each file."""
     addresses: dict[Endpoint, list[Network]]
     """The addresses of each endpoint, as networks with one address."""
-    wishes: DeviceWishes | None = None
+    wishes: DeviceOptions | None = None
 
     @property
     def mtu(self) -> int:

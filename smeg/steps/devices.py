@@ -19,10 +19,10 @@ from smeg.commands.devices import (
     LIST_DEVICES,
     PREPARE_DEVICE,
     RENEW_DEVICE,
+    AddDeviceRequest,
     AddedDevice,
-    AddingWithDetails,
     DeletedDevice,
-    DeviceWishes,
+    DeviceOptions,
     FileTemplate,
 )
 from smeg.commands.exits import EXITS
@@ -116,7 +116,7 @@ class NewFiles(NewClient):
 @contextmanager
 def new_device(
     ask: Ask,
-    wishes: DeviceWishes,
+    wishes: DeviceOptions,
     public_key: str | None,
     renew: bool = False,
     warn: Callable[[list[str]], None] = lambda warnings: None,
@@ -171,7 +171,7 @@ def _addresses_of(host: str) -> list[str]:
     return sorted({str(address[0]) for *_, address in found})[:MAX_ENDPOINTS]
 
 
-def _request(wishes: DeviceWishes, plan: FilePlan, wireguard: str) -> AddingWithDetails:
+def _request(wishes: DeviceOptions, plan: FilePlan, wireguard: str) -> AddDeviceRequest:
     return {
         "mesh": wishes["mesh"],
         "name": wishes["name"],

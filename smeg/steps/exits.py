@@ -10,10 +10,10 @@ from smeg.commands.exits import (
     EXIT_USE,
     EXITS,
     Advertiser,
-    ChoosingExit,
     ExitList,
     ExitRow,
     ExitTest,
+    UseExitRequest,
 )
 from smeg.commands.node import STATUS
 from smeg.commands.values import ID_SHOWN, Changed, ProblemRow, problem_row
@@ -57,7 +57,7 @@ def use_exit(
     if known.get("offers"):
         hint = "choose an exit node that does not route through this host, or run `smeg-cli exit offer --stop` first"
         refuse_loop(known, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
-    choice: ChoosingExit = {"use": True, "node": "", "or_direct": or_direct, "local_names": local_names}
+    choice: UseExitRequest = {"use": True, "node": "", "or_direct": or_direct, "local_names": local_names}
     saved = ask(EXIT_USE({**choice, "node": chosen[0]["node"], "name": chosen[0]["name"]} if node else choice))
     test = _wait_until_it_works(ask, seconds)
     return {

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from smeg.commands.admins import ADMIN_LIST
 from smeg.commands.declaration import Ask
-from smeg.commands.invitations import INVITE, LIST_TOKENS, Admitting, Inviting, TokenRow, Tokens
+from smeg.commands.invitations import INVITE, LIST_TOKENS, AdmissionArguments, InviteRequest, TokenRow, Tokens
 from smeg.commands.members import MEMBERS
 from smeg.commands.node import STATUS
 from smeg.documents.endpoints import is_private, parse_endpoint
@@ -24,11 +24,11 @@ CODE_TOKEN_SECONDS = 3600
 minutes."""
 
 
-def new_token(ask: Ask, arguments: Inviting) -> str:
+def new_token(ask: Ask, arguments: InviteRequest) -> str:
     return new_token_with_id(ask, arguments)[0]
 
 
-def new_token_with_id(ask: Ask, arguments: Inviting) -> tuple[str, str | None]:
+def new_token_with_id(ask: Ask, arguments: InviteRequest) -> tuple[str, str | None]:
     """An older daemon does not report the id."""
     answer = ask(INVITE(arguments))
     match answer:
@@ -37,7 +37,7 @@ def new_token_with_id(ask: Ask, arguments: Inviting) -> tuple[str, str | None]:
     raise RemoteError("bad-reply", "smeg-node sent no token", "use the same release of smeg-cli and smeg-node")
 
 
-def new_code(ask: Ask, rights: Admitting, control: Path | None = None) -> Code:
+def new_code(ask: Ask, rights: AdmissionArguments, control: Path | None = None) -> Code:
     """Create a code with which one node can join a mesh. Raises `LocalError`.
 
     `rights` are those of a request to invite. `control` is the control socket of smeg-node: the members of its group

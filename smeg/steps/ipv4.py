@@ -7,7 +7,7 @@ request applies to all of its meshes.
 from __future__ import annotations
 
 from smeg.commands.declaration import Ask
-from smeg.commands.shares import IPV4, SET_IPV4, SHARES, SignedRange
+from smeg.commands.shares import IPV4, SET_IPV4, SHARES, SignedIpv4Network
 from smeg.errors import LocalError
 from smeg.steps.granting import with_admins
 
@@ -15,7 +15,7 @@ NO_IPV4 = "none"
 """Stands for the IPv4 network of a mesh that has none."""
 
 
-def enable_ipv4(ask: Ask, mesh: str, net: str) -> SignedRange:
+def enable_ipv4(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
     """Give all members IPv4 addresses. `net` and the result are as in `sign_ipv4_range`. Raises `LocalError`."""
     if (signed := sign_ipv4_range(ask, mesh, net))["range"]:
         return signed
@@ -25,13 +25,13 @@ def enable_ipv4(ask: Ask, mesh: str, net: str) -> SignedRange:
     return {"range": "", "changed": ask(IPV4({"on": True})).get("changed", True)}
 
 
-def disable_ipv4(ask: Ask, mesh: str) -> SignedRange:
+def disable_ipv4(ask: Ask, mesh: str) -> SignedIpv4Network:
     """Undo `enable_ipv4`. The result is as in `sign_ipv4_range`. Raises `LocalError`."""
     signed = sign_ipv4_range(ask, mesh, NO_IPV4)
     return {**signed, "changed": ask(IPV4({"on": False})).get("changed", True) or signed["changed"]}
 
 
-def sign_ipv4_range(ask: Ask, mesh: str, net: str) -> SignedRange:
+def sign_ipv4_range(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
     """Sign the IPv4 network of a mesh: `net`, `NO_IPV4`, or the mesh's present network if `net` is empty.
 
     The `range` of the result is empty if this node is not an admin. Raises `LocalError`, also if

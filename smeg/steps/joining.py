@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from smeg.commands.declaration import Ask
-from smeg.commands.meshes import JoiningMesh
+from smeg.commands.meshes import JoinMeshRequest
 from smeg.commands.node import STATUS
 from smeg.edges.serving.code_client import fetch_token
 from smeg.local.codes.short_codes import Code
@@ -12,7 +12,7 @@ MAX_TOKEN = 32 * 1024
 """The most characters of a token. A request to the daemon has room for them."""
 
 
-def join_arguments(ask: Ask, invitation: str | Code) -> JoiningMesh:
+def join_arguments(ask: Ask, invitation: str | Code) -> JoinMeshRequest:
     """The arguments of `join-mesh`. A short code is exchanged for its token. Raises `SmegError`."""
     if isinstance(invitation, str):
         return {"token": invitation}

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from smeg.commands.declaration import Ask
-from smeg.commands.meshes import NEW_MESH, MadeMesh
+from smeg.commands.meshes import NEW_MESH, JoinedMesh
 from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import derived_network, free_range
 from smeg.steps.ipv4 import NO_IPV4, sign_ipv4_range
 
 
-def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> MadeMesh:
+def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> JoinedMesh:
     """Create a mesh, and return the daemon's answer. Raises `LocalError`.
 
     `ipv4` is the IPv4 network of the members, or `NO_IPV4`. The default is a network that this host does not use.

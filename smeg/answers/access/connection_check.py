@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from smeg.commands.rules import Judgement
+from smeg.commands.rules import AccessVerdict
 from smeg.config.yaml_diagnostics import BREAK
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_prefix
@@ -36,7 +36,7 @@ class Question:
         self._mesh = meshes[mesh]
         self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
 
-    def answer(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> Judgement:
+    def answer(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> AccessVerdict:
         """`resolve` replaces a given name by its target. The words of the rules come before given names. Raises
         `LocalError`."""
         try:

@@ -8,7 +8,7 @@ from enum import StrEnum
 from msgspec import Struct, field
 
 from smeg.commands.meshes import PortTest
-from smeg.commands.node import Rights
+from smeg.commands.node import DaemonPrivileges
 from smeg.errors import Problem
 from smeg.ports import Port as Port
 
@@ -57,7 +57,7 @@ class DaemonFacts(Struct, frozen=True):
     """A zone for which it answers DNS queries. Empty if there is none."""
     meshes: Mapping[str, str] = field(default_factory=dict)
     """The id of each mesh, by the name of its interface."""
-    rights: Rights | None = None
+    rights: DaemonPrivileges | None = None
     """None for release 4 and older."""
     wireguard_versions: tuple[str, ...] = ()
     """The versions of the processes of wireguard-go that run its interfaces."""

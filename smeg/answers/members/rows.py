@@ -13,7 +13,7 @@ from smeg.answers.routes.exits import offers_exit
 from smeg.answers.routes.shares import ipv6_shares
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.versions import version_of
-from smeg.commands.members import DeviceRow, MemberRow, MemberState, Offers, OtherAddresses, Presence, Traffic
+from smeg.commands.members import Advertisements, DeviceRow, MemberRow, MemberState, OtherAddresses, Presence, Traffic
 from smeg.commands.meshes import MeshRow
 from smeg.commands.node import OwnOffer
 from smeg.commands.values import DnsName, NodeName
@@ -211,7 +211,7 @@ def _static_client_state(
     return "never-connected" if peer == own else "unknown"
 
 
-def _offers(view: MeshView, key: NodeKey, ipv4_shares: Collection[Share]) -> Offers:
+def _offers(view: MeshView, key: NodeKey, ipv4_shares: Collection[Share]) -> Advertisements:
     if key not in view.table or key not in view.facts.annexes:
         return {"exit": False, "shares": []}
     networks = [*(share.network for share in ipv4_shares), *ipv6_shares(view, key)]

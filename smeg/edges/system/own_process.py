@@ -10,7 +10,7 @@ import resource
 from pathlib import Path
 
 from smeg.answers.metrics.families import Process
-from smeg.commands.node import Rights
+from smeg.commands.node import DaemonPrivileges
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 
 OPEN_FILES = 65536
@@ -39,10 +39,10 @@ def raise_open_files() -> int:
     return OPEN_FILES if soft == resource.RLIM_INFINITY else soft
 
 
-def own_rights(has_helper: bool, why_root: str | None) -> Rights:
+def own_rights(has_helper: bool, why_root: str | None) -> DaemonPrivileges:
     try:
         user = pwd.getpwuid(os.geteuid()).pw_name
     except KeyError:
         user = str(os.geteuid())
     capabilities = own_capabilities(CAPABILITIES)
-    return Rights(user=user, capabilities=capabilities, helper=has_helper, why_root=why_root or "")
+    return DaemonPrivileges(user=user, capabilities=capabilities, helper=has_helper, why_root=why_root or "")

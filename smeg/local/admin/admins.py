@@ -16,14 +16,14 @@ from smeg.commands.admins import (
     ADMIN_REMOVE,
     ROOT_FORGET,
     ROOT_USE,
+    AddedAdmin,
     AdminList,
     AdminRow,
-    MadeAdmin,
-    OneMember,
+    MemberArguments,
+    RemoveAdminRequest,
     RemovedAdmin,
-    RemovingAdmin,
     RootKeyMoved,
-    UsingRoot,
+    UseRootRequest,
 )
 from smeg.commands.values import InMesh
 from smeg.core import Message
@@ -71,10 +71,10 @@ def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
 
 
 @carries_out(ADMIN_ADD)
-def add_admin(context: MeshContext, arguments: OneMember) -> Change[MadeAdmin]:
+def add_admin(context: MeshContext, arguments: MemberArguments) -> Change[AddedAdmin]:
     context.authority.root()  # Raises if the root key is not here.
     target = find_member(context.directory, arguments["node"])
-    answer: MadeAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
+    answer: AddedAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
     if target.key in context.directory.admin_nodes():
         return Change(answer={**answer, "already": True, "changed": False})
     # If the member was an admin before, admin changes have ended its earlier certificates. The new one needs a higher
@@ -109,7 +109,7 @@ def _appoint(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: 
 
 
 @carries_out(ADMIN_REMOVE)
-def remove_admin(context: MeshContext, arguments: RemovingAdmin) -> Change[RemovedAdmin]:
+def remove_admin(context: MeshContext, arguments: RemoveAdminRequest) -> Change[RemovedAdmin]:
     """Remove an admin, and void what it has signed in the last `undo` seconds."""
     directory, text = context.directory, arguments["node"]
     admin = _find(directory, text)
@@ -172,7 +172,7 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
 
 
 @carries_out(ROOT_USE)
-def use_root_key(context: MeshContext, arguments: UsingRoot) -> Change[RootKeyMoved]:
+def use_root_key(context: MeshContext, arguments: UseRootRequest) -> Change[RootKeyMoved]:
     root, stored = _parse_key(arguments["root"]), context.saving.stored
     if node_key(root) != stored.root:
         raise LocalError(

@@ -9,11 +9,11 @@ from smeg.commands.names import (
     ADD_NAME,
     FORWARD_DOMAIN,
     REMOVE_NAME,
+    AddRecordRequest,
     ChangedName,
-    NameTarget,
-    NewForward,
-    NewName,
-    OneName,
+    ForwardDomainRequest,
+    RecordArguments,
+    TargetArguments,
 )
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import MAX_TIME
@@ -50,7 +50,7 @@ class NameGiver:
         self._directory = context.directory
 
     @method_carries_out(ADD_NAME)
-    def add(self, arguments: NewName) -> Change[ChangedName]:
+    def add(self, arguments: AddRecordRequest) -> Change[ChangedName]:
         name = self._finder(arguments).name(self._key(arguments["name"], arguments), arguments["target"])
         if name.is_outside and name.is_exact and "." not in name.base:
             raise LocalError("bad-argument", f"{name.key} is a top-level domain", "leave out the dot")
@@ -63,7 +63,7 @@ class NameGiver:
         return change
 
     @method_carries_out(FORWARD_DOMAIN)
-    def forward(self, arguments: NewForward) -> Change[ChangedName]:
+    def forward(self, arguments: ForwardDomainRequest) -> Change[ChangedName]:
         key = self._key(arguments["domain"].strip().removesuffix(".") + ".", arguments)
         if key.startswith(WILDCARD) or not key.endswith("."):
             message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
@@ -83,7 +83,7 @@ class NameGiver:
         return change
 
     @method_carries_out(REMOVE_NAME)
-    def remove(self, arguments: OneName) -> Change[ChangedName]:
+    def remove(self, arguments: RecordArguments) -> Change[ChangedName]:
         key, decisions = self._key(arguments["name"], arguments), self._directory.facts.settings.merged_names.decisions
         # A forwarded domain may have a single label, such as `lan`.
         known = [decisions[each] for each in (key, f"{key}.") if each in decisions and (each == key or "." not in key)]
@@ -92,7 +92,7 @@ class NameGiver:
             raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
         return self._decide(min(known, key=lambda each: each.name is None).key, None, arguments)
 
-    def _finder(self, arguments: NameTarget) -> TargetFinder:
+    def _finder(self, arguments: TargetArguments) -> TargetFinder:
         labels, apexes = (self._directory.mesh_name, self._context.mesh), (_zones(arguments)["zone"], USUAL_ZONE)
         zones = [f"{label}.{apex}" for label in labels for apex in apexes]
         return TargetFinder(self._context, zones, arguments.get("site"))
@@ -109,7 +109,7 @@ class NameGiver:
     def _full_name(self, key: str, arguments: Mapping[str, object]) -> str:
         return full_name(key, f"{self._directory.mesh_name}.{_zones(arguments)['zone']}")
 
-    def _give(self, name: GivenName, arguments: NameTarget) -> Change[ChangedName]:
+    def _give(self, name: GivenName, arguments: TargetArguments) -> Change[ChangedName]:
         zones, present = _zones(arguments), self._directory.facts.settings.given_names.by_key
         if name.is_outside and (name.base == zones["zone"] or closest(name.base, zones["mesh_zones"])):
             raise LocalError("bad-argument", f"{name.base} is reserved for the zones of meshes", "use another domain")

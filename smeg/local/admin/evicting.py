@@ -17,7 +17,7 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from smeg.commands.members import EVICT, Evicted, Evicting, Guest
+from smeg.commands.members import EVICT, Evicted, EvictRequest, Guest
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_lasting
 from smeg.documents.keys import NodeKey, wireguard_text
@@ -38,7 +38,7 @@ MAX_REASON_BYTES = 200
 
 
 @carries_out(EVICT)
-def evict(context: MeshContext, arguments: Evicting) -> Change[Evicted]:
+def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     """Evict the node or static client with the name, alias or id `node`. A node that is an admin is removed as one.
 
     With `with_guests`, `node` may also be the id of a node that was evicted before.

@@ -11,7 +11,7 @@ also end the token.
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.commands.members import FORGET, ChoosingDead, Forgotten
+from smeg.commands.members import FORGET, ForgetRequest, Forgotten
 from smeg.commands.values import NodeName
 from smeg.core import Message
 from smeg.documents.addresses import node_id
@@ -32,7 +32,7 @@ from smeg.schedule import Schedule
 
 
 @carries_out(FORGET)
-def forget(context: MeshContext, arguments: ChoosingDead) -> Change[Forgotten]:
+def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
     directory, wall = context.directory, context.wall()
     name, seconds = arguments.get("node"), arguments.get("dead_for")
     if (name is None) == (seconds is None):

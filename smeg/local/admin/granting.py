@@ -10,8 +10,8 @@ from __future__ import annotations
 from functools import lru_cache
 from ipaddress import IPv6Network
 
-from smeg.commands.admins import GRANT, ChangingRights, RightsOfNode
-from smeg.commands.members import MemberRights
+from smeg.commands.admins import GRANT, GrantRequest, NodePermissions
+from smeg.commands.members import MemberPermissions
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import TERM, Grant, Role
 from smeg.documents.records import Member
@@ -35,7 +35,7 @@ class Granting:
         self._renewing = renewing
 
     @method_carries_out(GRANT)
-    def grant(self, arguments: ChangingRights) -> Change[RightsOfNode]:
+    def grant(self, arguments: GrantRequest) -> Change[NodePermissions]:
         context = self._context
         admin, _ = context.authority.admin()
         found = find_node_or_device(context, arguments["node"])
@@ -48,7 +48,7 @@ class Granting:
         before = self._renewing.newest_grant(member)
         after = changed_grant(before, arguments)
         documents, all_tags = _change_tags(context, member, arguments)
-        answer: RightsOfNode = {
+        answer: NodePermissions = {
             "name": member.record.name,
             "node": node_id(member.key),
             **grant_as_json(after),
@@ -67,9 +67,7 @@ class Granting:
         return Change(documents=documents, answer=answer, waits_for_annexes=after != before)
 
 
-def _change_tags(
-    context: MeshContext, member: Member, arguments: ChangingRights
-) -> tuple[tuple[bytes, ...], list[str]]:
+def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:
     """The documents that give tags to a member, or take them away, and all tags that it has then."""
     before, named = (
         tags.merged_tags(member, context.directory.facts.settings.standings),
@@ -83,7 +81,7 @@ def _change_tags(
     return context.settings.change(state, lambda _: value).documents, sorted(after)
 
 
-def changed_grant(before: Grant, arguments: ChangingRights) -> Grant:
+def changed_grant(before: Grant, arguments: GrantRequest) -> Grant:
     """Add the `prefixes` and the `exit` that are asked for, or take them away with `revoke`. Also set the `role`, if
     one is given. Raises `LocalError`."""
     hint = "see `smeg-cli grant --help`"
@@ -108,7 +106,7 @@ def changed_grant(before: Grant, arguments: ChangingRights) -> Grant:
     return replace(before, prefixes=prefixes, exit=before.exit or names_exit, role=role)
 
 
-def grant_as_json(grant: Grant) -> MemberRights:
+def grant_as_json(grant: Grant) -> MemberPermissions:
     return {"role": grant.role.value, "prefixes": list(map(_prefix_text, grant.prefixes)), "exit": grant.exit}
 
 

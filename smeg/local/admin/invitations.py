@@ -19,8 +19,8 @@ from smeg.commands.invitations import (
     INVITE,
     LIST_TOKENS,
     CancelledToken,
-    Cancelling,
-    Inviting,
+    CancelTokenRequest,
+    InviteRequest,
     NewToken,
     TokenRow,
     Tokens,
@@ -55,7 +55,7 @@ STARTUP_GRACE = 600.0
 
 
 @carries_out(INVITE)
-def invite(context: MeshContext, arguments: Inviting) -> Change[NewToken]:
+def invite(context: MeshContext, arguments: InviteRequest) -> Change[NewToken]:
     own = Contact(x25519_public(context.keys.curve), context.publishing.record.gossip)
     token, documents = context.authority.invite(arguments, (own, *context.directory.living_contacts(MAX_CONTACTS - 1)))
     invitation = context.verifier.read(documents[-1])
@@ -108,7 +108,7 @@ def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> li
 
 
 @carries_out(CANCEL_TOKEN)
-def cancel_token(context: MeshContext, arguments: Cancelling) -> Change[CancelledToken]:
+def cancel_token(context: MeshContext, arguments: CancelTokenRequest) -> Change[CancelledToken]:
     directory = context.directory
     key = _find(directory, arguments["token"])
     users = _current_users(directory).get(key, [])

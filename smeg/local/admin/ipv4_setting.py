@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from smeg.commands.shares import SET_IPV4, SignedRange, SigningRange
+from smeg.commands.shares import SET_IPV4, SetIpv4Request, SignedIpv4Network
 from smeg.errors import LocalError
 from smeg.local.changes import Change
 from smeg.local.command_handlers import carries_out
@@ -11,7 +11,7 @@ from smeg.model.addressing.ipv4 import NONE, PRIVATE, SETTING, read_range
 
 
 @carries_out(SET_IPV4)
-def set_ipv4(context: MeshContext, arguments: SigningRange) -> Change[SignedRange]:
+def set_ipv4(context: MeshContext, arguments: SetIpv4Request) -> Change[SignedIpv4Network]:
     wanted = arguments.get("range", "")
     current = context.facts.settings.ipv4
     try:

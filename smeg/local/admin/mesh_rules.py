@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from smeg import messages as m
-from smeg.commands.rules import RULES_APPLY, RULES_CONFIRM, RULES_REMOVE, RULES_UNDO, AppliedRules, ApplyingRules
+from smeg.commands.rules import RULES_APPLY, RULES_CONFIRM, RULES_REMOVE, RULES_UNDO, AppliedRules, ApplyRulesRequest
 from smeg.commands.values import InMesh
 from smeg.core import Message
 from smeg.documents.addresses import node_id
@@ -64,7 +64,7 @@ class MeshRules(Behaviour):
         return self._sign(state, NO_RULES)
 
     @method_carries_out(RULES_APPLY)
-    def apply(self, arguments: ApplyingRules) -> Change[AppliedRules]:
+    def apply(self, arguments: ApplyRulesRequest) -> Change[AppliedRules]:
         state = self._merged_state()
         self._check_no_trial(state)
         text = arguments["text"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from smeg.commands.devices import SparePeer
+from smeg.commands.devices import BackupPeer
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey, from_base64, wireguard_text
@@ -89,7 +89,7 @@ def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -
     return replace(details, proof=proof)
 
 
-def spare_answer(spare: Member) -> SparePeer:
+def spare_answer(spare: Member) -> BackupPeer:
     return {
         "name": spare.record.name,
         "wireguard": wireguard_text(spare.certified.wireguard),

@@ -17,15 +17,15 @@ from smeg.commands.devices import (
     ENABLE_DEVICE,
     PREPARE_DEVICE,
     RENEW_DEVICE,
+    AddDeviceRequest,
     AddedDevice,
-    AddingDevice,
-    AddingWithDetails,
+    AddStaticRequest,
     DeletedDevice,
-    DeletingDevice,
-    OneDevice,
+    DeleteDeviceRequest,
+    DeviceArguments,
     PreparedDevice,
-    PreparingDevice,
-    RenewingDevice,
+    PrepareDeviceRequest,
+    RenewDeviceRequest,
     SwitchedDevice,
 )
 from smeg.core import Message
@@ -81,14 +81,14 @@ class StaticClientHost:
         return [self._served.serve(clients)]
 
     @method_carries_out(ADD_STATIC)
-    def add(self, arguments: AddingDevice) -> Change[AddedDevice]:
+    def add(self, arguments: AddStaticRequest) -> Change[AddedDevice]:
         publishing, wall = self._context.publishing, self._context.wall()
         # A member may stay after its certificate has ended.
         until = publishing.certified.expires if publishing.certified.expires > wall else wall + TERM
         return self._added(self._with_client(arguments, min(wall + (arguments.get("expires") or LIFETIME), until)))
 
     @method_carries_out(ADD_DEVICE)
-    def add_device(self, arguments: AddingWithDetails) -> Change[AddedDevice]:
+    def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
         lifetime = arguments.get("expires")
         *others, added = self._with_client(arguments, self._context.wall() + lifetime if lifetime else NEVER)
         added = replace(added, details=with_address(self._context, self._details(added, arguments)))
@@ -96,13 +96,13 @@ class StaticClientHost:
         return self._added((*others, added), documents)
 
     @method_carries_out(PREPARE_DEVICE)
-    def prepare(self, arguments: PreparingDevice) -> Change[PreparedDevice]:
+    def prepare(self, arguments: PrepareDeviceRequest) -> Change[PreparedDevice]:
         present = self._own_device(arguments.get("name", "")) if arguments.get("renew") else None
         self._check_is_peer(label_or_text(arguments.get("name", "")))
         return Change(answer=prepared(self._context, arguments, present))
 
     @method_carries_out(RENEW_DEVICE)
-    def renew(self, arguments: RenewingDevice) -> Change[AddedDevice]:
+    def renew(self, arguments: RenewDeviceRequest) -> Change[AddedDevice]:
         context, old, lifetime = self._context, self._own_device(arguments["name"]), arguments.get("expires")
         self._check_is_peer()
         if arguments.get("replaces") not in (None, wireguard_text(old.wireguard)):
@@ -118,7 +118,7 @@ class StaticClientHost:
         return self._added((*kept, new), documents)
 
     def _details(
-        self, client: StaticClient, arguments: AddingWithDetails, renewed: StaticClient | None = None
+        self, client: StaticClient, arguments: AddDeviceRequest, renewed: StaticClient | None = None
     ) -> DeviceDetails:
         """The details that follow from the arguments. They have no IPv4 address yet. Raises `LocalError`."""
         typed = normalize("NFC", arguments["name"]).strip()
@@ -128,7 +128,7 @@ class StaticClientHost:
         details = with_spare(self._context, details, arguments.get("spare"), renewed)
         return with_file(self._context, details, arguments)
 
-    def _with_client(self, arguments: AddingDevice | AddingWithDetails, expires: int) -> tuple[StaticClient, ...]:
+    def _with_client(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[StaticClient, ...]:
         """The static clients of this node with one more, which comes last. Raises `LocalError`."""
         self._check_is_peer()
         name, wall = label_or_text(arguments["name"]), self._context.wall()
@@ -167,7 +167,7 @@ class StaticClientHost:
         return replace(self._change_to(clients, answer), documents=documents)
 
     @method_carries_out(DELETE_STATIC)
-    def delete(self, arguments: DeletingDevice) -> Change[DeletedDevice]:
+    def delete(self, arguments: DeleteDeviceRequest) -> Change[DeletedDevice]:
         self._check_is_peer()
         before, name = self._saving.stored.statics, label_or_text(arguments["name"])
         clients = without_client(before, name)
@@ -177,11 +177,11 @@ class StaticClientHost:
         return self._change_to(clients, DeletedDevice(name=arguments["name"], changed=True))
 
     @method_carries_out(DISABLE_DEVICE)
-    def disable(self, arguments: OneDevice) -> Change[SwitchedDevice]:
+    def disable(self, arguments: DeviceArguments) -> Change[SwitchedDevice]:
         return self._set_disabled(self._own_device(arguments["name"]), True)
 
     @method_carries_out(ENABLE_DEVICE)
-    def enable(self, arguments: OneDevice) -> Change[SwitchedDevice]:
+    def enable(self, arguments: DeviceArguments) -> Change[SwitchedDevice]:
         return self._set_disabled(self._own_device(arguments["name"]), False)
 
     def _set_disabled(self, client: StaticClient, disabled: bool) -> Change[SwitchedDevice]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from smeg.commands.devices import AddingWithDetails, PreparedDevice, PreparingDevice
+from smeg.commands.devices import AddDeviceRequest, PreparedDevice, PrepareDeviceRequest
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
@@ -19,7 +19,7 @@ from smeg.model.membership.name_resolution import names_of
 from smeg.replacing import replace
 
 
-def prepared(context: MeshContext, arguments: PreparingDevice, present: StaticClient | None) -> PreparedDevice:
+def prepared(context: MeshContext, arguments: PrepareDeviceRequest, present: StaticClient | None) -> PreparedDevice:
     """`present` is the device that is to be renewed. Raises `LocalError`."""
     name = present.name if present is not None else label_or_text(arguments.get("name", ""))
     details = (present.details if present is not None else None) or DeviceDetails(b"")
@@ -59,7 +59,7 @@ def _namesakes(context: MeshContext, name: str) -> list[str]:
     ]
 
 
-def with_file(context: MeshContext, details: DeviceDetails, arguments: AddingWithDetails) -> DeviceDetails:
+def with_file(context: MeshContext, details: DeviceDetails, arguments: AddDeviceRequest) -> DeviceDetails:
     """The details of a new device, whose spare peer is chosen, with the facts of its files. Raises `LocalError`."""
     if "domain" not in arguments:
         return details

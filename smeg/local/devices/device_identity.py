@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from smeg.commands.admins import ChangingRights, RightsOfNode
+from smeg.commands.admins import GrantRequest, NodePermissions
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
@@ -28,15 +28,15 @@ def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
 
 
 def grant_to_device(
-    context: MeshContext, peer: NodeKey, client: StaticClient, arguments: ChangingRights
-) -> Change[RightsOfNode]:
+    context: MeshContext, peer: NodeKey, client: StaticClient, arguments: GrantRequest
+) -> Change[NodePermissions]:
     """`grant` and `revoke` for a device that `peer` has added. Raises `LocalError`."""
     if arguments.get("prefixes") or arguments.get("exit") or arguments.get("role"):
         raise LocalError("bad-argument", f"{client.name} is a device, so it can only have tags", "give only --tag")
     documents, all_tags = change_tags(context, peer, client, arguments.get("tags", ()), arguments.get("revoke") is True)
     if not documents:
         context.saving.check_written()
-    answer = RightsOfNode(
+    answer = NodePermissions(
         name=client.name, node=node_id(peer), role="client", prefixes=[], exit=False, device=True, tags=all_tags,
         already=not documents, changed=bool(documents),
     )  # fmt: skip

@@ -12,7 +12,7 @@ name it.
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.commands.members import ROTATE_KEY, Rotated, Rotating
+from smeg.commands.members import ROTATE_KEY, Rotated, RotateKeyRequest
 from smeg.core import Message
 from smeg.documents.addresses import overlay_address
 from smeg.documents.exchange_proofs import prove_keys
@@ -70,7 +70,7 @@ class Rekeying(Behaviour):
         return kept is not None and signed is not None and kept.until <= self._wall() < signed.until
 
     @method_carries_out(ROTATE_KEY)
-    def rotate_key(self, arguments: Rotating) -> Change[Rotated]:
+    def rotate_key(self, arguments: RotateKeyRequest) -> Change[Rotated]:
         """Plan a new WireGuard key, as the user asks. Raises `LocalError`."""
         stored = self._saving.stored
         if arguments.get("end_old") is True:

@@ -16,12 +16,12 @@ from smeg.commands.profile import (
     PUT_ALIAS,
     PUT_DESCRIPTION,
     SET_SERVICE,
+    AliasRequest,
     ChangedAlias,
-    ChangedCard,
-    DeletingService,
-    NewAlias,
-    NewDescription,
-    NewService,
+    ChangedProfile,
+    DeleteServiceRequest,
+    DescriptionRequest,
+    SetServiceRequest,
 )
 from smeg.core import Message
 from smeg.dns_labels import label_or_text
@@ -118,14 +118,14 @@ class OwnProfile(Behaviour):
     # The commands.
 
     @method_carries_out(PUT_ALIAS)
-    def put_alias(self, arguments: NewAlias) -> Change[ChangedAlias]:
+    def put_alias(self, arguments: AliasRequest) -> Change[ChangedAlias]:
         before = self._context.saving.stored.profile.alias
         change = cast("Change[ChangedAlias]", self._change_alias(label_or_text(arguments["alias"])))
         if change.answer is not None:
             change.answer["replaced"] = before if change.answer["changed"] else ""
         return change
 
-    def _change_alias(self, alias: str) -> Change[ChangedCard]:
+    def _change_alias(self, alias: str) -> Change[ChangedProfile]:
         if not self._settings.alias:
             return self._change(PUT_ALIAS.name, lambda profile: replace(profile, alias=alias))
         if alias != self._settings.alias or alias != self._granted_alias:
@@ -133,13 +133,13 @@ class OwnProfile(Behaviour):
         return self._change(PUT_ALIAS.name, lambda profile: profile)
 
     @method_carries_out(PUT_DESCRIPTION)
-    def put_description(self, arguments: NewDescription) -> Change[ChangedCard]:
+    def put_description(self, arguments: DescriptionRequest) -> Change[ChangedProfile]:
         # Replace any kind of whitespace by single spaces, and drop the line break at the end of a file.
         text = single_spaced(arguments["description"])
         return self._change(PUT_DESCRIPTION.name, lambda profile: replace(profile, description=text))
 
     @method_carries_out(SET_SERVICE)
-    def set_service(self, arguments: NewService) -> Change[ChangedCard]:
+    def set_service(self, arguments: SetServiceRequest) -> Change[ChangedProfile]:
         def revised(profile: NodeProfile) -> NodeProfile:
             service = read_service(arguments["service"])
             if service in self._settings.services:
@@ -150,7 +150,7 @@ class OwnProfile(Behaviour):
         return self._change(SET_SERVICE.name, revised)
 
     @method_carries_out(DELETE_SERVICE)
-    def delete_service(self, arguments: DeletingService) -> Change[ChangedCard]:
+    def delete_service(self, arguments: DeleteServiceRequest) -> Change[ChangedProfile]:
         name, protocol = arguments["name"], arguments.get("protocol")
         self._check_not_configured(name.lower(), protocol)
         return self._change(DELETE_SERVICE.name, lambda profile: _without(profile, name, protocol))
@@ -159,14 +159,14 @@ class OwnProfile(Behaviour):
         if any(each.name == name and protocol in (None, each.protocol) for each in self._settings.services):
             raise set_by_key("services", f"the service {name}")
 
-    def _change(self, command: str, revised: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedCard]:
+    def _change(self, command: str, revised: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedProfile]:
         publishing, stored = self._context.publishing, self._context.saving.stored
         try:
             profile = revised(stored.profile)
             published = self._with_configured(profile)
         except ValueError as error:
             raise LocalError("bad-argument", str(error), f"see `smeg-cli {command} --help`") from error
-        answer: ChangedCard = {**published.json(), "changed": profile != stored.profile}
+        answer: ChangedProfile = {**published.json(), "changed": profile != stored.profile}
         if not answer["changed"]:
             return Change(answer=answer)
         if profile.alias and profile.alias != stored.profile.alias:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Network, IPv6Network, ip_network
 
-from smeg.commands.shares import NewShare
+from smeg.commands.shares import ShareRequest
 from smeg.compat.keywords import with_former_keyword
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
@@ -26,7 +26,7 @@ class SharedHere:
     both_ways: frozenset[IPv4Network | IPv6Network] = frozenset()
     """The networks whose machines may begin connections into the meshes."""
 
-    def shared(self, asked: NewShare) -> SharedHere:
+    def shared(self, asked: ShareRequest) -> SharedHere:
         """The settings after a `share` request. Raises `LocalError` (`bad-argument`)."""
         network, site, translated = read_network(asked["network"]), label_or_text(asked["site"]), asked["translated"]
         others = self._without(network)

@@ -21,7 +21,7 @@ from typing import Annotated, TypedDict
 from msgspec import Meta, Struct, convert
 
 from smeg.commands.admins import ADMIN_LIST
-from smeg.commands.invitations import CANCEL_TOKEN, INVITE, Admitting
+from smeg.commands.invitations import CANCEL_TOKEN, INVITE, AdmissionArguments
 from smeg.commands.members import MEMBERS, MemberRow
 from smeg.commands.node import STATUS
 from smeg.commands.values import MeshName
@@ -113,7 +113,7 @@ class AddRequest:
 
     own: OwnNode
     mesh: MeshName
-    rights: Admitting
+    rights: AdmissionArguments
     name: str | None
     ipv4_address: str | None = None
 
@@ -336,7 +336,7 @@ def _firewall_advice(up: _Up) -> list[str]:
     return [f"to open its own firewall, run there: `{' && '.join(up.closed)}`"] if up.closed else []
 
 
-def _lacking_options(wanted: Admitting, member: MemberRow) -> list[str]:
+def _lacking_options(wanted: AdmissionArguments, member: MemberRow) -> list[str]:
     """The options of `smeg-cli grant` for what was asked for, and the member does not have."""
     rights = member["rights"]
     return [
