@@ -29,16 +29,16 @@ from actors.runtimes.threads import ThreadedRuntime
 from smeg import __version__
 from smeg.config.configuration import Config
 from smeg.config.variables import misspelt_variables
-from smeg.edges.as_root.splitting import UNSPLIT, Split
-from smeg.edges.disk.configured_token import Marks
+from smeg.edges.as_root.privilege_separation import NOT_SEPARATED, Separation
+from smeg.edges.disk.configured_token import NoRejoinMarkers
 from smeg.edges.disk.lock import LOCK_FILE, wait_until_unlocked
 from smeg.edges.disk.store import Store
 from smeg.edges.host_setup.facts import check_no_other_vpn
 from smeg.edges.system import root_helper
-from smeg.edges.system.late_removal import remove_later
-from smeg.edges.system.own_process import own_rights, raise_open_files
+from smeg.edges.system.delayed_cleanup import remove_later
+from smeg.edges.system.own_process import own_privileges, raise_open_file_limit
 from smeg.edges.system.root_requests import ReopenLog
-from smeg.edges.system.service_notice import READY, STOPPING, notify, notify_ready
+from smeg.edges.system.sd_notify import READY, STOPPING, notify, notify_ready
 from smeg.edges.system.standard_streams import OutputFiles
 from smeg.edges.underlay.used_networks import used_ipv4
 from smeg.edges.wireguard.backends import open_backend
@@ -62,7 +62,7 @@ END_TIMEOUT = LEAVE_TIMEOUT_SECONDS + sum(timeout for _, timeout in STAGES) + 2.
 
 
 def production(
-    config: Config, runtime: Runtime, read_config: Callable[[], Config] | None = None, split: Split = UNSPLIT
+    config: Config, runtime: Runtime, read_config: Callable[[], Config] | None = None, split: Separation = NOT_SEPARATED
 ) -> ActorEnvironment:
     """The environment of the daemon, which touches the real world. Raises `LocalError`."""
 
@@ -76,7 +76,7 @@ def production(
         config,
         open_disk=lambda: _open_store(config, runtime),
         gossip=lambda keys: _gossip(config, runtime, keys),
-        control=lambda keys: ControlActor(runtime, keys, config, own_rights(split.has_helper, split.obstacle)),
+        control=lambda keys: ControlActor(runtime, keys, config, own_privileges(split.has_helper, split.obstacle)),
         open_backend=lambda spec: open_backend(config.backend, config.wireguard_program, spec),
         underlay=Underlay,
         optional=optional_actors(config, runtime),
@@ -86,7 +86,7 @@ def production(
         remove_later=lambda: remove_later(config.state_dir / LOCK_FILE) if real else None,
         read_config=read_config,
         for_config=for_config,
-        marks=Marks(config.state_dir),
+        marks=NoRejoinMarkers(config.state_dir),
         check_exit_use=check_no_other_vpn if real else lambda: None,
     )
 
@@ -104,13 +104,13 @@ def _open_store(config: Config, runtime: Runtime) -> Store:
 
 
 def _gossip(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:
-    limits = (CLIENT_LIMITS if config.role == "client" else LIMITS).within(raise_open_files())
+    limits = (CLIENT_LIMITS if config.role == "client" else LIMITS).within(raise_open_file_limit())
     return GossipActor(runtime, keys, *config.gossip_endpoint, limits)
 
 
 def _end_with_helper() -> None:
     """The daemon cannot start another root helper. So it ends as in a crash: the tunnels stay for the next daemon."""
-    root_helper.wait_for_end()
+    root_helper.wait_for_exit()
     log("error", "the root helper has exited, so the daemon stops", {})
     os._exit(1)
 
@@ -153,7 +153,9 @@ class _MainQueue:
         return self._queue.get()
 
 
-def serve(config: Config, read: Callable[[], Config], clean_up_only: bool, split: Split = UNSPLIT) -> Problem | None:
+def serve(
+    config: Config, read: Callable[[], Config], clean_up_only: bool, split: Separation = NOT_SEPARATED
+) -> Problem | None:
     """Run until a signal ends the daemon. Returns the problem if it could not work. `read` reads the configuration
     again. `clean_up_only`: see `Node`."""
     runtime = ThreadedRuntime()
@@ -193,7 +195,9 @@ def serve(config: Config, read: Callable[[], Config], clean_up_only: bool, split
     return event
 
 
-def run(config: Config, read: Callable[[], Config], clean_up: bool, split: Split = UNSPLIT) -> Problem | None:
+def run(
+    config: Config, read: Callable[[], Config], clean_up: bool, split: Separation = NOT_SEPARATED
+) -> Problem | None:
     """Wait until an earlier daemon has ended, then `serve`. `clean_up`: only remove the interfaces that it has left.
     `split` is the result of `give_up_root`."""
     configure_logs(config.log_level, config.log_format)

@@ -2,7 +2,7 @@
 routes, routing rules, forwarding, and the openings in other firewalls.
 
 1. `HostMeshes` collects the settings, and the routes that the routing table has chosen.
-2. `_check` reads the host's own networks, makes a plan (`smeg/host/plan.py`), and has `HostKeeper` apply it.
+2. `_check` reads the host's own networks, makes a plan (`smeg/host/plan.py`), and has `HostReconciler` apply it.
 3. `Outcome` judges the result. The problems go to `status`, and `Replies` answers the command that waits.
    `OffersChecked` tells the routing table which shares and exits it may advertise.
 4. `_check` runs again when an input changes, when `HostWatch` sees a change of the host, and when `CheckTimes` says so.
@@ -26,9 +26,9 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.firewalls.direct_access import DirectAccessCheck
 from smeg.edges.host_setup.counter_check import CounterCheck
-from smeg.edges.host_setup.keeper import HostKeeper, is_kill_switch_saved
+from smeg.edges.host_setup.reconciler import HostReconciler, is_kill_switch_saved
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
-from smeg.edges.host_setup.tables import instead_of_rules
+from smeg.edges.host_setup.tables import fallback_filtering
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import Problem
@@ -65,7 +65,7 @@ class HostActor(Actor):
         self._route_check = RouteCheck()
         self._tunnels: TunnelPackets = {}
         self._descriptors: tuple[int, ...] = ()
-        self._keeper = HostKeeper(folder, self._log_setting)
+        self._keeper = HostReconciler(folder, self._log_setting)
         self._counters = CounterCheck()
         self._direct_access = DirectAccessCheck()
         self._overtaking = {4: Overtaking(), 6: Overtaking()}
@@ -240,7 +240,7 @@ class HostActor(Actor):
             error = self._keeper.tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
             yield m.InterfaceGuarded(wanted.mesh, wanted.interface)
             if wanted.filter is not None:
-                instead = instead_of_rules(wanted.interface) if error else Instead.OPEN
+                instead = fallback_filtering(wanted.interface) if error else Instead.OPEN
                 yield m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, instead)
         self._new_filters.clear()
 

@@ -16,7 +16,7 @@ import click
 from smeg import __version__
 from smeg.edges.system.down_marker import down_error, is_daemon_of_machine, is_down
 from smeg.edges.system.late_imports import refuse_replaced_files
-from smeg.edges.system.standard_streams import Program, plain_errors
+from smeg.edges.system.standard_streams import Program, exit_on_output_error
 from smeg.errors import LocalError, Problem
 from smeg.problems.members import REPLACED, SECOND_DAEMON
 
@@ -53,8 +53,8 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
     # Whatever is imported before the root helper is forked takes memory in that process, too.
     with _without_collection():
         from smeg.config.variables import TOKEN_VARIABLE
-        from smeg.edges.as_root.splitting import UNSPLIT, give_up_root
-        from smeg.edges.disk.lock import refuse_if_locked, reserved
+        from smeg.edges.as_root.privilege_separation import NOT_SEPARATED, separate_privileges
+        from smeg.edges.disk.lock import early_lock, refuse_if_locked
         from smeg.edges.disk.volumes import state_folder
         from smeg.edges.system import root_helper
         from smeg.edges.system.config_source import ConfigSource, config_source
@@ -62,7 +62,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
     os.environ.pop(TOKEN_VARIABLE, None)
     try:
         refuse_replaced_files("actors", "smeg")
-        split = UNSPLIT if check else give_up_root(ConfigSource(path, state_dir, environ), clean_up)
+        split = NOT_SEPARATED if check else separate_privileges(ConfigSource(path, state_dir, environ), clean_up)
         with ExitStack() as loading:
             if not check:
                 source = config_source(path, state_dir, environ)
@@ -70,7 +70,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
                 if clean_up:
                     refuse_if_locked(folder)
                 else:
-                    loading.enter_context(reserved(folder))
+                    loading.enter_context(early_lock(folder))
             loading.enter_context(_without_collection())
             from actors.node.config_file import ConfigFile
 
@@ -128,7 +128,7 @@ def _stay_down(path: Path | None) -> NoReturn:
 
     The kill switch is restored first. Since smeg-exit.service has run, the host has got its networks, and a network
     manager or a firewall may have removed either half."""
-    from smeg.edges.system.service_notice import READY, notify
+    from smeg.edges.system.sd_notify import READY, notify
 
     if (problem := _restore_block(path, None)) is not None:
         click.echo(f"warning: {problem.message}", err=True)
@@ -139,7 +139,7 @@ def _stay_down(path: Path | None) -> NoReturn:
 
 
 def _fail(problem: Problem) -> NoReturn:
-    with plain_errors():
+    with exit_on_output_error():
         click.echo(f"error: {problem.message}", err=True)
         if problem.hint:
             click.echo(f"hint: {problem.hint}", err=True)

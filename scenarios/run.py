@@ -35,7 +35,7 @@ from scenarios.searching.commands import SEED, Within, draw_command, shrink_comm
 from scenarios.simulated.stage import SimulatedStage
 from smeg import __version__
 from smeg.cli.sections import Sections
-from smeg.edges.system.argument_types import Whole
+from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError
 
@@ -120,9 +120,9 @@ for command in (draw_command, shrink_command, soak_command):
 @main.command("run")
 @click.argument("files", nargs=-1, required=True)
 @click.option("--world", type=click.Choice(["simulated", "real"]), default="simulated", show_default=True)
-@click.option("--nodes", type=Whole(2, LARGEST), help="How many hosts. Default: what the scenario says.")
+@click.option("--nodes", type=BoundedInt(2, LARGEST), help="How many hosts. Default: what the scenario says.")
 @click.option("--seed", type=SEED, default=1, show_default=True, help="The seed for everything random.")
-@click.option("--seeds", type=Whole(1, 1000), default=1, help="Run this many times, each with the next seed.")
+@click.option("--seeds", type=BoundedInt(1, 1000), default=1, help="Run this many times, each with the next seed.")
 @click.option("--report", type=_FOLDER, help="Write a record and an HTML page of each run here.")
 @click.option("--patience", type=Within(1, 100), default=1.0, show_default=True, help=_PATIENCE)
 @click.option("--quiet", is_flag=True, help="Print only the verdicts.")

@@ -42,7 +42,7 @@ from smeg.documents.keys import node_key
 from smeg.edges.host_setup.trace_check import checked_by_kernel
 from smeg.edges.serving.control import ControlServer
 from smeg.edges.system.own_process import own_process
-from smeg.edges.system.service_notice import Watchdog
+from smeg.edges.system.sd_notify import Watchdog
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from smeg.problems.catalogue import is_problem

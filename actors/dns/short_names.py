@@ -8,7 +8,7 @@ from pathlib import Path
 
 from actors.runtimes.base import Actor
 from smeg import messages as m
-from smeg.edges.disk.short_names_file import read_meanings, write_meanings
+from smeg.edges.disk.short_names_file import read_bindings, write_bindings
 from smeg.edges.dns.short_names import ShortNames
 from smeg.errors import LocalError, Problem
 from smeg.names.short_names import Decision, Meanings, MemberName
@@ -34,7 +34,7 @@ class ShortNameKeeper:
         self._resolver = ShortNames(lambda: actor.address.tell(m.Resolved()), is_metered=is_metered)
         self._saved: dict[str, str] = {}
         try:
-            self._saved = read_meanings(path)
+            self._saved = read_bindings(path)
         except LocalError as error:
             actor.runtime.log("warning", "the saved short names are lost", problem=str(error.problem))
         self._meanings = Meanings(self._saved, overrules_resolver)
@@ -83,7 +83,7 @@ class ShortNameKeeper:
         meanings = self._meanings.remembered
         try:
             if meanings != self._saved:
-                write_meanings(self._path, meanings)
+                write_bindings(self._path, meanings)
                 self._saved = dict(meanings)
             self._unsaved = None
         except LocalError as error:

@@ -18,7 +18,7 @@ from smeg.config.configuration import Config
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.documents.pasted_tokens import without_comments
 from smeg.documents.tokens import Token, read_token
-from smeg.edges.as_root.host_files import token_text
+from smeg.edges.as_root.protected_files import token_text
 from smeg.errors import LocalError, Problem
 from smeg.problems.members import NOT_JOINED, STAYS_OUT
 from smeg.schedule import Schedule

@@ -17,7 +17,7 @@ from actors.store import Disk
 from actors.wireguard_device import WireGuardDeviceActor
 from smeg.config.configuration import Config
 from smeg.documents.verifier import Verifier
-from smeg.edges.disk.configured_token import Marks
+from smeg.edges.disk.configured_token import NoRejoinMarkers
 from smeg.gossip_versions import VERSION
 from smeg.interface.interface import OpenBackend
 from smeg.interface.underlay import Underlay
@@ -88,7 +88,7 @@ class ActorEnvironment(Struct, frozen=True):
     for_config: Callable[[Config], ActorEnvironment] | None = None
     """Makes the environment for a changed configuration, and applies its settings for the log. Raises `LocalError`.
     None in the simulator, whose configuration never changes."""
-    marks: Marks | None = None
+    marks: NoRejoinMarkers | None = None
     """The meshes that a configured token must not join again. None in the simulator."""
     check_exit_use: Callable[[], None] = lambda: None
     """Raises `LocalError` if this host cannot begin to use an exit."""

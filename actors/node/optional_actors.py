@@ -56,7 +56,7 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
         registers = config.dns_resolved and config.has_interfaces
         checks = config.has_interfaces
         dns = (config.dns_address, config.dns_port, registers, config.dns_zone, config.metered, upstream, checks)
-        meanings = config.state_dir / (short_names_file.SECOND_FILE if config.hosts_file else short_names_file.FILE)
+        meanings = config.state_dir / (short_names_file.DNS_SERVER_FILE if config.hosts_file else short_names_file.FILE)
         actors[ActorKind.DNS] = OptionalActor(lambda _: DnsActor(runtime, meanings, *dns), (*dns, meanings))
     if config.metrics_listen:
         from actors.metrics import MetricsActor

@@ -22,8 +22,8 @@ from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.configuration import Config, defaults
 from smeg.dns_labels import LABEL_RULE, is_label, label
 from smeg.documents.addresses import node_id
-from smeg.edges.as_root.host_files import with_accepted
-from smeg.edges.disk.exit_switch import read_switch, write_switch
+from smeg.edges.as_root.protected_files import with_accepted_domains
+from smeg.edges.disk.exit_override import read_exit_override, write_exit_override
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.disk.shares_file import read_shared, write_shared
 from smeg.errors import LocalError, Problem, set_by_key
@@ -52,8 +52,8 @@ def switches(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R
 
 def with_switches(config: Config) -> Config:
     """The configuration from a file, with the settings in its state folder."""
-    config = with_accepted(replace(config, name=_name_in_force(config)))
-    return replace(config, exit=read_switch(config.state_dir), shared=read_shared(config.state_dir))
+    config = with_accepted_domains(replace(config, name=_name_in_force(config)))
+    return replace(config, exit=read_exit_override(config.state_dir), shared=read_shared(config.state_dir))
 
 
 def save_switches(before: Config, after: Config) -> None:
@@ -62,7 +62,7 @@ def save_switches(before: Config, after: Config) -> None:
         names = f"{after.name} {_configured_name(before)}\n"
         write_file(after.state_dir / _RENAMED, names.encode(), PRIVATE_FILE)
     if after.exit != before.exit:
-        write_switch(after.state_dir, after.exit)
+        write_exit_override(after.state_dir, after.exit)
     if after.shared != before.shared:
         write_shared(after.state_dir, after.shared)
 

@@ -26,8 +26,8 @@ from smeg.config.accepted_domains import after_accepting
 from smeg.config.configuration import Config
 from smeg.config.reloading import Change, compare
 from smeg.core import Message
-from smeg.edges.as_root.host_files import save_domains, saved_domains
-from smeg.edges.disk.exit_switch import write_switch
+from smeg.edges.as_root.protected_files import read_accepted_domains, save_accepted_domains
+from smeg.edges.disk.exit_override import write_exit_override
 from smeg.errors import LocalError, Problem
 from smeg.model.per_mesh_config import without_mesh
 from smeg.model.routes.exit_choice import ExitSwitch
@@ -91,9 +91,11 @@ class ReloadHandler:
         if self._factory.environment.for_config is None:
             raise LocalError("no-configuration", "a simulated host accepts no domains")
         config, names = self._factory.config, self._meshes.names()
-        wanted, is_unsaved = after_accepting(config, names, domain, mesh, lambda: saved_domains(config.state_dir))
+        wanted, is_unsaved = after_accepting(
+            config, names, domain, mesh, lambda: read_accepted_domains(config.state_dir)
+        )
         if is_unsaved:
-            save_domains(wanted, f"decline {domain}" if mesh is None else f"accept {names[mesh]} {domain}")
+            save_accepted_domains(wanted, f"decline {domain}" if mesh is None else f"accept {names[mesh]} {domain}")
         change = compare(config, wanted)
         out = self._apply(change, self._environment_for(change), now)
         answer = ChangedDomain(domain=domain, changed=bool(change.at_once))
@@ -139,7 +141,7 @@ class ReloadHandler:
     def _try_to_save(self, switch: ExitSwitch) -> None:
         """For a change that the next daemon would make by itself, too."""
         try:
-            write_switch(self._factory.config.state_dir, switch)
+            write_exit_override(self._factory.config.state_dir, switch)
         except LocalError as error:
             self._runtime.log("warning", "the exit node setting was not saved", problem=str(error.problem))
 

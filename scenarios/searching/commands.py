@@ -20,7 +20,7 @@ from scenarios.searching.attempt import attempt
 from scenarios.searching.drawing import draw
 from scenarios.searching.shrinking import Shrinker, header_comment
 from scenarios.searching.soaking import ACCOUNT, SoakLimits, SoakState, load, soak
-from smeg.edges.system.argument_types import Whole
+from smeg.edges.system.argument_types import BoundedInt
 from smeg.errors import LocalError
 from smeg.replacing import replace
 
@@ -35,8 +35,8 @@ class Within(click.FloatRange):
         return number
 
 
-SEED = Whole(-MOST_SEED, MOST_SEED)
-DRAWN = Whole(0, MOST_SEED)
+SEED = BoundedInt(-MOST_SEED, MOST_SEED)
+DRAWN = BoundedInt(0, MOST_SEED)
 
 
 @click.command("draw")
@@ -48,10 +48,10 @@ def draw_command(seed: int) -> None:
 
 @click.command("shrink")
 @click.argument("file")
-@click.option("--nodes", type=Whole(2, LARGEST), help="How many hosts. Default: what FILE says.")
+@click.option("--nodes", type=BoundedInt(2, LARGEST), help="How many hosts. Default: what FILE says.")
 @click.option("--seed", type=SEED, help="A seed that fails. Default: the one in the record, or 1.")
-@click.option("--seeds", type=Whole(1, 1000), default=1, help="Try up to this many seeds until one fails.")
-@click.option("--tries", type=Whole(1, 100_000), default=200, show_default=True, help="The limit on runs.")
+@click.option("--seeds", type=BoundedInt(1, 1000), default=1, help="Try up to this many seeds until one fails.")
+@click.option("--tries", type=BoundedInt(1, 100_000), default=200, show_default=True, help="The limit on runs.")
 @click.option("--out", type=click.Path(path_type=Path, dir_okay=False), help="Where to write the smaller scenario.")
 def shrink_command(
     file: str, nodes: int | None, seed: int | None, seeds: int, tries: int, out: Path | None
@@ -110,13 +110,15 @@ def _shrink(source: Path, first: Run, seeds: int, tries: int, out: Path | None) 
 )
 @click.option("--hours", type=Within(0, 1e6), default=0.0, help="Stop after this much simulated time.")
 @click.option("--seed", type=DRAWN, default=1, show_default=True, help="The seed of the first scenario.")
-@click.option("--jobs", type=Whole(1, 256), default=1, show_default=True, help="How many scenarios to run in parallel.")
+@click.option(
+    "--jobs", type=BoundedInt(1, 256), default=1, show_default=True, help="How many scenarios to run in parallel."
+)
 @click.option(
     "--keep",
     type=click.Path(path_type=Path, file_okay=False),
     help="A folder for failures. The next soak with it continues.",
 )
-@click.option("--tries", type=Whole(1, 10_000), default=60, show_default=True, help="Runs to reduce one failure.")
+@click.option("--tries", type=BoundedInt(1, 10_000), default=60, show_default=True, help="Runs to reduce one failure.")
 def soak_command(minutes: float, hours: float, seed: int, jobs: int, keep: Path | None, tries: int) -> None:
     """Play random scenarios in the simulator to find failures."""
     limits = SoakLimits(minutes, hours, jobs, tries)

@@ -18,7 +18,7 @@ from smeg.default_paths import default_folders
 from smeg.documents.keys import Secret
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.serving.control_client import default_socket
-from smeg.edges.system.argument_types import Whole, seconds
+from smeg.edges.system.argument_types import BoundedInt, seconds
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
 from smeg.edges.system.standard_streams import Program
@@ -31,7 +31,7 @@ PORT = API_PORT
 @click.option("--socket", type=click.Path(path_type=Path), metavar="PATH", help="The control socket of smeg-node.")
 @click.option("--listen", "address", default="127.0.0.1", show_default=True, metavar="ADDRESS",
               help="The address to serve on: a loopback address, or one of this node in a mesh.")  # fmt: skip
-@click.option("--port", type=Whole(0, 65535), default=PORT, show_default=True, help="0 means any free port.")
+@click.option("--port", type=BoundedInt(0, 65535), default=PORT, show_default=True, help="0 means any free port.")
 @click.option("--token-file", type=click.Path(path_type=Path), metavar="FILE",
               help="The file with the token for clients. It is created if it does not exist.")  # fmt: skip
 @click.option("--host-name", "names", multiple=True, metavar="NAME[:PORT]",

@@ -13,7 +13,7 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
-from smeg.edges.system.service_notice import READY, notify
+from smeg.edges.system.sd_notify import READY, notify
 from smeg.errors import LocalError
 
 MAX_CONNECTIONS = 64

@@ -21,12 +21,12 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.node import BACKUP, BACKUP_WRITTEN
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import restore_archive
+from smeg.edges.disk.backup_encryption import check, seal, unseal
 from smeg.edges.disk.copied_state import set_aside
-from smeg.edges.disk.keyfiles import private_folder
-from smeg.edges.disk.links import refuse_links
+from smeg.edges.disk.keyfiles import ensure_private_folder
 from smeg.edges.disk.lock import StateLock
-from smeg.edges.disk.sealed import check, seal, unseal
 from smeg.edges.disk.store import Store
+from smeg.edges.disk.symlinks import refuse_links
 from smeg.edges.serving.control_client import default_socket
 from smeg.edges.system.daemon_user import User, as_owner, as_user
 from smeg.edges.system.listeners import listener_at
@@ -100,7 +100,7 @@ def _restore(folder: Path, archive: bytes, replace: bool) -> tuple[tuple[str, ..
 
 
 def _lock(folder: Path) -> StateLock:
-    private_folder(folder)
+    ensure_private_folder(folder)
     refuse_links(folder)
     try:
         return StateLock(folder)

@@ -12,7 +12,7 @@ from pathlib import Path
 from smeg.commands.values import MeshName
 from smeg.config.configuration import parse
 from smeg.config.writing import with_keys, with_mesh_key
-from smeg.edges.disk.keyfiles import private_folder
+from smeg.edges.disk.keyfiles import ensure_private_folder
 from smeg.edges.dns.resolved import is_asked
 from smeg.edges.system.daemon_user import trusted_config_files
 from smeg.edges.system.sysctls import ipv6_state
@@ -52,7 +52,7 @@ def update_config(values: Mapping[str, str], mesh: MeshName | None = None) -> bo
         return False
     if path != files[0] and not os.path.exists(path):
         # This folder is the state folder. smeg-node does not accept it if other users can read it.
-        private_folder(path.parent)
+        ensure_private_folder(path.parent)
     with _locked_folder_of(path):
         # Another `smeg-cli up` may have changed the file meanwhile.
         if (text := _updated_text(path, values, mesh)) is not None:

@@ -16,7 +16,7 @@ from smeg.cli.settings import CliSettings
 from smeg.cli.tables import names_of
 from smeg.commands.meshes import CONVERGE, Convergence
 from smeg.commands.routes import WHY
-from smeg.edges.system.argument_types import Whole
+from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.underlay.pings import echoes
 from smeg.errors import LocalError
 from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
@@ -29,7 +29,9 @@ MAX_PINGED = 8
 
 @click.command()
 @click.argument("node", type=NODE_OR_DEVICE)
-@click.option("-c", "--count", type=Whole(1, 10000), default=3, show_default=True, help="How many packets to send.")
+@click.option(
+    "-c", "--count", type=BoundedInt(1, 10000), default=3, show_default=True, help="How many packets to send."
+)
 @with_settings
 def ping(settings: CliSettings, node: str, count: int) -> int:
     """Ping a machine, and show whether the path is direct or relayed.

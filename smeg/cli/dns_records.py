@@ -32,7 +32,7 @@ from smeg.config.accepted_domains import with_domain
 from smeg.default_paths import default_config_file
 from smeg.domains import is_within, outside_domain
 from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
-from smeg.edges.disk.keyfiles import system_calls
+from smeg.edges.disk.keyfiles import store_errors
 from smeg.edges.system.user_files import PUBLIC
 from smeg.errors import LocalError, SmegError
 from smeg.steps.polling import poll_for
@@ -223,7 +223,7 @@ def _change(settings: CliSettings, call: Call[ChangedDomain], mesh: str | None, 
         if error.problem.code != NEEDS_ROOT or os.geteuid() != 0:
             raise
     folder = (config or default_config_file(True, {})).parent
-    with system_calls(f"create the folder {folder}"):
+    with store_errors(f"create the folder {folder}"):
         folder.mkdir(0o755, exist_ok=True)
     before = read_accepted(folder)
     write_accepted(folder, with_domain(before, outside_domain(str(call.arguments["domain"])), mesh), PUBLIC)

@@ -19,10 +19,10 @@ from smeg.cli.settings import CliSettings
 from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.config.configuration import Config
-from smeg.edges.disk.exit_switch import read_switch
-from smeg.edges.disk.keyfiles import private_folder, sync_folder, system_calls, write_file
-from smeg.edges.host_setup.keeper import is_kill_switch_active, is_kill_switch_saved
+from smeg.edges.disk.exit_override import read_exit_override
+from smeg.edges.disk.keyfiles import ensure_private_folder, store_errors, sync_folder, write_file
 from smeg.edges.host_setup.kill_switch import lift_kill_switch, restore_kill_switch, restore_routing
+from smeg.edges.host_setup.reconciler import is_kill_switch_active, is_kill_switch_saved
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import DOWN, MARKERS, SOCKET, is_daemon_of_machine, is_down
@@ -99,7 +99,7 @@ def end_down() -> None:
     require_root("connect this machine again")
     _restore_block(configured(None))
     for marker in filter(os.path.lexists, MARKERS):
-        with system_calls(f"remove {marker}"):
+        with store_errors(f"remove {marker}"):
             marker.unlink()
             sync_folder(marker.parent)
 
@@ -157,7 +157,10 @@ def _blocks(config: Config) -> bool:
     folder = config.state_dir
 
     def read() -> bool:
-        return is_kill_switch_saved(folder) and not replace(config, exit=read_switch(folder)).exit_in_force.or_direct
+        return (
+            is_kill_switch_saved(folder)
+            and not replace(config, exit=read_exit_override(folder)).exit_in_force.or_direct
+        )
 
     return as_owner(folder, read, bool)
 
@@ -188,10 +191,10 @@ def _write_marker() -> None:
 
     def write() -> None:
         if marker == MARKERS[0]:
-            with system_calls(f"create {marker.parent}"):
+            with store_errors(f"create {marker.parent}"):
                 marker.parent.mkdir(exist_ok=True)
         else:
-            private_folder(marker.parent)
+            ensure_private_folder(marker.parent)
         write_file(marker, _MARKER_TEXT, 0o644)
 
     as_owner(marker.parent, write, object)

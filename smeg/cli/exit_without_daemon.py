@@ -10,11 +10,11 @@ from pathlib import Path
 
 from smeg.cli.program import report
 from smeg.config.configuration import Config
-from smeg.edges.disk.exit_switch import read_switch, write_switch
-from smeg.edges.disk.links import refuse_links
-from smeg.edges.host_setup.keeper import is_kill_switch_active, remove_kill_switch
+from smeg.edges.disk.exit_override import read_exit_override, write_exit_override
+from smeg.edges.disk.symlinks import refuse_links
 from smeg.edges.host_setup.kill_switch import LIFTED_FILE
-from smeg.edges.host_setup.settings import remove_file
+from smeg.edges.host_setup.reconciler import is_kill_switch_active, remove_kill_switch
+from smeg.edges.host_setup.sysctl_manager import remove_file
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import is_down
 from smeg.errors import LocalError
@@ -45,8 +45,8 @@ def stop_using_exit(config_file: Path | None) -> bool:
 def _turn_off(config: Config) -> bool:
     state_folder = config.state_dir
     refuse_links(state_folder)
-    before = read_switch(state_folder)
-    write_switch(state_folder, after := ExitSwitch(use=False, offer=before.offer, turned_off=WHICHEVER))
+    before = read_exit_override(state_folder)
+    write_exit_override(state_folder, after := ExitSwitch(use=False, offer=before.offer, turned_off=WHICHEVER))
     remove_file(state_folder / LIFTED_FILE)
     remove_kill_switch(state_folder)
     return replace(config, exit=after).exit_in_force != replace(config, exit=before).exit_in_force

@@ -28,7 +28,7 @@ from smeg.commands.invitations import (
     Tokens,
 )
 from smeg.commands.members import RoleName
-from smeg.edges.system.argument_types import Whole
+from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.notation import duration_text
 from smeg.steps.inviting import CODE_SECONDS, new_code, new_token_with_id, private_address_note, tokens_of
@@ -42,7 +42,9 @@ _CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --us
     "--code", "as_code", is_flag=True, help="Create a short code that is easy to type. It works once, for ten minutes."
 )
 @click.option("--qr", is_flag=True, help="Show the short code as a QR code, too.")
-@click.option("--uses", type=Whole(1), default=1, show_default=True, help="How many nodes can join with the token.")
+@click.option(
+    "--uses", type=BoundedInt(1), default=1, show_default=True, help="How many nodes can join with the token."
+)
 @click.option(
     "--expires",
     type=Duration(LIFETIME),

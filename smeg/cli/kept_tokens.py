@@ -20,7 +20,7 @@ from smeg.cli.program import report
 from smeg.commands.declaration import Ask
 from smeg.commands.meshes import JoinMeshRequest
 from smeg.default_paths import default_folders
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, beside, private_folder, write_file
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, append_suffix, ensure_private_folder, write_file
 from smeg.errors import LocalError
 from smeg.local.codes.short_codes import Code
 from smeg.steps.inviting import CODE_TOKEN_SECONDS
@@ -36,7 +36,7 @@ def kept_or_new_arguments(ask: Ask, invitation: str | Code) -> JoinMeshRequest:
         with suppress(OSError, ValueError, LookupError, LocalError):
             path = _file_of(invitation)
             if path.exists() and not _has_expired(path):
-                private_folder(path.parent)
+                ensure_private_folder(path.parent)
                 kept = orjson.loads(path.read_bytes())
                 return {"token": kept["token"], "given_at": kept["given_at"]}
     return join_arguments(ask, invitation)
@@ -66,7 +66,7 @@ def keep_token(invitation: str | Code, arguments: JoinMeshRequest) -> bool:
         return False
     try:
         path = _file_of(invitation)
-        private_folder(path.parent)
+        ensure_private_folder(path.parent)
         for expired in filter(_has_expired, path.parent.iterdir()):
             expired.unlink()
         if not path.exists():
@@ -93,7 +93,10 @@ def forget_token(invitation: str | Code) -> None:
 def _file_of(code: Code) -> Path:
     """Raises `LocalError` (`no-home`)."""
     _, runtime_folder = default_folders(os.geteuid() == 0, os.environ)
-    return beside(runtime_folder, "-codes") / blake2b(f"{code.number}-{code.words}".encode(), digest_size=8).hexdigest()
+    return (
+        append_suffix(runtime_folder, "-codes")
+        / blake2b(f"{code.number}-{code.words}".encode(), digest_size=8).hexdigest()
+    )
 
 
 def _has_expired(path: Path) -> bool:

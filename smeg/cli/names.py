@@ -21,7 +21,7 @@ from smeg.commands.profile import (
     ServiceProtocol,
 )
 from smeg.dns_labels import label_or_text
-from smeg.edges.system.argument_types import Whole
+from smeg.edges.system.argument_types import BoundedInt
 from smeg.errors import SmegError
 
 _PROTOCOL = one_of(["tcp", "udp"])
@@ -110,7 +110,7 @@ def put_description(settings: CliSettings, mesh: str, text: str) -> None:
 @click.command("set-service")
 @mesh_argument
 @click.argument("name")
-@click.option("--port", type=Whole(1, 65535), required=True, help="The port of the service.")
+@click.option("--port", type=BoundedInt(1, 65535), required=True, help="The port of the service.")
 @click.option("--protocol", type=_PROTOCOL, default="tcp", show_default=True, help="The protocol of the service.")
 @click.option(
     "--text", "texts", multiple=True, metavar="KEY=VALUE", help="An attribute for the TXT record; can be repeated."

@@ -27,7 +27,7 @@ from smeg.cli.sections import Sections
 from smeg.cli.settings import FORMATS, MACHINES, CliSettings, write_json, write_yaml
 from smeg.cli.tables import print_labelled
 from smeg.edges.system.argument_types import seconds
-from smeg.edges.system.standard_streams import drop_unwritten, open_closed, refuses_output
+from smeg.edges.system.standard_streams import drop_unwritten, is_output_error, open_closed_streams
 from smeg.errors import Problem, SmegError
 from smeg.replacing import replace
 from smeg.steps.redaction import problem_fields, without_token
@@ -99,7 +99,7 @@ class Program(Sections):
     ) -> Any:
         # Python's last search for garbage would take a tenth of the time of a short command.
         atexit.register(gc.freeze)
-        open_closed()
+        open_closed_streams()
         for stream in (sys.stdout, sys.stderr):
             if isinstance(stream, io.TextIOWrapper):
                 # Characters that the terminal cannot show are replaced by their codes.
@@ -132,7 +132,7 @@ def _machine_format(words: Sequence[str]) -> str | None:
 def _fail(error: Exception, machine_format: str | None) -> NoReturn:
     problem, status = _problem(error)
     # After a failed write, another one would also print the rest of the result.
-    if machine_format is not None and not refuses_output(error):
+    if machine_format is not None and not is_output_error(error):
         write = write_yaml if machine_format == "yaml" else write_json
         with suppress(OSError):
             write({"error": problem_fields(problem)})
@@ -154,7 +154,7 @@ def _problem(error: Exception) -> tuple[Problem, int]:
             # click lists the possible values on separate lines, with tabs.
             message = " ".join(error.format_message().split())
             return Problem("usage", message, f"see `{name} --help`"), error.exit_code
-        case OSError(strerror=str(reason)) if refuses_output(error):
+        case OSError(strerror=str(reason)) if is_output_error(error):
             message = f"cannot write the output: {reason}"
             return Problem("output-failed", message, "redirect the output elsewhere"), FAILED
         case OSError(strerror=str(reason)):

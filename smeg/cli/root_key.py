@@ -18,7 +18,7 @@ from smeg.cli.parameters import FILE, mesh_argument
 from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import ADMIN_LIST, ROOT_EXPORTED, ROOT_FORGET, ROOT_USE
-from smeg.edges.disk.sealed import seal
+from smeg.edges.disk.backup_encryption import seal
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError
 

@@ -17,7 +17,7 @@ from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings, write_yaml
 from smeg.cli.tables import EVERYDAY_STATES, clean, coloured, print_message
 from smeg.commands.node import EVENTS, EventRow, EventsRequest
-from smeg.edges.system.argument_types import Whole, seconds
+from smeg.edges.system.argument_types import BoundedInt, seconds
 from smeg.errors import LocalError
 
 _DAEMON_GONE = ("daemon-not-running", "daemon-stopped", "daemon-stopping", "down")
@@ -29,9 +29,9 @@ _COLOURS = {
 
 @click.command()
 @click.argument("mesh", type=MESH, required=False)
-@click.option("--last", type=Whole(0, 4096), default=0, show_default=True, metavar="N",
+@click.option("--last", type=BoundedInt(0, 4096), default=0, show_default=True, metavar="N",
               help="Start with the last N events.")  # fmt: skip
-@click.option("--count", type=Whole(1), metavar="N", help="Stop after N events.")
+@click.option("--count", type=BoundedInt(1), metavar="N", help="Stop after N events.")
 @click.option(
     "--every", type=seconds, default="0.5", show_default=True, metavar="TIME", help="How often to poll for new events."
 )

@@ -23,7 +23,7 @@ from smeg.commands.web import API_PORT, EndedSignIns, RemovedSignIns, SignInRow,
 from smeg.default_paths import default_folders
 from smeg.edges.disk.volumes import state_folder
 from smeg.edges.serving.api_client import ApiClient
-from smeg.edges.system.argument_types import Whole
+from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.service import API_TOKEN_FILE, api_service
 from smeg.errors import LocalError
 
@@ -42,7 +42,7 @@ def _api_options(command: _F) -> _F:
     for option in (
         click.option("--token-file", type=click.Path(path_type=Path), metavar="FILE", expose_value=False,
                      callback=_store, help="The file with the API token, if you run smeg-api yourself."),
-        click.option("--port", type=Whole(1, 65535), expose_value=False, callback=_store,
+        click.option("--port", type=BoundedInt(1, 65535), expose_value=False, callback=_store,
                      help="The port of smeg-api, if you run smeg-api yourself."),
     ):  # fmt: skip
         command = option(command)

@@ -38,7 +38,9 @@ _NO = {"no", "false", "off", "0", "n", "f"}
 """The spellings that systemd reads as "no"."""
 
 
-def facts(config: Config, daemon: DaemonFacts | None, daemon_error: Problem | None, names: Iterable[str]) -> Facts:
+def collect_facts(
+    config: Config, daemon: DaemonFacts | None, daemon_error: Problem | None, names: Iterable[str]
+) -> Facts:
     """`names` are the host names in the members' endpoints. They are looked up together with those of the
     configuration, at most `MAX_NAMES`."""
     own = [endpoint.host for endpoint in config.public_endpoint]

@@ -21,7 +21,7 @@ from smeg.commands.node import STATUS
 from smeg.config.configuration import Config
 from smeg.documents.endpoints import may_be_public_ipv4, parse_endpoint
 from smeg.edges.firewalls.firewall_advice import active_firewalls
-from smeg.edges.host_facts import facts as host_facts
+from smeg.edges.host_facts import collect_facts as host_facts
 from smeg.edges.system.commands import find_program
 from smeg.edges.wireguard.programs import chosen
 from smeg.edges.wireguard.speed import slow_version

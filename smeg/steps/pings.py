@@ -10,7 +10,7 @@ from typing import TypedDict
 from smeg.commands.declaration import Ask
 from smeg.commands.routes import Trace
 from smeg.commands.rules import ALLOWED
-from smeg.edges.system.commands import untranslated
+from smeg.edges.system.commands import c_locale_environment
 from smeg.errors import LocalError, Problem
 from smeg.steps.granting import with_admins
 
@@ -35,7 +35,7 @@ class Pinged(Trace, PingSummary):
 def ping_along(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
     """The answer of `why`, and the result of pinging its destination `count` times. Raises `LocalError`: `no-ping`,
     `not-reached`. With `ask`, the notes say if the access rules block the pings."""
-    done = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=untranslated())
+    done = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=c_locale_environment())
     result: Pinged = {**path, **parse_ping_summary(done.stdout.decode(errors="replace"))}
     if ask is not None and not result["received"] and (denial := denial_of_ping(ask, path)):
         result["notes"] = [*path.get("notes", ()), denial.message, denial.hint]

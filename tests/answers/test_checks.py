@@ -18,7 +18,7 @@ from smeg.answers.doctor.checks import CHECKS, OVERHEAD, DaemonFacts, Facts, Fin
 from smeg.answers.doctor.findings import Firewall, MeshTest
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
-from smeg.edges.host_facts import facts
+from smeg.edges.host_facts import collect_facts
 from smeg.errors import Problem
 from smeg.replacing import replace
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
@@ -321,7 +321,7 @@ def test_a_port_that_is_taken_is_seen_on_this_host() -> None:
         taken.bind(("::1", 0))
         taken.listen()
         port = taken.getsockname()[1]
-        found = facts(config(f'gossipPort: {port}\ngossipAddress: "::1"'), None, None, [])
+        found = collect_facts(config(f'gossipPort: {port}\ngossipAddress: "::1"'), None, None, [])
     assert found.listening["tcp", port]
     assert found.version == __version__
     assert found.wall > found.installed

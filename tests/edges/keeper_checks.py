@@ -1,4 +1,4 @@
-"""Checks of `HostKeeper` against the real kernel. Each runs as root in a network namespace of its own, and gets an
+"""Checks of `HostReconciler` against the real kernel. Each runs as root in a network namespace of its own, and gets an
 empty state folder."""
 
 from __future__ import annotations
@@ -14,8 +14,8 @@ from pathlib import Path
 from random import Random
 
 from scenarios.real.sysctls import add_namespace
-from smeg.edges.host_setup.keeper import HostKeeper, is_kill_switch_active, remove_kill_switch
-from smeg.edges.host_setup.settings import KernelSettings
+from smeg.edges.host_setup.reconciler import HostReconciler, is_kill_switch_active, remove_kill_switch
+from smeg.edges.host_setup.sysctl_manager import SysctlManager
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.other_process import OtherProcess
 from smeg.host.layout import WHOLE_HOST
@@ -65,7 +65,7 @@ def state() -> list[str]:
     return sorted(sh(STATE).split("\n"))
 
 
-class Keeper(HostKeeper):
+class Keeper(HostReconciler):
     def __init__(self, folder: Path) -> None:
         self.repaired: list[str] = []
         super().__init__(folder, lambda name, before, value, is_repair: self.repaired.extend([name] * is_repair))
@@ -195,8 +195,8 @@ def ipv6_forwarding_that_release_4_turned_on_is_not_the_owners(folder: Path) -> 
     assert sh(f"cat /proc/sys/net/{switch}") == "0\n"
 
 
-def _settings(folder: Path) -> KernelSettings:
-    return KernelSettings(folder, lambda *_: None)
+def _settings(folder: Path) -> SysctlManager:
+    return SysctlManager(folder, lambda *_: None)
 
 
 def without_a_daemon_the_exit_is_left_and_the_share_stays_guarded(folder: Path) -> None:
@@ -256,7 +256,7 @@ def the_sysctl_that_a_container_is_told_to_set_is_enough(folder: Path) -> None:
     sh(NETWORKS + "mount --bind /proc/sys /proc/sys; mount -o remount,bind,ro /proc/sys")
     using = Case(ExitSwitch(use=True), meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN,)),))
     with closing(Keeper(folder)) as keeper:
-        problem = KernelSettings(folder, print).ensure(replace(using, facts=keeper.read()).plan().sysctls, ())
+        problem = SysctlManager(folder, print).ensure(replace(using, facts=keeper.read()).plan().sysctls, ())
         setting = problem.hint.partition("--sysctl ")[2].strip("`")
         sh(f"mount -o remount,bind,rw /proc/sys; sysctl {setting}; mount -o remount,bind,ro /proc/sys")
         keeper.set_up(using)

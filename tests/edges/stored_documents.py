@@ -6,10 +6,10 @@ import sqlite3
 from contextlib import closing
 from pathlib import Path
 
-from smeg.edges.disk.schema import STEPS
+from smeg.edges.disk.schema import MIGRATIONS
 
 LATER = (
-    *STEPS,
+    *MIGRATIONS,
     "ALTER TABLE documents RENAME TO old; CREATE TABLE documents (mesh TEXT, hash BLOB, bytes BLOB);"
     " INSERT INTO documents SELECT mesh, hash, bytes FROM old ORDER BY rowid; DROP TABLE old;"
     " CREATE UNIQUE INDEX by_hash ON documents (mesh, hash)",

@@ -13,9 +13,9 @@ import pytest
 
 from smeg.documents.keys import Secret
 from smeg.edges.disk.backup import READY, STAGED, restore_archive
+from smeg.edges.disk.backup_encryption import seal, unseal
 from smeg.edges.disk.copied_state import set_aside
-from smeg.edges.disk.endings import read_endings
-from smeg.edges.disk.sealed import seal, unseal
+from smeg.edges.disk.ended_meshes import read_ended_meshes
 from smeg.edges.disk.shares_file import read_shared, write_shared
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
@@ -82,7 +82,7 @@ def test_a_backup_is_restored_beside_the_keys_of_meshes_that_were_left(tmp_path:
     assert restore_archive(new, archive) == ("home",)
     after = load(new)
     assert (after.identity, after.meshes[0].id) == (before.identity, before.meshes[0].id)
-    assert (after.problems, read_endings(new)) == ((), ())
+    assert (after.problems, read_ended_meshes(new)) == ((), ())
     assert len(list(new.glob("meshes/*.left-*/root.key"))) == 2
 
 
@@ -120,7 +120,7 @@ def test_only_a_sound_backup_replaces_meshes_and_it_brings_its_own_manifest(tmp_
 
 def test_a_backup_opens_only_by_its_passphrase(monkeypatch: pytest.MonkeyPatch) -> None:
     # A file names its own cost, so a cheap one is read in the same way.
-    monkeypatch.setattr("smeg.edges.disk.sealed.COST", 2**8)
+    monkeypatch.setattr("smeg.edges.disk.backup_encryption.COST", 2**8)
     sealed = seal(b"keys", PASSPHRASE)
     assert unseal(sealed, PASSPHRASE) == b"keys"
     # The same passphrase, with the umlaut composed as on another keyboard.

@@ -16,7 +16,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.keys import Secret, wireguard_text
-from smeg.edges.disk.keyfiles import clear_temporaries, private_folder, read_secret, write_file, write_secret
+from smeg.edges.disk.keyfiles import clear_temporaries, ensure_private_folder, read_secret, write_file, write_secret
 from smeg.errors import LocalError
 from tests.edges.state_programs import MEMORY, NO_FSYNC, ROOT, run
 
@@ -208,27 +208,27 @@ while True:
 
 def test_a_folder_is_made_private_and_an_open_one_is_refused(tmp_path: Path) -> None:
     folder = tmp_path / "state of mine" / "deep"
-    private_folder(folder)
+    ensure_private_folder(folder)
     assert stat.S_IMODE(folder.stat().st_mode) == 0o700
-    private_folder(folder)
+    ensure_private_folder(folder)
     folder.chmod(0o750)
     with pytest.raises(LocalError) as caught:
-        private_folder(folder)
+        ensure_private_folder(folder)
     assert caught.value.problem.code == "folder-exposed"
     subprocess.run(caught.value.problem.hint, shell=True, check=True)
-    private_folder(folder)
+    ensure_private_folder(folder)
 
 
 def test_a_folder_of_another_user_is_refused(tmp_path: Path) -> None:
-    private_folder(tmp_path / "state")
+    ensure_private_folder(tmp_path / "state")
     give_away(tmp_path / "state")
     with pytest.raises(LocalError) as caught:
-        private_folder(tmp_path / "state")
+        ensure_private_folder(tmp_path / "state")
     assert caught.value.problem.code == "folder-exposed"
 
 
 def test_a_file_is_no_folder(tmp_path: Path) -> None:
     (tmp_path / "state").write_bytes(b"")
     with pytest.raises(LocalError) as caught:
-        private_folder(tmp_path / "state")
+        ensure_private_folder(tmp_path / "state")
     assert caught.value.problem.code == "store-failed"

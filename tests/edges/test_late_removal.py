@@ -35,7 +35,7 @@ with suppress(ChildProcessError):
 ENDINGS = {
     "daemon": "late_removal.remove_later(folder / 'lock')",
     "root helper": """
-from smeg.edges.as_root.duties import Duties
+from smeg.edges.as_root.request_handler import Duties
 from smeg.edges.system.config_source import ConfigSource, ConfigText
 from smeg.edges.system.root_requests import RemoveLater
 source = ConfigSource(None, folder, {"HOME": str(folder)})

@@ -24,7 +24,7 @@ from tests.helpers.nodes import wait_for
 
 HELPER = """
 import os, pathlib, socket, sys
-from smeg.edges.as_root.duties import Duties
+from smeg.edges.as_root.request_handler import Duties
 from smeg.edges.as_root.serving import serve
 from smeg.edges.system.config_source import ConfigSource
 source = ConfigSource(pathlib.Path(sys.argv[1]), None, os.environ)
@@ -157,7 +157,7 @@ def test_no_other_line_of_the_hosts_file_changes(folder: Path, odd: dict) -> Non
         r.ChangeIptables("iptables", "-D", "INPUT", ["-m ../x"]),
         r.ChangeIptables("true", "-D", "INPUT", []),
         r.ConnectToWireGuard("none0"),
-        root_helper.Answer(),
+        root_helper.Response(),
     ],
     ids=str,
 )

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from smeg.edges.disk.document_table import DocumentTable
-from smeg.edges.disk.schema import STEPS
+from smeg.edges.disk.schema import MIGRATIONS
 from smeg.errors import LocalError
 from tests.edges.state_programs import MEMORY, run
 from tests.edges.stored_documents import DOCUMENTS, LATER, content
@@ -36,8 +36,8 @@ def test_an_upgrade_takes_every_step_and_leaves_a_private_copy_of_what_was_there
     assert not table.open()
     table.close()
     assert content(path) == (len(LATER), DOCUMENTS)
-    copy = tmp_path / f"state.db.version-{len(STEPS)}"
-    assert content(copy) == before == (len(STEPS), DOCUMENTS)
+    copy = tmp_path / f"state.db.version-{len(MIGRATIONS)}"
+    assert content(copy) == before == (len(MIGRATIONS), DOCUMENTS)
     assert copy.stat().st_mode & 0o777 == 0o600
     assert sorted(file.name for file in tmp_path.iterdir()) == ["state.db", copy.name]
 

@@ -6,7 +6,7 @@ import subprocess
 import sys
 from ipaddress import ip_address
 
-from smeg.edges.as_root.splitting import give_up_root
+from smeg.edges.as_root.privilege_separation import separate_privileges
 from smeg.edges.system import root_helper
 from smeg.edges.system import root_requests as r
 from smeg.edges.system.config_source import ConfigSource
@@ -47,7 +47,7 @@ def is_carried_out(request):
 
 
 if __name__ == "__main__":
-    split = give_up_root(ConfigSource(None, None, os.environ), clean_up=False)
+    split = separate_privileges(ConfigSource(None, None, os.environ), clean_up=False)
     possible = [what for what, line in COMMANDS.items() if subprocess.call(["sh", "-c", line], stdout=2) == 0]
     if split.has_helper:
         possible += [what for what, request in REQUESTS.items() if is_carried_out(request)]

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 import pytest
 
 from smeg.answers.names.short_names import long_names, short_name_notes
-from smeg.edges.disk.short_names_file import read_meanings, write_meanings
+from smeg.edges.disk.short_names_file import read_bindings, write_bindings
 from smeg.edges.dns.short_names import ShortNames
 from smeg.errors import LocalError, Problem
 from smeg.messages import ShortNameClash, ShortNameOwner, ShortNamesDecided
@@ -45,10 +45,10 @@ def outcome(meanings: Meanings, lookup: Lookup | None, *names: MemberName, now: 
 )
 def test_the_first_clear_answer_counts_also_after_restarts(lookups, in_hosts_file, expected, tmp_path: Path) -> None:
     for lookup in lookups:
-        meanings = Meanings(read_meanings(tmp_path / "file"), in_hosts_file)
+        meanings = Meanings(read_bindings(tmp_path / "file"), in_hosts_file)
         outcome(meanings, None)  # The mesh has not loaded its members yet.
         found = outcome(meanings, lookup, WEB)
-        write_meanings(tmp_path / "file", meanings.remembered)
+        write_bindings(tmp_path / "file", meanings.remembered)
     assert found == expected
 
 
@@ -69,7 +69,7 @@ def test_a_name_that_its_member_has_given_up_is_decided_again() -> None:
 def test_a_damaged_file_is_reported(text: str, tmp_path: Path) -> None:
     (tmp_path / "file").write_text(text)
     with pytest.raises(LocalError, match="is damaged"):
-        read_meanings(tmp_path / "file")
+        read_bindings(tmp_path / "file")
 
 
 def test_a_resolver_that_answers_every_name_alike_takes_no_name_for_good(monkeypatch, tmp_path: Path) -> None:

@@ -15,7 +15,7 @@ from scenarios.simulated.simulation import Host
 from smeg.cli.main import main
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import Secret
-from smeg.edges.disk.sealed import unseal
+from smeg.edges.disk.backup_encryption import unseal
 from smeg.errors import LocalError
 from smeg.gossip_versions import VERSION
 from tests.released.kept import RELEASES, newest_first

@@ -15,8 +15,8 @@ from pathlib import Path
 
 from msgspec import DecodeError, json
 
-from smeg.edges.as_root.duties import Caller, Duties
-from smeg.edges.system.root_helper import Answer, receive_byte, receive_line, send_line
+from smeg.edges.as_root.request_handler import Caller, RequestHandler
+from smeg.edges.system.root_helper import Response, receive_byte, receive_line, send_line
 from smeg.edges.system.root_requests import Request
 from smeg.edges.system.sockets import is_readable
 from smeg.errors import LocalError
@@ -29,7 +29,7 @@ HELPER_END_SECONDS = 1.0
 """After the end of the daemon, the open calls have this time to kill their hooks and to remove the control socket."""
 
 
-def serve(daemon: socket.socket, duties: Duties) -> None:
+def serve(daemon: socket.socket, duties: RequestHandler) -> None:
     Path("/proc/self/comm").write_text(PROCESS_NAME)
     # A daemon that gets one of these signals still needs its helper. Hooks would inherit SIG_IGN.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
@@ -53,7 +53,7 @@ def serve(daemon: socket.socket, duties: Duties) -> None:
     duties.end()
 
 
-def _serve_call(descriptor: int, decoder: json.Decoder[Request], duties: Duties) -> None:
+def _serve_call(descriptor: int, decoder: json.Decoder[Request], duties: RequestHandler) -> None:
     # An OSError here means that the daemon has hung up, or has passed something other than a socket.
     with suppress(OSError), ExitStack() as until_closed:
         until_closed.callback(os.close, descriptor)
@@ -72,15 +72,15 @@ def _serve_call(descriptor: int, decoder: json.Decoder[Request], duties: Duties)
         connection.recv(1)
 
 
-def _answer(line: bytes, decoder: json.Decoder[Request], duties: Duties, caller: Caller) -> Answer:
+def _answer(line: bytes, decoder: json.Decoder[Request], duties: RequestHandler, caller: Caller) -> Response:
     try:
-        return Answer(duties.carry_out(decoder.decode(line), caller))
+        return Response(duties.carry_out(decoder.decode(line), caller))
     except LocalError as error:
-        return Answer(problem=error.problem)
+        return Response(problem=error.problem)
     except (DecodeError, ValueError) as error:
-        return Answer(problem=HELPER_FAILED.problem(f"the root helper has refused a request: {error}"))
+        return Response(problem=HELPER_FAILED.problem(f"the root helper has refused a request: {error}"))
     except Exception as error:
         if isinstance(error, OSError) and error.errno:
-            return Answer(errno=error.errno)
+            return Response(errno=error.errno)
         traceback.print_exc()
-        return Answer(problem=HELPER_FAILED.problem(f"the root helper has failed: {error}"))
+        return Response(problem=HELPER_FAILED.problem(f"the root helper has failed: {error}"))

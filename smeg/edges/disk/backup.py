@@ -1,8 +1,8 @@
 """Backups: the state folder as one tar archive, with the keys, the description of each mesh, and the database.
 
-`smeg-cli backup` has the running daemon call `write_archive`, and encrypts the result (`sealed.py`). `smeg-cli restore`
-decrypts it, and calls `restore_archive` while no daemon runs. Each restored mesh is marked as stale, so that the daemon
-first asks the other members for this node's newer documents.
+`smeg-cli backup` has the running daemon call `write_archive`, and encrypts the result (`backup_encryption.py`).
+`smeg-cli restore` decrypts it, and calls `restore_archive` while no daemon runs. Each restored mesh is marked as stale,
+so that the daemon first asks the other members for this node's newer documents.
 
 A restore is all or nothing. The files are first written to the folder `STAGED`, which is then renamed to `READY`, and
 they are moved from there. So after a crash, `finish_restore` does the rest, or there is nothing to do.
@@ -23,14 +23,14 @@ from shutil import rmtree
 from smeg.documents.keys import node_key
 from smeg.documents.verifier import Verifier
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
-from smeg.edges.disk.endings import forget_endings
+from smeg.edges.disk.ended_meshes import clear_ended_meshes
 from smeg.edges.disk.keyfiles import (
     PRIVATE_FILE,
-    beside,
-    private_folder,
+    append_suffix,
+    ensure_private_folder,
     read_secret,
+    store_errors,
     sync_folder,
-    system_calls,
     temporary_for,
     write_file,
 )
@@ -58,10 +58,10 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
     at the next start.
     """
     archive = folder / "backup"
-    with system_calls(f"copy the state in {folder}"):
+    with store_errors(f"copy the state in {folder}"):
         for old in folder.glob(".backup*.tmp"):
             old.unlink(missing_ok=True)
-        database = temporary_for(beside(archive, ".db"))
+        database = temporary_for(append_suffix(archive, ".db"))
         target = temporary_for(archive)
         try:
             documents.copy(database)
@@ -100,7 +100,7 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
         )
         raise LocalError("has-meshes", f"there are already meshes in {folder}", hint)
     staged = folder / STAGED
-    with system_calls(f"restore the state in {folder}"):
+    with store_errors(f"restore the state in {folder}"):
         _remove(staged)
         try:
             _unpack(archive, staged)
@@ -121,16 +121,16 @@ def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object
 def finish_restore(folder: Path) -> None:
     """Move restored files into the state folder, if there are any. Raises `LocalError` (`store-failed`)."""
     ready = folder / READY
-    with system_calls(f"restore the state in {folder}"):
+    with store_errors(f"restore the state in {folder}"):
         _remove(folder / STAGED)
         if not ready.is_dir():
             return
-        private_folder(folder / MESHES)
+        ensure_private_folder(folder / MESHES)
         if (ready / DATABASE).exists():
             # This log belongs to the old database.
-            beside(folder / DATABASE, "-wal").unlink(missing_ok=True)
+            append_suffix(folder / DATABASE, "-wal").unlink(missing_ok=True)
         # The meshes that have ended here had other keys of this node.
-        forget_endings(folder)
+        clear_ended_meshes(folder)
         for path in ready.glob(f"{MESHES}/*"):
             os.replace(path, _free_place(folder / MESHES / path.name))
         for path in [path for path in ready.iterdir() if path.is_file()]:
@@ -143,14 +143,14 @@ def finish_restore(folder: Path) -> None:
 def _free_place(path: Path) -> Path:
     """Both the state folder and the backup may have a folder of a mesh that was left. Then both folders are kept."""
     while path.is_dir() and any(path.iterdir()):
-        path = beside(path, "-restored")
+        path = append_suffix(path, "-restored")
     return path
 
 
 def _unpack(archive: bytes, folder: Path) -> None:
     """Write the files of an archive. Each of them is on disk afterwards."""
-    private_folder(folder)
-    private_folder(folder / MESHES)
+    ensure_private_folder(folder)
+    ensure_private_folder(folder / MESHES)
     try:
         with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
             for member in tar:
@@ -159,7 +159,7 @@ def _unpack(archive: bytes, folder: Path) -> None:
                     raise LocalError("backup-damaged", "the backup contains unexpected files", "use another one")
                 path = folder / member.name
                 if path.parent != folder:
-                    private_folder(path.parent)
+                    ensure_private_folder(path.parent)
                 write_file(path, content.read(), PRIVATE_FILE)
     except tarfile.TarError as error:
         raise LocalError("backup-damaged", f"the backup cannot be unpacked: {error}", "use another one") from error

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, sync_folder, system_calls
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, store_errors, sync_folder
 from smeg.errors import LocalError
 from smeg.text_decoding import decode
 
@@ -30,19 +30,19 @@ def read_token_file(path: str) -> str:
         raise LocalError("token-unreadable", f"cannot read it: {error.strerror}", hint) from None
 
 
-class Marks:
+class NoRejoinMarkers:
     """The meshes that this node has left or was evicted from. The methods raise `LocalError` (`store-failed`)."""
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
 
     def read(self) -> set[str]:
-        with system_calls(f"read {self._folder}"):
+        with store_errors(f"read {self._folder}"):
             return {name.removeprefix(_MARK) for name in os.listdir(self._folder) if name.startswith(_MARK)}
 
     def save(self, mesh: str, stays_out: bool) -> None:
         path = self._folder / f"{_MARK}{mesh}"
-        with system_calls(f"change {path}"):
+        with store_errors(f"change {path}"):
             if stays_out:
                 path.touch(PRIVATE_FILE)
             else:

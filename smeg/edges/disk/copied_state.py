@@ -7,9 +7,9 @@ from pathlib import Path
 
 from smeg.edges.disk.backup import MESHES
 from smeg.edges.disk.document_table import DATABASE
-from smeg.edges.disk.keyfiles import private_folder, system_calls
+from smeg.edges.disk.keyfiles import ensure_private_folder, store_errors
 from smeg.edges.disk.last_host import forget_host
-from smeg.edges.disk.links import refuse_link
+from smeg.edges.disk.symlinks import refuse_link
 
 
 def set_aside(folder: Path) -> Path:
@@ -19,9 +19,9 @@ def set_aside(folder: Path) -> Path:
     come from another host, and so makes new keys.
     """
     aside = next(path for number in count(1) if not ((path := folder / f"copy-{number}") / MESHES).exists())
-    with system_calls(f"move the state to {aside}"):
+    with store_errors(f"move the state to {aside}"):
         refuse_link(aside)
-        private_folder(aside)
+        ensure_private_folder(aside)
         forget_host(folder)
         for path in (folder / MESHES, folder / "identity.key", folder / "curve.key", *folder.glob(f"{DATABASE}*")):
             if path.exists():

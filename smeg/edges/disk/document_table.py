@@ -16,8 +16,8 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 
 from smeg.documents.signing import document_hash
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, beside, sync_folder, system_calls
-from smeg.edges.disk.schema import STEPS, copy, refuse_newer, upgrade
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, append_suffix, store_errors, sync_folder
+from smeg.edges.disk.schema import MIGRATIONS, copy, newer_database_error, upgrade
 from smeg.errors import LocalError, Problem
 from smeg.problems.daemon import DATABASE_DAMAGED, STORE_FAILED
 from smeg.problems.kind import USUAL
@@ -48,7 +48,7 @@ class DocumentTable:
     damaged. It is then set aside, nothing is saved, and the next call writes into a new one.
     """
 
-    def __init__(self, path: Path, steps: Sequence[str] = STEPS) -> None:
+    def __init__(self, path: Path, steps: Sequence[str] = MIGRATIONS) -> None:
         """`steps` lead to the version of the database that is used, as in `schema.STEPS`."""
         self._path = path
         self._steps = steps
@@ -151,12 +151,12 @@ class DocumentTable:
 
     def _connect(self) -> bool:
         """Returns whether the database is new."""
-        with system_calls(f"open {self._path}"):
+        with store_errors(f"open {self._path}"):
             is_new = not self._path.exists() or self._path.stat().st_size == 0
             if is_new:
                 # A log without its database is of no use, and must not be applied to another one.
                 for suffix in ("-wal", "-shm"):
-                    beside(self._path, suffix).unlink(missing_ok=True)
+                    append_suffix(self._path, suffix).unlink(missing_ok=True)
                 os.close(os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE))
                 sync_folder(self._path.parent)
             with open(self._path, "rb") as file:
@@ -183,7 +183,7 @@ class DocumentTable:
         connection.execute("PRAGMA locking_mode = EXCLUSIVE")
         version = connection.execute("PRAGMA user_version").fetchone()[0]
         if version > len(self._steps):
-            raise refuse_newer(self._path, version, len(self._steps))
+            raise newer_database_error(self._path, version, len(self._steps))
         if connection.execute("PRAGMA journal_mode = WAL").fetchone()[0] != "wal":
             raise STORE_FAILED.error(f"cannot create a write-ahead log next to {self._path}", "remote")
         connection.execute("PRAGMA synchronous = FULL")
@@ -229,7 +229,7 @@ class DocumentTable:
         code: int | None = getattr(error, "sqlite_errorcode", None)
         if code is None or code in _UNREADABLE or code & 0xFF in _DAMAGE:
             self.close()
-            with system_calls(f"move the damaged {self._path} aside"):
+            with store_errors(f"move the damaged {self._path} aside"):
                 aside = self._move_aside()
             message = f"the database {self._path} is damaged ({error}); it was renamed to {aside.name}"
             failure = DATABASE_DAMAGED.error(message)
@@ -243,12 +243,12 @@ class DocumentTable:
         numbers = sorted(int(match[1]) for match in matches if match)
         for number in numbers[: max(0, len(numbers) - MAX_DAMAGED + 1)]:
             for suffix in ("", "-wal"):
-                beside(self._path, f".damaged-{number}{suffix}").unlink(missing_ok=True)
-        aside = beside(self._path, f".damaged-{numbers[-1] + 1 if numbers else 1}")
+                append_suffix(self._path, f".damaged-{number}{suffix}").unlink(missing_ok=True)
+        aside = append_suffix(self._path, f".damaged-{numbers[-1] + 1 if numbers else 1}")
         # Move the database first. If only its log stays behind, that is removed when the new database is made.
         os.replace(self._path, aside)
         with suppress(FileNotFoundError):
-            os.replace(beside(self._path, "-wal"), beside(aside, "-wal"))
+            os.replace(append_suffix(self._path, "-wal"), append_suffix(aside, "-wal"))
         sync_folder(self._path.parent)
         return aside
 

@@ -20,7 +20,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text
-from smeg.edges.disk.volumes import close_to_pod
+from smeg.edges.disk.volumes import undo_fs_group
 from smeg.errors import LocalError
 from smeg.problems.daemon import KEY_FILE_DAMAGED, STORE_FAILED
 from smeg.problems.kind import USUAL
@@ -48,7 +48,7 @@ def store_failed(action: str, error: OSError) -> LocalError:
 
 
 @contextmanager
-def system_calls(action: str) -> Iterator[None]:
+def store_errors(action: str) -> Iterator[None]:
     """Turn an `OSError` inside into the `LocalError` of `store_failed`."""
     try:
         yield
@@ -56,12 +56,12 @@ def system_calls(action: str) -> Iterator[None]:
         raise store_failed(action, error) from error
 
 
-def beside(path: Path, suffix: str) -> Path:
+def append_suffix(path: Path, suffix: str) -> Path:
     """The path with `suffix` added to its name."""
     return path.with_name(path.name + suffix)
 
 
-def private_folder(path: Path) -> None:
+def ensure_private_folder(path: Path) -> None:
     """Make the folder `path` with mode 0700, or check that an existing one is private and belongs to this user or root.
 
     Raises `LocalError`: `folder-exposed` if it belongs to somebody else or others have any access to it,
@@ -71,7 +71,7 @@ def private_folder(path: Path) -> None:
         try:
             path.mkdir(mode=PRIVATE_FOLDER, parents=True)
         except FileExistsError:
-            close_to_pod(path)
+            undo_fs_group(path)
             status = path.stat()
         else:
             sync_folder(path.parent)

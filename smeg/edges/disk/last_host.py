@@ -25,7 +25,7 @@ def is_last_host(folder: Path) -> bool:
         return False
 
 
-def note_host(folder: Path) -> None:
+def record_host(folder: Path) -> None:
     """Raises `LocalError` (`store-failed`)."""
     if not is_last_host(folder):
         write_file(folder / _FILE, _here(folder), PRIVATE_FILE)

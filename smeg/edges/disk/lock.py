@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, private_folder, store_failed
-from smeg.edges.disk.links import refuse_links
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder, store_failed
+from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError
 
 LOCK_FILE = "lock"
@@ -148,13 +148,13 @@ def refuse_if_locked(folder: Path) -> None:
 
 
 @contextmanager
-def reserved(folder: Path) -> Iterator[None]:
+def early_lock(folder: Path) -> Iterator[None]:
     """Hold the lock of an existing state folder while a daemon loads its code, which takes long on a busy machine.
     Otherwise the last daemon's interfaces could be removed meanwhile. The Store reports any error later."""
     with ExitStack() as held:
         with suppress(LocalError):
             if os.path.isdir(folder):
-                private_folder(folder)
+                ensure_private_folder(folder)
                 refuse_links(folder)
                 held.enter_context(closing(StateLock(folder)))
         yield

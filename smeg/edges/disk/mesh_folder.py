@@ -18,8 +18,8 @@ from smeg.documents.endpoints import Endpoint, parse_endpoint
 from smeg.documents.keys import Secret, x25519_public
 from smeg.edges.disk.keyfiles import (
     PRIVATE_FILE,
-    beside,
-    private_folder,
+    append_suffix,
+    ensure_private_folder,
     read_secret,
     sync_folder,
     write_file,
@@ -147,12 +147,12 @@ class MeshFolder:
 
     def stage(self, mesh: StoredMesh) -> None:
         """Write the key files. A key that replaces another waits beside it until `commit`."""
-        private_folder(self.path)
+        ensure_private_folder(self.path)
         for stem, key in secrets(mesh).items():
             path = self.path / f"{stem}.key"
             present = _read_key(path)
             if present != key:
-                write_secret(path if present is None else beside(path, ".next"), key)
+                write_secret(path if present is None else append_suffix(path, ".next"), key)
 
     def commit(self, description: bytes) -> None:
         """Replace `mesh.json`. From then on the mesh exists, and the staged keys are its keys."""
@@ -222,7 +222,7 @@ class MeshFolder:
         that it no longer names are removed, too."""
         for stem, public_key in PUBLIC_KEY_OF.items():
             path = self.path / f"{stem}.key"
-            waiting = beside(path, ".next")
+            waiting = append_suffix(path, ".next")
             if os.path.lexists(waiting):
                 if public_key(read_secret(waiting)) == public.get(stem):
                     os.replace(waiting, path)
@@ -241,7 +241,7 @@ class MeshFolder:
     def _rename(self, reason: str) -> Path:
         """Give the folder a name under which it is not loaded. Returns its new path."""
         number = 1
-        while os.path.lexists(aside := beside(self.path, f".{reason}-{number}")):
+        while os.path.lexists(aside := append_suffix(self.path, f".{reason}-{number}")):
             number += 1
         os.rename(self.path, aside)
         sync_folder(self.path.parent)

@@ -9,10 +9,10 @@ import sqlite3
 from collections.abc import Sequence
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, beside, sync_folder, system_calls, temporary_for
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, append_suffix, store_errors, sync_folder, temporary_for
 from smeg.errors import LocalError
 
-STEPS: Sequence[str] = (
+MIGRATIONS: Sequence[str] = (
     "CREATE TABLE documents (mesh TEXT NOT NULL, hash BLOB NOT NULL, bytes BLOB NOT NULL, PRIMARY KEY (mesh, hash))",
 )
 """SQL that turns each version into the next, beginning with an empty database. Released steps never change."""
@@ -26,7 +26,7 @@ def upgrade(connection: sqlite3.Connection, path: Path, version: int, steps: Seq
     Raises `sqlite3.Error`, and `LocalError` (`store-failed`) if there is no room for the copy.
     """
     if version > 0:
-        copy(connection, path, beside(path, f".version-{version}"))
+        copy(connection, path, append_suffix(path, f".version-{version}"))
     script = "; ".join(steps[version:])
     connection.executescript(f"BEGIN IMMEDIATE; {script}; PRAGMA user_version = {len(steps)}; COMMIT")
 
@@ -34,7 +34,7 @@ def upgrade(connection: sqlite3.Connection, path: Path, version: int, steps: Seq
 def copy(connection: sqlite3.Connection, path: Path, target: Path) -> None:
     """Copy the contents of the database at `path` into another file. Raises the same errors as `upgrade`."""
     temporary = temporary_for(target)
-    with system_calls(f"copy {path} to {target}"):
+    with store_errors(f"copy {path} to {target}"):
         try:
             os.close(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, PRIVATE_FILE))
             # Use the same connection. Opening and closing the file once more would drop its locks.
@@ -47,7 +47,7 @@ def copy(connection: sqlite3.Connection, path: Path, target: Path) -> None:
             temporary.unlink(missing_ok=True)
 
 
-def refuse_newer(path: Path, version: int, known: int) -> LocalError:
+def newer_database_error(path: Path, version: int, known: int) -> LocalError:
     """The error for a database that is too new for this program. Its hint says how to upgrade the program, and how to
     go back to an older copy if there is one."""
     message = f"the database {path} is from a newer smegmesh (version {version}; this program reads {known})"
@@ -55,6 +55,6 @@ def refuse_newer(path: Path, version: int, known: int) -> LocalError:
     copies = (_COPY.fullmatch(name.removeprefix(path.name)) for name in os.listdir(path.parent))
     older = max((int(match[1]) for match in copies if match is not None and int(match[1]) <= known), default=None)
     if older is not None:
-        old, new, log = (shlex.quote(str(beside(path, suffix))) for suffix in (f".version-{older}", "", "-wal"))
+        old, new, log = (shlex.quote(str(append_suffix(path, suffix))) for suffix in (f".version-{older}", "", "-wal"))
         hint += f"; or roll back to the copy from before the upgrade: `rm -f {log} && mv {old} {new}`"
     return LocalError("database-newer", message, hint)

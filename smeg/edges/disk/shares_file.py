@@ -6,7 +6,7 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, private_folder, write_file
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder, write_file
 from smeg.model.routes.local_shares import SharedHere, read_shared_here
 
 _FILE = "shares.json"
@@ -22,5 +22,5 @@ def read_shared(folder: Path) -> SharedHere:
 
 def write_shared(folder: Path, shared: SharedHere) -> None:
     """Raises `LocalError` (`store-failed`, `folder-exposed`)."""
-    private_folder(folder)
+    ensure_private_folder(folder)
     write_file(folder / _FILE, orjson.dumps(shared.fields()) + b"\n", PRIVATE_FILE)

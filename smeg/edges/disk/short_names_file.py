@@ -7,17 +7,17 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, system_calls, write_file
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, store_errors, write_file
 from smeg.problems.daemon import STORE_FAILED
 
 FILE = "short-names.json"
-SECOND_FILE = "short-names-dns.json"
+DNS_SERVER_FILE = "short-names-dns.json"
 """The file of the DNS server, on a host that has the names in its hosts file, too."""
 
 
-def read_meanings(path: Path) -> dict[str, str]:
+def read_bindings(path: Path) -> dict[str, str]:
     """Empty if there is no file. Unknown fields are ignored. Raises `LocalError` (`store-failed`)."""
-    with system_calls(f"read {path}"):
+    with store_errors(f"read {path}"):
         try:
             fields = orjson.loads(path.read_bytes())
         except FileNotFoundError:
@@ -30,6 +30,6 @@ def read_meanings(path: Path) -> dict[str, str]:
     raise STORE_FAILED.error(f"{path} is damaged", "rewritten")
 
 
-def write_meanings(path: Path, meanings: Mapping[str, str]) -> None:
+def write_bindings(path: Path, meanings: Mapping[str, str]) -> None:
     """Raises `LocalError` (`store-failed`)."""
     write_file(path, orjson.dumps({"names": meanings}, option=orjson.OPT_SORT_KEYS) + b"\n", PRIVATE_FILE)

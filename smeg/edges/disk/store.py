@@ -28,22 +28,22 @@ from smeg.documents.signing import MAX_REMOVE
 from smeg.edges.disk.backup import MESHES, finish_restore, write_archive
 from smeg.edges.disk.copied_state import set_aside
 from smeg.edges.disk.document_table import DATABASE, DocumentTable
-from smeg.edges.disk.endings import add_ending, forget_endings, read_endings
+from smeg.edges.disk.ended_meshes import add_ended_mesh, clear_ended_meshes, read_ended_meshes
 from smeg.edges.disk.keyfiles import (
     PRIVATE_FILE,
     clear_temporaries,
-    private_folder,
+    ensure_private_folder,
     read_secret,
+    store_errors,
     store_failed,
-    system_calls,
     write_file,
     write_secret,
 )
-from smeg.edges.disk.last_host import is_last_host, note_host
-from smeg.edges.disk.links import refuse_links
+from smeg.edges.disk.last_host import is_last_host, record_host
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, EXPORTED, MeshFolder
+from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError, Problem
 from smeg.messages import Loaded
 from smeg.model.storage.manifest import Manifest
@@ -64,7 +64,7 @@ class Store:
     """
 
     def __init__(self, folder: Path, entropy: Entropy) -> None:
-        private_folder(folder)
+        ensure_private_folder(folder)
         refuse_links(folder)
         self._folder = folder
         self._meshes = folder / MESHES
@@ -93,9 +93,9 @@ class Store:
         """
         self._check_open()
         problems: list[Problem] = []
-        with system_calls(f"read the state in {self._folder}"):
+        with store_errors(f"read the state in {self._folder}"):
             clear_temporaries(self._folder)
-            private_folder(self._meshes)
+            ensure_private_folder(self._meshes)
             has_meshes = any(self._meshes.glob("*/mesh.json"))
             if self._is_replaced():
                 # The keys belong to the other machine now. The only meshes here have ended, and need no keys.
@@ -112,7 +112,7 @@ class Store:
             meshes, not_loaded = self._load_meshes(problems)
         with suppress(LocalError):
             # On a full disk, a node without meshes gets new keys at each start. That does no harm.
-            note_host(self._folder)
+            record_host(self._folder)
         documents = self._documents.read()
         loaded = tuple(self._with_documents(mesh, documents.get(mesh.id, ())) for mesh in meshes)
         with suppress(LocalError):
@@ -120,7 +120,7 @@ class Store:
             # does it.
             self._documents.keep_only(not_loaded.union(mesh.id for mesh in meshes))
         problems.extend(self.take_problems())
-        return Loaded(identity, curve, loaded, tuple(problems), read_endings(self._folder))
+        return Loaded(identity, curve, loaded, tuple(problems), read_ended_meshes(self._folder))
 
     def load_mesh(self, mesh: str) -> StoredMesh:
         """Load one mesh again. If the database is damaged, the mesh has no documents.
@@ -128,7 +128,7 @@ class Store:
         Raises `LocalError`: `mesh-unknown`, `mesh-damaged`, `mesh-newer`, `key-file-exposed`.
         """
         folder = self._existing_folder(mesh)
-        with system_calls(f"read {folder.path}"):
+        with store_errors(f"read {folder.path}"):
             try:
                 stored = folder.read([])
             except ValueError as error:
@@ -165,8 +165,8 @@ class Store:
         folder = self._folder_of(mesh.id)
         description = encode(mesh)
         _check_sizes(mesh.documents)
-        with system_calls(f"save mesh {mesh.id} in {folder.path}"):
-            private_folder(self._meshes)
+        with store_errors(f"save mesh {mesh.id} in {folder.path}"):
+            ensure_private_folder(self._meshes)
             exists = folder.prepare()
             try:
                 folder.stage(mesh)
@@ -183,7 +183,7 @@ class Store:
         if not exists:
             # The user has entered a new mesh, so the notices about ended ones are no longer needed.
             with suppress(OSError):
-                forget_endings(self._folder)
+                clear_ended_meshes(self._folder)
 
     def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
         """Delete the documents with these hashes (BLAKE2b-256) and add others, all or nothing. Unknown hashes are
@@ -210,8 +210,8 @@ class Store:
         if ended is not None:
             # Even if the disk is full, the keys must be removed.
             with suppress(LocalError):
-                add_ending(self._folder, ended)
-        with system_calls(f"remove {folder.path}"):
+                add_ended_mesh(self._folder, ended)
+        with store_errors(f"remove {folder.path}"):
             kept = folder.retire()
         self._documents.replace_all(mesh, ())
         return kept
@@ -245,7 +245,7 @@ class Store:
     def forget_root(self, mesh: str) -> None:
         """Delete the root key of a mesh. Raises `LocalError` (`root-not-exported`) if it is nowhere else."""
         folder = self._existing_folder(mesh)
-        with system_calls(f"delete the root key in {folder.path}"):
+        with store_errors(f"delete the root key in {folder.path}"):
             folder.forget_root()
 
     def only_here(self) -> frozenset[str]:
@@ -257,7 +257,7 @@ class Store:
         return self._meshes_where(MeshFolder.has_root_without_copy)
 
     def _meshes_where(self, predicate: Callable[[MeshFolder], bool]) -> frozenset[str]:
-        with system_calls(f"read {self._meshes}"):
+        with store_errors(f"read {self._meshes}"):
             names = [name for name in os.listdir(self._meshes) if _MESH_ID.fullmatch(name)]
             return frozenset(name for name in names if predicate(MeshFolder(self._meshes / name)))
 
@@ -287,7 +287,7 @@ class Store:
     def _is_replaced(self) -> bool:
         """Whether a machine that was restored from a backup has replaced this one, and no mesh is left here."""
         meshes = any(_MESH_ID.fullmatch(path.parent.name) for path in self._meshes.glob("*/mesh.json"))
-        return not meshes and any(ended.problem.code == REPLACED.code for ended in read_endings(self._folder))
+        return not meshes and any(ended.problem.code == REPLACED.code for ended in read_ended_meshes(self._folder))
 
     def _may_be_from_image(self) -> bool:
         """Whether no mesh needs the keys, and other machines may have the same ones."""

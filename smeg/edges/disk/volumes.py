@@ -11,14 +11,14 @@ import os
 import stat
 from pathlib import Path
 
-PRIVATE_PART = "private"
+PRIVATE_SUBFOLDER = "private"
 _OPENED_BY_FS_GROUP = 0o2770
 """The mode that `fsGroup` makes of 0700. Nobody gives it to a private folder by accident."""
 
 
 def state_folder(configured: Path) -> Path:
     """The folder with the state, if `stateDir` is `configured`."""
-    within = configured / PRIVATE_PART
+    within = configured / PRIVATE_SUBFOLDER
     if os.path.lexists(configured / "identity.key"):
         return configured
     return within if os.path.lexists(within) or _is_open_volume(configured) else configured
@@ -34,7 +34,7 @@ def _is_open_volume(path: Path) -> bool:
     return stat.S_ISDIR(mode) and bool(is_shared)
 
 
-def close_to_pod(folder: Path) -> None:
+def undo_fs_group(folder: Path) -> None:
     """If `fsGroup` has opened a private folder of this user, close it and all in it again. Raises `OSError`."""
     status = folder.lstat()
     if stat.S_IMODE(status.st_mode) != _OPENED_BY_FS_GROUP or status.st_uid != os.geteuid():

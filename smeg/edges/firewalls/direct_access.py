@@ -20,7 +20,7 @@ from typing import Any
 import orjson
 from msgspec import Struct
 
-from smeg.edges.firewalls.firewall_chains import FilterChain, Fingerprint, fingerprint, read_before_routing
+from smeg.edges.firewalls.firewall_chains import FilterChain, Fingerprint, fingerprint, read_prerouting_chains
 from smeg.errors import LocalError, Problem
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.problems.blocked_subnets import BlockedSubnets
@@ -79,7 +79,7 @@ class DirectAccessCheck:
         try:
             if (present := fingerprint("raw")) == self._fingerprint:
                 return
-            chains, self.unreadable = read_before_routing()
+            chains, self.unreadable = read_prerouting_chains()
         except LocalError as error:
             self.unreadable = [error.problem.message]
             return

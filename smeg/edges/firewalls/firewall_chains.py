@@ -158,7 +158,7 @@ def listings_of_dropping_chains(hook: str, families: Collection[int]) -> list[st
     ]
 
 
-def read_before_routing() -> tuple[list[FilterChain], list[str]]:
+def read_prerouting_chains() -> tuple[list[FilterChain], list[str]]:
     """The chains of nftables at the hook `prerouting` and that of the legacy table `raw`, and why some could not be
     read."""
     chains, unreadable = _read_nftables(("prerouting",), ()) if find_program("nft") else ([], [])

@@ -29,14 +29,14 @@ _NAME_OF_TABLE = 1
 _NAME_OF_CHAIN = 3
 
 
-def removal(family: str, name: str) -> str:
+def removal_script(family: str, name: str) -> str:
     """Input for `nft -f` that removes a table. nftables can only delete one that exists, so it is created first."""
     return f"table {family} {name} {{ }}\ndelete table {family} {name}\n"
 
 
-def replacement(family: str, name: str, rules: str) -> str:
+def replacement_script(family: str, name: str, rules: str) -> str:
     """Input for `nft -f` that replaces a whole table atomically. Without rules it removes the table."""
-    return removal(family, name) + (f"table {family} {name} {{\n{rules}}}\n" if rules else "")
+    return removal_script(family, name) + (f"table {family} {name} {{\n{rules}}}\n" if rules else "")
 
 
 def has_table(family: str, name: str) -> bool:
@@ -89,7 +89,7 @@ class NftablesTable:
         if rules == self._rules and not first and self.is_intact():
             return ""
         is_updated = bool(update) and not first and self.is_intact() and run(_LOAD, update, TIMEOUT_SECONDS).worked
-        whole = first + replacement(self._family, self._name, rules)
+        whole = first + replacement_script(self._family, self._name, rules)
         error = "" if is_updated else run(_LOAD, whole, TIMEOUT_SECONDS).error
         self._rules = None if error else rules
         self._generation = filter_generation()

@@ -10,14 +10,14 @@ from contextlib import closing
 from pathlib import Path
 
 from smeg.config.configuration import Config
-from smeg.edges.disk.exit_switch import read_switch
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, system_calls, write_file
-from smeg.edges.disk.links import refuse_link
+from smeg.edges.disk.exit_override import read_exit_override
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, store_errors, write_file
+from smeg.edges.disk.symlinks import refuse_link
 from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS
 from smeg.edges.host_setup.facts import read_facts
-from smeg.edges.host_setup.keeper import BOOT_FILE, is_kill_switch_saved, remove_kill_switch
+from smeg.edges.host_setup.reconciler import BOOT_FILE, is_kill_switch_saved, remove_kill_switch
 from smeg.edges.host_setup.routing import HostRouting
-from smeg.edges.host_setup.settings import KernelSettings, remove_file
+from smeg.edges.host_setup.sysctl_manager import SysctlManager, remove_file
 from smeg.edges.host_setup.tables import has_kill_switch
 from smeg.edges.system.commands import run
 from smeg.edges.system.daemon_user import as_owner
@@ -59,10 +59,10 @@ def restore_routing(config: Config) -> None:
 
     It is planned for the host's present networks, which may differ from those before a reboot."""
     folder = config.state_dir
-    switch = replace(config, exit=read_switch(folder)).exit_in_force
+    switch = replace(config, exit=read_exit_override(folder)).exit_in_force
     if not is_kill_switch_saved(folder) or switch.or_direct:
         return
-    sysctls = KernelSettings(folder, lambda *_: None)
+    sysctls = SysctlManager(folder, lambda *_: None)
     with closing(RouteSocket()) as ip:
         facts = read_facts(ip)
         facts = replace(facts, sysctls=sysctls.owners(link.name for link in facts.links))
@@ -100,5 +100,5 @@ def _load(table: bytes) -> None:
 
 def _read(file: Path) -> bytes | None:
     refuse_link(file)
-    with system_calls(f"read {file}"):
+    with store_errors(f"read {file}"):
         return file.read_bytes() if file.exists() else None

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 
-from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, has_chain, removal
-from smeg.edges.host_setup.held_tables import HeldTables
+from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, has_chain, removal_script
+from smeg.edges.host_setup.owned_tables import OwnedTables
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.netlink_errors import explained
@@ -27,7 +27,7 @@ class Tables:
     """The methods that change a table return an error message, which is empty on success. `close` has to be called."""
 
     def __init__(self) -> None:
-        self.held = HeldTables()
+        self.held = OwnedTables()
         self._can_rewrite: bool | None = None
         self._tables: dict[str, NftablesTable] = {}
         self._loaded: dict[str, Filter] = {}
@@ -93,7 +93,7 @@ class Tables:
 
     def remove_rules(self, interface: str) -> str:
         name = table_name(interface)
-        return self._ensure(name, None, removal("inet", name))
+        return self._ensure(name, None, removal_script("inet", name))
 
     def _ensure(self, name: str, wanted: Filter | None, first: str = "") -> str:
         before = self._loaded.get(name)
@@ -117,7 +117,7 @@ class Tables:
         return self._tables[name]
 
 
-def instead_of_rules(interface: str) -> Instead:
+def fallback_filtering(interface: str) -> Instead:
     """The way the host filters after the rules could not be loaded. The kernel keeps the table that it had, perhaps
     from an earlier daemon."""
     try:
@@ -144,7 +144,7 @@ def remove_exit_chains() -> str:
         has_earlier_table = has_chain(_EXIT_OF_RELEASE_3, "last")
     commands = [f"{verb} {each}\n" for verb in ("flush", "delete") for each in named]
     if has_earlier_table:
-        commands.append(removal("inet", _EXIT_OF_RELEASE_3))
+        commands.append(removal_script("inet", _EXIT_OF_RELEASE_3))
     return run(["nft", "-f", "-"], "".join(commands)).error if commands else ""
 
 
@@ -153,4 +153,4 @@ def _earlier_tables(interfaces: Iterable[str], of_host: bool) -> str:
     tables = [(family, table_name(interface)) for interface in sorted(interfaces) for family in ("ip", "ip6")]
     if of_host:
         tables += [("inet", name) for name in sorted({_EXIT_OF_RELEASE_3, _OFFER_OF_RELEASE_3} - mesh_interfaces())]
-    return "".join(removal(*table) for table in tables)
+    return "".join(removal_script(*table) for table in tables)

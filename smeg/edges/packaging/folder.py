@@ -16,7 +16,7 @@ from pathlib import Path
 
 from smeg import __version__
 from smeg.edges.disk.mesh_description import FORMAT
-from smeg.edges.disk.schema import STEPS
+from smeg.edges.disk.schema import MIGRATIONS
 from smeg.edges.packaging.running import run, sources
 from smeg.edges.system.installation import MANIFEST, SOURCES, Manifest, installer_text
 
@@ -82,7 +82,7 @@ def complete(folder: Path, processor: str, *, self_contained: bool) -> None:
         hash=_hash(folder),
         processor=processor,
         self_contained=self_contained,
-        state_format=f"{len(STEPS)}.{FORMAT}",
+        state_format=f"{len(MIGRATIONS)}.{FORMAT}",
     )
     (folder / MANIFEST).write_text(manifest.text())
     # This file comes after the hash, because a commit that changes no source must not make a new version.

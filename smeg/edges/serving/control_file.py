@@ -13,7 +13,7 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, private_folder
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder
 from smeg.edges.disk.lock import StateLock
 from smeg.edges.serving.control_group import (
     VIEWERS,
@@ -78,7 +78,7 @@ def _prepare_folder(folder: Path, group: str, viewers: str) -> ControlGroups:
             full_access = None
     if full_access is None:
         close_to_groups(folder)
-        private_folder(folder)
+        ensure_private_folder(folder)
     read_only = default_group(viewers)
     may_enter = read_only is not None and let_group_enter(folder, read_only)
     return ControlGroups(full_access, read_only if may_enter else None)

@@ -12,7 +12,7 @@ from smeg import notation
 _T = TypeVar("_T")
 
 
-class Whole(click.types.IntParamType):
+class BoundedInt(click.types.IntParamType):
     """A whole number from `lowest` to `highest`. click's own range type is hard to read in a help text."""
 
     name = "whole number"

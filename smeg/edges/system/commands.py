@@ -33,7 +33,7 @@ def find_program(program: str) -> str | None:
     return shutil.which(program, path=os.environ.get("PATH", "") + SBIN)
 
 
-def untranslated() -> dict[str, str]:
+def c_locale_environment() -> dict[str, str]:
     """The environment for a program whose output is parsed, and so has to be in English."""
     return {**os.environ, "LC_ALL": "C", "LANGUAGE": "C"}
 
@@ -50,7 +50,7 @@ def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Co
             capture_output=True,
             timeout=timeout,
             check=False,
-            env=untranslated(),
+            env=c_locale_environment(),
         )
     except subprocess.TimeoutExpired:
         return CommandResult("", f"{command[0]} did not finish within {timeout:g} s")

@@ -84,7 +84,7 @@ def own_capabilities(numbers: Mapping[str, int]) -> list[str]:
     return [name for name, number in numbers.items() if found and int(found[1], 16) >> number & 1]
 
 
-def become(user: User) -> None:
+def drop_privileges(user: User) -> None:
     """Give up root for good, and keep those of `CAPABILITIES` that this process has. The programs that it starts get
     the same rights. The process must have only one thread. Raises `OSError`."""
     libc = ctypes.CDLL(None, use_errno=True)
@@ -153,7 +153,7 @@ def _work_in_child(user: User, work: Callable[[], object]) -> tuple[Problem | No
             os.dup2(null, descriptor)
         for name in set(os.environ) - {"PATH"}:
             del os.environ[name]
-        become(user)
+        drop_privileges(user)
         return None, msgpack.encode(work())
     except SmegError as error:
         return error.problem, b""

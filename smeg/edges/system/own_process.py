@@ -27,7 +27,7 @@ def own_process() -> Process:
     return Process(pages * resource.getpagesize(), used.ru_utime + used.ru_stime)
 
 
-def raise_open_files() -> int:
+def raise_open_file_limit() -> int:
     """Raise the limit to `OPEN_FILES`, or as far as the system permits. Returns the new limit. Login shells allow only
     1,024."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -39,7 +39,7 @@ def raise_open_files() -> int:
     return OPEN_FILES if soft == resource.RLIM_INFINITY else soft
 
 
-def own_rights(has_helper: bool, why_root: str | None) -> DaemonPrivileges:
+def own_privileges(has_helper: bool, why_root: str | None) -> DaemonPrivileges:
     try:
         user = pwd.getpwuid(os.geteuid()).pw_name
     except KeyError:

@@ -36,7 +36,7 @@ _connection: socket.socket | None = None
 """Like the user id, this belongs to the whole process."""
 
 
-class Answer(Struct, frozen=True):
+class Response(Struct, frozen=True):
     value: object = None
     problem: Problem | None = None
     errno: int = 0
@@ -70,7 +70,7 @@ def connect_after_exec() -> bool:
     return bool(descriptor)
 
 
-def wait_for_end() -> None:
+def wait_for_exit() -> None:
     """Block until the helper has ended."""
     assert _connection is not None, "only a daemon with a helper waits"
     with suppress(ConnectionError):
@@ -149,7 +149,7 @@ class Call:
             raise self._give_up() from None
         if not line.endswith(b"\n"):
             raise HELPER_FAILED.error("the root helper has hung up without an answer")
-        answer = json.decode(line, type=Answer)
+        answer = json.decode(line, type=Response)
         if answer.problem is not None:
             raise LocalError(answer.problem.code, answer.problem.message, answer.problem.hint)
         if answer.errno:

@@ -20,8 +20,8 @@ from importlib import resources
 from pathlib import Path
 
 from smeg.edges.system.commands import run
+from smeg.edges.system.delayed_cleanup import MAX_SHUTDOWN_SECONDS
 from smeg.edges.system.installation import programs_folder
-from smeg.edges.system.late_removal import LONGEST_END
 from smeg.edges.system.listeners import listener_at
 from smeg.edges.system.other_process import OtherProcess
 from smeg.edges.system.writable import can_write
@@ -185,7 +185,7 @@ class Systemd:
         # The journal may not have read the program's last lines yet.
         _run(("journalctl", "--sync"))
         output = _run(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
-        return why_ended(output, f"systemd reports that {self._name} has failed", self.log)
+        return parse_startup_error(output, f"systemd reports that {self._name} has failed", self.log)
 
     def log_command(self, lines: int) -> list[str]:
         """The command that prints the last lines of the log."""
@@ -249,7 +249,7 @@ class Background:
             return False
         # If the daemon takes too long, its own alarm ends it. A daemon that hangs sets no alarm.
         process = OtherProcess.find(pid)
-        if process and not (process.end(how, LONGEST_END) or process.end(signal.SIGKILL, 5.0)):
+        if process and not (process.end(how, MAX_SHUTDOWN_SECONDS) or process.end(signal.SIGKILL, 5.0)):
             message = f"{NAME} (process {pid}) has not ended, even after SIGKILL"
             raise LocalError("stop-failed", message, f"see its state with `ps -l {pid}`, or restart the host")
         return True
@@ -259,7 +259,7 @@ class Background:
         if self._process is None or self._process.poll() is None:
             return None
         output = self._file.read_bytes()[self._log_offset :].decode(errors="replace")
-        return why_ended(output, f"{NAME} stopped immediately", self.log)
+        return parse_startup_error(output, f"{NAME} stopped immediately", self.log)
 
 
 def hidden_from_service(name: str, files: Sequence[Path]) -> Problem | None:
@@ -272,7 +272,7 @@ def hidden_from_service(name: str, files: Sequence[Path]) -> Problem | None:
     return None
 
 
-def why_ended(output: str, otherwise: str, log: str) -> Problem:
+def parse_startup_error(output: str, otherwise: str, log: str) -> Problem:
     """The problem in the last lines of the program's output, or `otherwise` if it ends without an error message. `log`
     is the command that shows more."""
     found = _ERROR.search(output)

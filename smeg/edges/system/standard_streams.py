@@ -18,7 +18,7 @@ _STREAMS = (("stdin", "r"), ("stdout", "w"), ("stderr", "w"))
 _REFUSED = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF})
 
 
-def open_closed() -> None:
+def open_closed_streams() -> None:
     """Connect each closed standard stream to /dev/null.
 
     Otherwise the next file or socket that is opened would get its file descriptor, and with it the output meant for the
@@ -30,7 +30,7 @@ def open_closed() -> None:
             setattr(sys, name, open(os.devnull, mode, encoding="utf-8"))  # noqa: SIM115
 
 
-def refuses_output(error: BaseException) -> bool:
+def is_output_error(error: BaseException) -> bool:
     """Whether an exception means that standard output or standard error could not be written."""
     return isinstance(error, OSError) and error.filename is None and error.errno in _REFUSED
 
@@ -48,12 +48,12 @@ def drop_unwritten() -> None:
 
 
 @contextmanager
-def plain_errors() -> Iterator[None]:
+def exit_on_output_error() -> Iterator[None]:
     """End the program without a traceback when its output cannot be written."""
     try:
         yield
     except OSError as error:
-        if not refuses_output(error):
+        if not is_output_error(error):
             raise
         drop_unwritten()
         sys.exit(f"error: cannot write the output: {error.strerror}")
@@ -102,6 +102,6 @@ class Program(click.Command):
     """A click command that is a program of its own. It ends without a traceback if its output cannot be written."""
 
     def main(self, *args: Any, **extra: Any) -> Any:
-        open_closed()
-        with plain_errors():
+        open_closed_streams()
+        with exit_on_output_error():
             return super().main(*args, **extra)

@@ -14,7 +14,7 @@ from functools import cache, cached_property
 from ipaddress import ip_address
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.firewalls.nftables import has_table, removal
+from smeg.edges.firewalls.nftables import has_table, removal_script
 from smeg.edges.netlink.host_watch import filter_generation
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import MESH_PREFIX
@@ -43,7 +43,7 @@ class RelayOffload:
         """`port`: WireGuard's UDP port on this host."""
         self._port = port
         self._table = f"smeg-relay-{port}"
-        self._removal = removal("netdev", self._table)
+        self._removal = removal_script("netdev", self._table)
         self._written: Contents | None = None
         """The rules in the kernel. None if they are unknown: an earlier daemon may have left some."""
         self._generation = 0

@@ -17,7 +17,7 @@ from scenarios.simulated.simulation import Host, World
 from scenarios.simulated.stand_ins import Console
 from smeg import messages as m
 from smeg.core import Message
-from smeg.edges.system.late_removal import LONGEST_END
+from smeg.edges.system.delayed_cleanup import MAX_SHUTDOWN_SECONDS
 from smeg.errors import LocalError, Problem
 from smeg.local.settings import Keys
 from tests.actors.failing import (
@@ -156,7 +156,7 @@ def test_the_log_names_an_actor_that_has_not_ended_in_time(world: World) -> None
 
 def test_systemd_and_the_commands_wait_for_the_longest_orderly_end() -> None:
     unit = files("smeg.edges.system").joinpath("units/smeg-node.service").read_text()
-    assert int(re.findall(r"^TimeoutStopSec=(\d+)$", unit, re.MULTILINE)[0]) >= LONGEST_END > END_TIMEOUT
+    assert int(re.findall(r"^TimeoutStopSec=(\d+)$", unit, re.MULTILINE)[0]) >= MAX_SHUTDOWN_SECONDS > END_TIMEOUT
 
 
 def test_everybody_stuck_takes_the_sum_of_the_limits_and_no_more(world: World) -> None:

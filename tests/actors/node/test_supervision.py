@@ -20,7 +20,7 @@ from smeg import messages as m
 from smeg.backoff import RESET_AFTER
 from smeg.config.configuration import Config, defaults
 from smeg.core import Message
-from smeg.edges.disk.exit_switch import read_switch
+from smeg.edges.disk.exit_override import read_exit_override
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.exit_choice import ExitSwitch
 from smeg.model.storage.stored_mesh import StoredMesh
@@ -434,11 +434,11 @@ def test_an_exit_that_was_left_for_a_while_is_used_again_by_itself(tmp_path: Pat
     host.ask("exit", use=True, node="", or_direct=False)
     host.ask("exit", use=False, **{"for": 300})
     host.world.run(100.0)
-    assert read_switch(tmp_path).use_now is False
+    assert read_exit_override(tmp_path).use_now is False
     if sleeps:
-        vars(host.runtime)["wall"] = lambda: read_switch(tmp_path).paused_until
+        vars(host.runtime)["wall"] = lambda: read_exit_override(tmp_path).paused_until
     host.world.run(2.0 if sleeps else 202.0)
-    assert read_switch(tmp_path) == ExitSwitch(use=True)
+    assert read_exit_override(tmp_path) == ExitSwitch(use=True)
 
 
 def test_a_setting_that_comes_before_the_daemon_is_ready_is_confirmed(tmp_path: Path) -> None:

@@ -13,12 +13,12 @@ from contextlib import closing
 from pathlib import Path
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
-from smeg.edges.firewalls.nftables import replacement
+from smeg.edges.firewalls.nftables import replacement_script
 from smeg.edges.firewalls.opening import Firewalls
 from smeg.edges.host_setup import tables
 from smeg.edges.host_setup.facts import read_facts
 from smeg.edges.host_setup.routing import HostRouting
-from smeg.edges.host_setup.settings import Changed, KernelSettings, remove_file
+from smeg.edges.host_setup.sysctl_manager import ChangeCallback, SysctlManager, remove_file
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
@@ -34,13 +34,13 @@ BOOT_FILE = "exit.nft"
 """In the state folder. `smeg-exit.service` loads it before there is a network."""
 
 
-class HostKeeper:
+class HostReconciler:
     """`folder` is the state folder. For use from one thread. `close` has to be called, and leaves the host as it is."""
 
-    def __init__(self, folder: Path, changed: Changed) -> None:
+    def __init__(self, folder: Path, changed: ChangeCallback) -> None:
         self._boot_file = folder / BOOT_FILE
         self._saved_for_boot: Filter | None = None
-        self._settings = KernelSettings(folder, changed)
+        self._settings = SysctlManager(folder, changed)
         self._firewalls = Firewalls()
         self.tables = tables.Tables()
         self._ip = RouteSocket()
@@ -90,7 +90,7 @@ class HostKeeper:
             if wanted is None and self._boot_file.exists():
                 remove_file(self._boot_file)
             elif wanted is not None and (wanted != self._saved_for_boot or not self._boot_file.exists()):
-                write_file(self._boot_file, replacement("inet", TABLE, contents(wanted)).encode(), PRIVATE_FILE)
+                write_file(self._boot_file, replacement_script("inet", TABLE, contents(wanted)).encode(), PRIVATE_FILE)
         except LocalError as error:
             return error.problem
         self._saved_for_boot = wanted
@@ -120,7 +120,7 @@ def remove_kill_switch(folder: Path) -> None:
     remove_file(folder / BOOT_FILE)
     with closing(RouteSocket()) as ip:
         HostRouting(ip).remove_exit()
-    if not mesh_interfaces() and (problem := KernelSettings(folder, lambda *_: None).restore(())):
+    if not mesh_interfaces() and (problem := SysctlManager(folder, lambda *_: None).restore(())):
         raise LocalError(problem.code, problem.message, problem.hint)
 
 

@@ -21,8 +21,8 @@ from smeg.edges.system import root_requests as r
 from smeg.edges.system.command_sequence import CommandSequence
 from smeg.edges.system.config_source import ConfigSource, ConfigText
 from smeg.edges.system.daemon_user import NAME, User, belongs_to_daemon
+from smeg.edges.system.delayed_cleanup import remove_later
 from smeg.edges.system.hook_run import run_hook
-from smeg.edges.system.late_removal import remove_later
 from smeg.edges.system.sockets import is_readable
 from smeg.edges.system.standard_streams import OutputFiles
 from smeg.edges.wireguard.programs import TUN
@@ -51,7 +51,7 @@ class Caller(NamedTuple):
         return commands.error
 
 
-class Duties:
+class RequestHandler:
     def __init__(self, source: ConfigSource, config: Config, user: User) -> None:
         self._source = source
         self._user = user

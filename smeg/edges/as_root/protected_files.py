@@ -16,14 +16,14 @@ from smeg.errors import LocalError
 from smeg.replacing import replace
 
 token_text = here_or_in_helper(read_token_file, lambda path: ask(ReadToken(), str))
-saved_domains = here_or_in_helper(read_accepted, lambda folder: ask(ReadAcceptedNames(), dict[str, str]))
+read_accepted_domains = here_or_in_helper(read_accepted, lambda folder: ask(ReadAcceptedNames(), dict[str, str]))
 
 
-def with_accepted(config: Config) -> Config:
+def with_accepted_domains(config: Config) -> Config:
     """A damaged file accepts nothing, and must not stop the daemon. `status` then proposes `name accept`, which shows
     the mistake."""
     with suppress(LocalError):
-        return replace(config, accepted=saved_domains(config.state_dir))
+        return replace(config, accepted=read_accepted_domains(config.state_dir))
     return config
 
 
@@ -32,7 +32,7 @@ def _leave_to_root(config: Config, command: str) -> None:
     raise LocalError(NEEDS_ROOT, message, f"run this on the host: sudo smeg-cli name {command}")
 
 
-save_domains = here_or_in_helper(
+save_accepted_domains = here_or_in_helper(
     lambda config, command: write_accepted(config.state_dir, config.accepted, PRIVATE_FILE), _leave_to_root
 )
 """Save the accepted domains of a configuration. `command` says how root can make the same change."""

@@ -18,7 +18,7 @@ SUFFIX = ".held"
 """The name of a held table is that of the ordinary one, and this."""
 
 
-class HeldTables:
+class OwnedTables:
     """For use from one thread, with which the held tables end. `close` has to be called."""
 
     def __init__(self) -> None:

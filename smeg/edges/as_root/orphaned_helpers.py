@@ -17,7 +17,7 @@ from smeg.edges.system.other_process import OtherProcess
 _WAIT_SECONDS = HELPER_END_SECONDS + 1.0
 
 
-def end_leftover_helpers(daemon: User) -> None:
+def kill_orphaned_helpers(daemon: User) -> None:
     """Needs root. The helpers of running daemons stay."""
     for pid in (int(name) for name in os.listdir("/proc") if name.isdecimal()):
         if _is_leftover(pid, daemon) and (helper := OtherProcess.find(pid)) is not None:

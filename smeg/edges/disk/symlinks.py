@@ -10,8 +10,8 @@ import os
 from glob import iglob
 from pathlib import Path
 
-from smeg.edges.disk.keyfiles import system_calls
-from smeg.edges.disk.volumes import PRIVATE_PART
+from smeg.edges.disk.keyfiles import store_errors
+from smeg.edges.disk.volumes import PRIVATE_SUBFOLDER
 from smeg.errors import LocalError
 
 _MESH_ID = "[a-z2-7]" * 32
@@ -31,8 +31,8 @@ def refuse_links(folder: Path) -> None:
     administrator chooses the path of the state folder, so that path may be a link."""
     if os.geteuid() != 0:
         return
-    with system_calls(f"read the state in {folder}"):
-        if folder.name == PRIVATE_PART:
+    with store_errors(f"read the state in {folder}"):
+        if folder.name == PRIVATE_SUBFOLDER:
             refuse_link(folder)
         for pattern in _OPENED:
             # `Path.glob` would leave out a link whose target is missing.

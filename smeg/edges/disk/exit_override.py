@@ -7,13 +7,13 @@ from pathlib import Path
 
 import orjson
 
-from smeg.edges.disk.keyfiles import PRIVATE_FILE, private_folder, write_file
+from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder, write_file
 from smeg.model.routes.exit_choice import ExitSwitch
 
 _FILE = "exit.json"
 
 
-def read_switch(folder: Path) -> ExitSwitch:
+def read_exit_override(folder: Path) -> ExitSwitch:
     """The switch in a state folder. If the file is damaged, an exit counts as in use, so that no traffic gets out."""
     try:
         return _parse(orjson.loads((folder / _FILE).read_bytes()))
@@ -23,9 +23,9 @@ def read_switch(folder: Path) -> ExitSwitch:
         return ExitSwitch(use=True)
 
 
-def write_switch(folder: Path, switch: ExitSwitch) -> None:
+def write_exit_override(folder: Path, switch: ExitSwitch) -> None:
     """Raises `LocalError` (`store-failed`, `folder-exposed`)."""
-    private_folder(folder)
+    ensure_private_folder(folder)
     write_file(folder / _FILE, orjson.dumps(asdict(switch)) + b"\n", PRIVATE_FILE)
 
 

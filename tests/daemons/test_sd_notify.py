@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from scenarios.real.hosts import World
-from smeg.edges.system.service_notice import notify
+from smeg.edges.system.sd_notify import notify
 from tests.helpers.nodes import PATIENCE, Node
 
 MANAGER = """

@@ -9,11 +9,11 @@ from pathlib import Path
 from smeg.edges.system.root_helper import ask, here_or_in_helper
 from smeg.edges.system.root_requests import RemoveLater
 
-LONGEST_END = 50.0
+MAX_SHUTDOWN_SECONDS = 50.0
 """Seconds within which a daemon that stops, or its `--clean-up`, has ended."""
 REMOVE_AFTER = 10
 """Seconds from the end of a daemon until the tunnels that it left are removed."""
-LONGEST_START = 20
+MAX_STARTUP_SECONDS = 20
 """Further seconds that a daemon which is starting by then has to take the lock. That is slow on a busy machine."""
 _DELAY_SCRIPT = """left=$1 lock=$2 ended=; shift 2
 trap 'ended=yes; kill $!' TERM
@@ -35,7 +35,7 @@ SIGTERM ends all waiting, so that a machine that shuts down has the interfaces r
 def _remove_later_here(lock_file: Path) -> None:
     clean_up = [sys.executable, *sys.orig_argv[1:], "--clean-up"]
     subprocess.Popen(
-        ["sh", "-c", _DELAY_SCRIPT, str(REMOVE_AFTER), str(LONGEST_START), lock_file, *clean_up],
+        ["sh", "-c", _DELAY_SCRIPT, str(REMOVE_AFTER), str(MAX_STARTUP_SECONDS), lock_file, *clean_up],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,

@@ -16,10 +16,10 @@ from smeg.errors import Problem
 from smeg.model.storage.stored_mesh import Ended
 
 FILE = "ended.json"
-MAX_ENDINGS = 20
+MAX_ENDED_MESHES = 20
 
 
-def read_endings(folder: Path) -> tuple[Ended, ...]:
+def read_ended_meshes(folder: Path) -> tuple[Ended, ...]:
     """The meshes that have ended, the oldest ending first."""
     try:
         rows = orjson.loads((folder / FILE).read_bytes())["ended"]
@@ -29,16 +29,16 @@ def read_endings(folder: Path) -> tuple[Ended, ...]:
         ]
     except (OSError, ValueError, LookupError, TypeError):
         return ()
-    return tuple(sorted(endings, key=lambda ended: ended.at)[-MAX_ENDINGS:])
+    return tuple(sorted(endings, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])
 
 
-def add_ending(folder: Path, ended: Ended) -> None:
+def add_ended_mesh(folder: Path, ended: Ended) -> None:
     """Note one more mesh. Raises `LocalError` (`store-failed`)."""
-    others = [other for other in read_endings(folder) if other.mesh != ended.mesh]
+    others = [other for other in read_ended_meshes(folder) if other.mesh != ended.mesh]
     rows = [{"mesh": each.mesh, "at": each.at, **asdict(each.problem)} for each in (*others, ended)]
-    write_file(folder / FILE, orjson.dumps({"ended": rows[-MAX_ENDINGS:]}), PRIVATE_FILE)
+    write_file(folder / FILE, orjson.dumps({"ended": rows[-MAX_ENDED_MESHES:]}), PRIVATE_FILE)
 
 
-def forget_endings(folder: Path) -> None:
+def clear_ended_meshes(folder: Path) -> None:
     """Raises `OSError`."""
     (folder / FILE).unlink(missing_ok=True)

@@ -42,14 +42,14 @@ _OWN_SETTING = re.compile("|".join(each.format("[^/]+") for each in (WHOLE_HOST[
 """The file may be from a daemon with fewer rights, so no other name in the file counts."""
 _ON = "1"
 _BORROWED = "2"
-Changed = Callable[[str, str, str, bool], None]
+ChangeCallback = Callable[[str, str, str, bool], None]
 """Gets the name of a setting, the old and the new value, and whether another program had overridden it."""
 
 
-class KernelSettings:
+class SysctlManager:
     """`folder` is the state folder."""
 
-    def __init__(self, folder: Path, changed: Changed) -> None:
+    def __init__(self, folder: Path, changed: ChangeCallback) -> None:
         self._file = folder / FILE
         memory = MEMORY_FOLDER if is_daemon_user(os.geteuid()) else "/run"
         self._file_in_memory = Path(memory, f"smegmesh-{blake2b(bytes(folder), digest_size=8).hexdigest()}-{FILE}")
