@@ -350,7 +350,7 @@ class GossipActor(Actor):
             case m.Channel.HEARTBEAT:
                 return [] if self._beats.intercept(received, self.transport, self._bind[0], now) else [received]
             case m.Channel.DIAL_BACK:
-                return [replace(received, address=inbound.address, line=inbound.line)]
+                return [replace(received, address=inbound.address, line=inbound.rtt)]
         return [received]
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -368,14 +368,14 @@ class GossipActor(Actor):
         if self._has_received and now >= self._measure_at:
             self._has_received = False
             self._measure_at = now + MEASURE_EVERY
-            for curve, line in self.transport.lines().items():
+            for curve, line in self.transport.rtts().items():
                 self._lines.measured(curve, line)
         if schedule.is_due(self._count_at, TIMER_SLACK):
             self._counted_at, self._count_at = now, now + QUIET_COUNT_SECONDS
             out.append(self._counters())
         if self._has_backlog():
             schedule.wake_at(now)
-        return [*out, *self._tunnels.changes(schedule), *self._lines.changes()]
+        return [*out, *self._tunnels.poll(schedule), *self._lines.changes()]
 
     def _redial(self, schedule: Schedule) -> None:
         for due in self._watched.due(schedule):

@@ -25,10 +25,10 @@ def test_after_the_end_of_a_tunnel_only_a_handshake_begins_another(now):
         sockets.set_port(MESH, wireguard.getsockname()[1])
         sockets.set_members(MESH, [MEMBER], 0.0)
         sockets.set_members(MESH, [], 0.0)
-        sockets.changes(Schedule(now))
+        sockets.poll(Schedule(now))
         for packet in (DATA + b"late", INITIATION + b"new"):
             sockets.receive(MESH, MEMBER, pack(PayloadKind.DATAGRAMS, (bytes(4), packet)), now)
-        assert [list(report.served) for report in sockets.changes(Schedule(now + 10))] == [[MEMBER]]
+        assert [list(report.served) for report in sockets.poll(Schedule(now + 10))] == [[MEMBER]]
         assert wireguard.recv(100) == INITIATION + b"new"
     sockets.close()
 
@@ -45,7 +45,7 @@ class End:
         self.tunnels = TcpTunnels(MESH)
 
     def report(self, now):
-        self.tunnels = next(iter(self.sockets.changes(Schedule(now))), self.tunnels)
+        self.tunnels = next(iter(self.sockets.poll(Schedule(now))), self.tunnels)
         return self.tunnels
 
     def send(self, packet, now):

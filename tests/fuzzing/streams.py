@@ -76,7 +76,7 @@ class TcpTunnel(Target):
                     tunnels.set_members("home", [MEMBER] if content else [], now)
                 elif step == "wait":
                     now += sum(content)
-                for report in tunnels.changes(Schedule(now)):
+                for report in tunnels.poll(Schedule(now)):
                     ports = {**report.begun, **report.served}
         assert all(unpack(payload)[0] in (PayloadKind.DATAGRAMS, PayloadKind.DATAGRAMS_ACK) for payload in sent)
         return has_delivered

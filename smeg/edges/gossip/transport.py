@@ -69,7 +69,7 @@ class Inbound(Struct, frozen=True):
     payload: bytes
     address: str = ""
     """The address from which the connection comes, if the channel needs it."""
-    line: RoundTrip = UNKNOWN_RTT
+    rtt: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the connection, if the channel needs it."""
     arrived_at: float | None = None
     """During a backlog: when the connection last received data. If it has ended, when the backlog began."""
@@ -402,5 +402,5 @@ class Transport:
             arrived_at = self._backlog_since if seconds is None else time.monotonic() - seconds
             message = replace(message, arrived_at=min(self._now, arrived_at))
         if frames.channel == DIAL_BACK:
-            message = replace(message, address=peer_address(head), line=round_trip(int(head.get(zmq.SRCFD))))
+            message = replace(message, address=peer_address(head), rtt=round_trip(int(head.get(zmq.SRCFD))))
         messages.append(message)

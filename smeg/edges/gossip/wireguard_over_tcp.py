@@ -175,7 +175,7 @@ class TunnelSockets:
         served = self._served.get(mesh)
         return served is None or key in served
 
-    def changes(self, schedule: Schedule) -> list[m.TcpTunnels]:
+    def poll(self, schedule: Schedule) -> list[m.TcpTunnels]:
         """Close the sockets whose time has ended. Returns the state of each mesh if anything has changed."""
         expired = [key for key, each in self._member_sockets.items() if schedule.is_due(each.expires_at)]
         for socket_key in expired:
