@@ -4,7 +4,7 @@ routes, routing rules, forwarding, and the openings in other firewalls.
 1. `HostMeshes` collects the settings, and the routes that the routing table has chosen.
 2. `_check` reads the host's own networks, makes a plan (`smeg/host/plan.py`), and has `HostReconciler` apply it.
 3. `Outcome` judges the result. The problems go to `status`, and `Replies` answers the command that waits.
-   `OffersChecked` tells the routing table which shares and exits it may advertise.
+   `AdvertisementsChecked` tells the routing table which shares and exits it may advertise.
 4. `_check` runs again when an input changes, when `HostWatch` sees a change of the host, and when `CheckTimes` says so.
 5. A plan that was applied may still not work beside other programs. So `RouteCheck` asks the kernel where packets go,
    and `CounterCheck` reads counters that show where packets vanish.
@@ -238,7 +238,7 @@ class HostActor(Actor):
         """Load the tables with the rules of these meshes, where they differ from those in the kernel."""
         for wanted in [self._filters[mesh] for mesh in meshes if mesh in self._filters]:
             error = self._keeper.tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
-            yield m.InterfaceGuarded(wanted.mesh, wanted.interface)
+            yield m.InterfaceFirewalled(wanted.mesh, wanted.interface)
             if wanted.filter is not None:
                 instead = fallback_filtering(wanted.interface) if error else Instead.OPEN
                 yield m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, instead)
@@ -265,7 +265,7 @@ class HostActor(Actor):
             yield self._outcome.ipv4_routed
             yield m.ContainerBridges(self._outcome.layout.facts.container_bridges)
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
-        yield m.ExitImpaired(self.kind.value, _NO_INTERNET if self._counters.internet.is_lasting else "")
+        yield m.ExitDegraded(self.kind.value, _NO_INTERNET if self._counters.internet.is_lasting else "")
         for blocked in filter(None, blocks):
             if self._meshes.last_exit or not self._meshes.has_kill_switch or schedule.now >= self._exit_due_at:
                 problems[blocked.code] = blocked

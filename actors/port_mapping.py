@@ -113,13 +113,13 @@ class PortMappingActor(Actor):
         except LocalError as error:
             self._request_at = min(self._request_at, now + self._backoff.failed(now))
             self._problem = self._problem or error.problem
-            return [m.PortsOpened(mesh, None) for mesh in self._tunnels]
+            return [m.PortsMapped(mesh, None) for mesh in self._tunnels]
         self._problem = None
         self._backoff.succeeded()
         self._request_at = min(self._request_at, now + self._mappings.seconds_until_check())
         # A port that has been wanted only since the router was asked is missing. The next request has it.
         return [
-            m.PortsOpened(mesh, (opened[self._gossip], opened[port]))
+            m.PortsMapped(mesh, (opened[self._gossip], opened[port]))
             for mesh, port in self._tunnels.items()
             if self._gossip in opened and port in opened
         ]

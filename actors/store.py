@@ -233,6 +233,6 @@ class StoreActor(Actor):
     def _report_keys_only_here(self) -> Iterable[Message]:
         """Report which keys exist only on this node."""
         try:
-            return [m.KeysOnlyHere(self.disk.only_here(), self.disk.roots_only_here())]
+            return [m.KeysWithoutBackup(self.disk.only_here(), self.disk.roots_only_here())]
         except LocalError:
             return []

@@ -51,7 +51,7 @@ class InterfaceSettings(Struct, frozen=True):
     worked: tuple[Endpoint, ...] = ()
     """The endpoints at which earlier daemons reached others, after other endpoints had failed."""
     awaits_guard: bool = False
-    """Whether a new interface gets no tunnels until the Host actor has sent `InterfaceGuarded`."""
+    """Whether a new interface gets no tunnels until the Host actor has sent `InterfaceFirewalled`."""
 
 
 class WireGuardDeviceActor(Actor):

@@ -138,7 +138,7 @@ class DnsActor(Actor):
         # `name accept` shows the notes as soon as the acceptance is applied, so the report comes first.
         out += [*self._report(schedule), self._names_in_force(schedule)]
         if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
-            out.append(m.AcceptanceApplied(self.kind.value, self._zone.outside.accepted))
+            out.append(m.DomainsApplied(self.kind.value, self._zone.outside.accepted))
         return out
 
     def problems(self) -> Iterable[Problem]:
@@ -230,7 +230,7 @@ class DnsActor(Actor):
         self._short_names_version, self._decision = self._zone.version, decision
         return self._short_names.report(decision.clashes)
 
-    def _names_in_force(self, schedule: Schedule) -> m.NamesInForce:
+    def _names_in_force(self, schedule: Schedule) -> m.DnsRecordsApplied:
         inputs = self._zone.version, bool(self._servers), self._decision, self._is_registered, self._avoids_resolved
         if inputs != self._in_force_for:
             self._in_force_for = inputs
@@ -244,7 +244,7 @@ class DnsActor(Actor):
         if self._check is not None:
             self._check.act(schedule)
         results = None if self._check is None else dict(self._check.results)
-        return m.NamesInForce(self.kind.value, self._given, self._undecided, results)
+        return m.DnsRecordsApplied(self.kind.value, self._given, self._undecided, results)
 
     def _probes(self) -> dict[str, Probe]:
         """A resolver is configured for each domain separately, so each domain is checked."""
@@ -274,4 +274,4 @@ class DnsActor(Actor):
         counts = self._responder.asked + self._asked_outside, self._responder.dropped
         if counts != self._counts and schedule.is_due(self._count_at):
             self._counts, self._count_at = counts, schedule.now + REPORT_INTERVAL
-        return [m.NamesServed(endpoints, *self._counts, zones, self._outside.lacks_upstream)]
+        return [m.DnsServed(endpoints, *self._counts, zones, self._outside.lacks_upstream)]

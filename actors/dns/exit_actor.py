@@ -95,7 +95,7 @@ class ExitDnsActor(Actor):
         self._names = NamesForDevices(self._zone.apex)
         self._clients: dict[str, dict[Address, bool]] = {}
         """The devices of each mesh, and whether each sends all its traffic here."""
-        self._hosts: dict[str, m.HostForDevices] = {}
+        self._hosts: dict[str, m.DeviceServices] = {}
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(resolvers)
         self._closed: tuple[Network, ...] | None = None
@@ -126,7 +126,7 @@ class ExitDnsActor(Actor):
                 for by_mesh in (self._ready_interfaces, self._clients, self._hosts):
                     by_mesh.pop(mesh, None)
                 self._check_at = now
-            case m.StaticClientsServed(mesh, clients):
+            case m.DevicesServed(mesh, clients):
                 details = (client.details for client in clients if client.details is not None)
                 self._clients[mesh] = {overlay_address(mesh, each.wireguard): each.exit for each in details}
             case m.SleptOrMoved():
@@ -136,11 +136,11 @@ class ExitDnsActor(Actor):
             case m.FactsChanged(_, facts):
                 self._zone.update(replace(message, facts=MeshFacts(facts.settings, Members(), {}, facts.wall)))
                 self._hidden.clear()
-            case m.ClosedToUsers(networks):
+            case m.DnsDeniedNetworks(networks):
                 self._closed = networks
-            case m.HostForDevices(mesh):
+            case m.DeviceServices(mesh):
                 self._hosts[mesh] = message
-        if isinstance(message, m.MeshStarted | m.MeshStopped | m.NamesAccepted):
+        if isinstance(message, m.MeshStarted | m.MeshStopped | m.DomainsAccepted):
             self._zone.update(message)
             self._hidden.clear()
         self._names.update(message)
@@ -156,7 +156,7 @@ class ExitDnsActor(Actor):
             served.listener.act(schedule)
         is_impaired = self._is_exit and self._silence.is_lasting
         out: list[Message] = [
-            m.ExitImpaired(self.kind.value, "its DNS servers resolve no names" if is_impaired else "")
+            m.ExitDegraded(self.kind.value, "its DNS servers resolve no names" if is_impaired else "")
         ]
         if schedule.is_due(self._check_at):
             self._check_at = schedule.now + CHECK_INTERVAL
@@ -228,7 +228,7 @@ class ExitDnsActor(Actor):
         if (names := self._names.visible_from(mesh)) is None:
             return None
         hidden = self._other_meshes(*(each.mesh for each in names.meshes))
-        host = self._hosts.get(mesh) or m.HostForDevices(mesh)
+        host = self._hosts.get(mesh) or m.DeviceServices(mesh)
         return Device(names, hidden, self._node, host, has_exit, self._device_server is not None)
 
     def _pass_on(self, to: PassedOn, received: RedirectedQuery, now: float) -> None:

@@ -82,7 +82,7 @@ class HostsActor(Actor):
         if self._check is not None:
             self._check.act(schedule)
         results = None if self._check is None else dict(self._check.results)
-        return [*out, m.NamesInForce(self.kind.value, self._given, self._undecided, results)]
+        return [*out, m.DnsRecordsApplied(self.kind.value, self._given, self._undecided, results)]
 
     def problems(self) -> Iterable[Problem]:
         return [self._problem] if self._problem is not None else []
@@ -151,7 +151,7 @@ class HostsActor(Actor):
         return probes
 
     def _report(self, decision: Decision) -> list[Message]:
-        applied = m.AcceptanceApplied(self.kind.value, self._zone.outside.accepted)
+        applied = m.DomainsApplied(self.kind.value, self._zone.outside.accepted)
         return [*self._short_names.report(self._clashes(decision)), applied]
 
     def _write_names(self, decision: Decision, clashing: list[Network], now: float) -> bool:

@@ -253,7 +253,7 @@ class Node(Actor):
         if ActorKind.HOST in self._factory.environment.optional:
             names = (each.interface for mesh in meshes for each in (mesh, mesh.former) if each is not None)
             address = self._supervisor.start(self._factory.make_daemon_actor(ActorKind.HOST))
-            address.tell(m.InterfacesLeft(frozenset(names)))
+            address.tell(m.StaleInterfacesFound(frozenset(names)))
 
     def _start_meshes(self) -> None:
         """Start the meshes that were on disk, as soon as Gossip and Control have their sockets."""

@@ -22,17 +22,17 @@ class DeviceSupport:
         self._supervisor = supervisor
         self._with_devices: set[str] = set()
         """The meshes in which this node has devices that ask it for names."""
-        self._hosts: dict[str, m.HostForDevices] = {}
+        self._hosts: dict[str, m.DeviceServices] = {}
         self._not_loaded: Problem | None = None
 
     def handle(self, message: Message) -> None:
         match message:
-            case m.HostForDevices(mesh):
+            case m.DeviceServices(mesh):
                 self._hosts[mesh] = message
-            case m.StaticClientsServed(mesh, clients) if any(client.details for client in clients):
+            case m.DevicesServed(mesh, clients) if any(client.details for client in clients):
                 self._with_devices.add(mesh)
                 self._load()
-            case m.StaticClientsServed(mesh):
+            case m.DevicesServed(mesh):
                 self._with_devices.discard(mesh)
             case m.MeshStopped(mesh):
                 self._with_devices.discard(mesh)
@@ -47,8 +47,8 @@ class DeviceSupport:
     def problems(self) -> list[Problem]:
         return [self._not_loaded] if self._not_loaded is not None and self._with_devices else []
 
-    def host_for(self, mesh: StoredMesh) -> m.HostForDevices:
-        return self._hosts.get(mesh.id) or m.HostForDevices(mesh.id)
+    def host_for(self, mesh: StoredMesh) -> m.DeviceServices:
+        return self._hosts.get(mesh.id) or m.DeviceServices(mesh.id)
 
     def check(self, mesh: StoredMesh, wants_exit: bool) -> None:
         """Raises `LocalError` if a new device would not work."""

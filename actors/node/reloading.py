@@ -105,7 +105,7 @@ class ReloadHandler:
         """A simulated host serves no names, and needs no message."""
         if self._factory.environment.for_config is None:
             return []
-        return [m.NamesAccepted(self._factory.config.domains_in_force(self._meshes.names()))]
+        return [m.DomainsAccepted(self._factory.config.domains_in_force(self._meshes.names()))]
 
     def confirm_switches(self) -> list[Message]:
         """Let the Host actor reply once it has set up the host. Until then, packets can bypass an exit."""

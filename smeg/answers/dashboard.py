@@ -83,18 +83,18 @@ class Dashboard:
         self._uplink: m.UplinkChanged | None = None
         self._unrouted: frozenset[IPv6Network] = frozenset()
         """Networks that this node is configured to advertise, but to which its host has no route."""
-        self._dns: m.NamesServed | None = None
+        self._dns: m.DnsServed | None = None
         self._avoids_resolved = False
         self._short_names: dict[str, m.ShortNamesDecided] = {}
         """By the actor that reported them."""
         self._outside = OutsideNames()
         self._applied: dict[str, Mapping[str, str]] = {}
         """The accepted domains that each name service has applied."""
-        self._names_in_force: dict[str, m.NamesInForce] = {}
+        self._names_in_force: dict[str, m.DnsRecordsApplied] = {}
         """By the actor that reported them."""
         self._metrics_served: m.MetricsServed | None = None
         self._gossip_port = 0
-        self._keys_without_backup = m.KeysOnlyHere(frozenset())
+        self._keys_without_backup = m.KeysWithoutBackup(frozenset())
         self._journal = Journal(run)
         self._counters = EventCounters()
 
@@ -131,19 +131,19 @@ class Dashboard:
                 self._uplink = message
             case m.NetworksLost():
                 self._unrouted = message.networks
-            case m.NamesServed():
+            case m.DnsServed():
                 self._dns = message
             case m.ResolvedAvoided():
                 self._avoids_resolved = message.is_avoided
-            case m.AcceptanceApplied():
+            case m.DomainsApplied():
                 self._applied[message.source] = message.domains
-            case m.NamesInForce():
+            case m.DnsRecordsApplied():
                 self._names_in_force[message.source] = message
             case m.ShortNamesDecided():
                 self._short_names[message.source] = message
             case m.MetricsServed():
                 self._metrics_served = message
-            case m.KeysOnlyHere():
+            case m.KeysWithoutBackup():
                 self._keys_without_backup = message
             case m.GossipCounted():
                 self._gossip_counters = dict(message.counters)
@@ -334,5 +334,5 @@ def _gossip_status(port: int, counters: Mapping[str, int]) -> GossipStatus:
     return {"port": port, "connections": counters.get("connections", 0), "dropped": dropped}
 
 
-def _dns_status(dns: m.NamesServed) -> DnsStatus:
+def _dns_status(dns: m.DnsServed) -> DnsStatus:
     return {"served": list(dns.endpoints), "zones": list(dns.zones), "queries": dns.asked, "dropped": dns.dropped}

@@ -51,14 +51,14 @@ def may_lend_exit(layout: Layout, mesh: MeshOnHost) -> bool:
     return layout.is_exit and DEFAULT not in mesh.forbidden
 
 
-def for_devices(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None) -> m.HostForDevices:
+def for_devices(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None) -> m.DeviceServices:
     """`problem`: why devices find no names."""
     uses_exit, may_be_exit = 4 in layout.exit_families, DEFAULT not in mesh.forbidden
     interface = next((each.interface for each in layout.meshes if uses_exit and each.has_ipv4_exit), "")
     may_leave = not uses_exit or (layout.settings.exit.or_direct and not interface)
     is_direct = layout.is_exit and may_be_exit and may_leave
     may_forward = layout.settings.forwarding is not Mode.NONE or forwards(layout.facts.sysctls, mesh.interface, 6)
-    return m.HostForDevices(mesh.id, interface, is_direct, may_be_exit, problem, may_forward)
+    return m.DeviceServices(mesh.id, interface, is_direct, may_be_exit, problem, may_forward)
 
 
 def blocked_problem(layout: Layout) -> Problem | None:

@@ -33,7 +33,7 @@ from smeg.replacing import replace
 from smeg.routing.problems import exit_gone
 
 MAX_CHECKED_PEERS = 16
-_ALL_INPUTS = frozenset({m.RoutesChanged, m.StaticClientsServed, m.ForwardingNeeded, m.FilterWanted})
+_ALL_INPUTS = frozenset({m.RoutesChanged, m.DevicesServed, m.ForwardingNeeded, m.FilterWanted})
 
 
 class _Mesh(Struct):
@@ -73,7 +73,7 @@ class HostMeshes:
                     # The actor that answers DNS is replaced.
                     self.dns = m.ExitDnsServed(frozenset())
                 self.settings = message.settings
-            case m.InterfacesLeft():
+            case m.StaleInterfacesFound():
                 self.interfaces |= message.names
             case m.GossipReady():
                 self.gossip_ports = frozenset({message.port, DEFAULT_GOSSIP_PORT} - {0})
@@ -91,7 +91,7 @@ class HostMeshes:
                 mesh.on_host = replace(mesh.on_host, mtus=message.mtus)
             case m.FilterWanted() if message.filter is not None:
                 self._update(self._mesh(message.mesh), message)
-            case m.InterfaceReady() | m.RoutesChanged() | m.StaticClientsServed() | m.ForwardingNeeded():
+            case m.InterfaceReady() | m.RoutesChanged() | m.DevicesServed() | m.ForwardingNeeded():
                 self._update(self._mesh(message.mesh), message)
         self._decide_on_exit()
 
@@ -110,7 +110,7 @@ class HostMeshes:
                 mesh.routes = message
                 mesh.on_host = _with_phones(_with_routes(mesh.on_host, message), mesh.clients, message)
                 mesh.exits = tuple(route.via for route in message.routes if route.prefix == DEFAULT)
-            case m.StaticClientsServed():
+            case m.DevicesServed():
                 mesh.clients = message.clients
                 standby = (host_prefix(overlay_address(message.mesh, key)) for key in message.standby)
                 mesh.on_host = replace(mesh.on_host, standby=frozenset(standby))
@@ -118,7 +118,7 @@ class HostMeshes:
             case m.ForwardingNeeded():
                 forwards, bridges = message.between_members, message.bridges
                 mesh.on_host = replace(mesh.on_host, forwards_between_members=forwards, is_bridged=bridges)
-        if isinstance(message, m.RoutesChanged | m.StaticClientsServed) and (mesh.clients or mesh.on_host.devices):
+        if isinstance(message, m.RoutesChanged | m.DevicesServed) and (mesh.clients or mesh.on_host.devices):
             mesh.on_host = with_devices(mesh.on_host, mesh.clients)
 
     def _decide_on_exit(self) -> None:

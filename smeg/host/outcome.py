@@ -140,7 +140,7 @@ class Outcome(Struct, frozen=True, dict=True):
     # Devices.
 
     @cached_property
-    def for_devices(self) -> list[m.HostForDevices]:
+    def for_devices(self) -> list[m.DeviceServices]:
         layout, error = self.layout, self.applied.table_error
         # The problem of an actor that has been stopped since says nothing about the next one.
         listening = self.dns_problem if layout.is_exit or layout.devices else None
@@ -157,10 +157,10 @@ class Outcome(Struct, frozen=True, dict=True):
         return m.Ipv4Routed({mesh.id: mesh.address.network for mesh in self.layout.meshes if mesh.address is not None})
 
     @cached_property
-    def closed_to_users(self) -> m.ClosedToUsers:
+    def closed_to_users(self) -> m.DnsDeniedNetworks:
         layout = self.layout
         nowhere = (ip_network(str(each)) for each in ANY_DNS_SERVER)
-        return m.ClosedToUsers(
+        return m.DnsDeniedNetworks(
             (
                 *layout.closed_to_users,
                 *layout.near,
@@ -171,14 +171,14 @@ class Outcome(Struct, frozen=True, dict=True):
         )
 
     @cached_property
-    def offers(self) -> list[tuple[m.OffersChecked, Mapping[IPv6Network, Problem]]]:
+    def offers(self) -> list[tuple[m.AdvertisementsChecked, Mapping[IPv6Network, Problem]]]:
         """For each mesh, the offers that were checked, and the problem of each that has failed."""
-        found: list[tuple[m.OffersChecked, Mapping[IPv6Network, Problem]]] = []
+        found: list[tuple[m.AdvertisementsChecked, Mapping[IPv6Network, Problem]]] = []
         for mesh in self.layout.meshes:
             results = dict(self._check_offers(mesh))
             failed = {network: problem for network, problem in results.items() if problem is not None}
             reason = next((problem.message for problem in failed.values()), "")
-            found.append((m.OffersChecked(mesh.id, frozenset(results), frozenset(failed), reason), failed))
+            found.append((m.AdvertisementsChecked(mesh.id, frozenset(results), frozenset(failed), reason), failed))
         return found
 
     def _check_offers(self, mesh: MeshOnHost) -> Iterator[tuple[IPv6Network, Problem | None]]:

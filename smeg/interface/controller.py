@@ -4,7 +4,7 @@
 2. When the inbox is empty, the planner updates the desired state, and `Interface.apply` applies the differences.
 3. The monitor (`monitor.py`) starts handshakes with the new peers, and watches whether they answer.
 
-After a boot, the first plan waits until the table of the rules is in the kernel (`InterfaceGuarded`).
+After a boot, the first plan waits until the table of the rules is in the kernel (`InterfaceFirewalled`).
 A failure is retried after 5 s. Every 30 s the interface is read, in case another program has changed it.
 
 Plans are throttled. A node that joins a mesh learns of thousands of members within a second or two, and where relays
@@ -33,7 +33,7 @@ CHECK_INTERVAL = 30.0
 PAUSE_PER_MEMBER = 0.0002
 """Seconds between two plans, for each member of the mesh."""
 LONGEST_PAUSE = 1.0
-URGENT = (m.PathsChanged, m.TcpTunnels, m.RoutesChanged, m.DialBacksExpected, m.PresharedWanted, m.StaticClientsServed)
+URGENT = (m.PathsChanged, m.TcpTunnels, m.RoutesChanged, m.DialBacksExpected, m.PresharedWanted, m.DevicesServed)
 """Messages that end the pause, because other members already rely on the change."""
 KEEP_ADOPTED = 10.0
 """Seconds for which the first plan for the interface of an earlier daemon waits for the routes and the static clients,
@@ -64,7 +64,7 @@ class InterfaceController:
         self._retry_at = -inf
         self._keep_adopted_until: float | None = -inf
         """None while the interface has the tunnels of an earlier daemon, and the members are not known yet."""
-        self._awaited: set[type[Message]] = {m.RoutesChanged, m.StaticClientsServed}
+        self._awaited: set[type[Message]] = {m.RoutesChanged, m.DevicesServed}
         """The messages that an adopted interface still waits for."""
         self._awaits_guard = awaits_guard
         """Whether tunnels would let in what the rules forbid, because the table of the rules may still be missing."""
@@ -83,9 +83,9 @@ class InterfaceController:
         match message:
             case m.MembersChanged():
                 return [*self._planner.inherited_paths()]
-            case m.InterfaceGuarded() if message.interface == self._interface.name:
+            case m.InterfaceFirewalled() if message.interface == self._interface.name:
                 self._awaits_guard = False
-            case m.TwinGaveWay() if self._interface.is_open:
+            case m.DuplicatePaused() if self._interface.is_open:
                 # The other ends may have replaced these sessions by sessions with the twin.
                 for key, tunnel in self._interface.read_stats().items():
                     if has_session(tunnel):

@@ -34,7 +34,7 @@ class DeviceTunnels:
     def __init__(self, mesh: str, interface: Interface, wall: Callable[[], int]) -> None:
         self._interface = interface
         self._wall = wall
-        self._served = m.StaticClientsServed(mesh, ())
+        self._served = m.DevicesServed(mesh, ())
         self._seen = m.DevicesSeen(mesh, {}, {})
         self._standby: Mapping[bytes, int] = {}
         """The devices whose earlier sessions have been ended, each with the turn of its other peer at that time."""
@@ -43,7 +43,7 @@ class DeviceTunnels:
         self._asks = TokenBuckets(1 / ASK_INTERVAL_SECONDS, ASKS_AT_ONCE, None, MAX_TRACKED)
         self._handshake_until = -inf
 
-    def set_served(self, served: m.StaticClientsServed) -> None:
+    def set_served(self, served: m.DevicesServed) -> None:
         self._served = served
 
     @property

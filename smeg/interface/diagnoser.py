@@ -60,7 +60,7 @@ class Diagnoser:
             self._waiting.append((message.member, steps.read(message.body)))
 
     def poll(
-        self, stats: Mapping[bytes, PeerStats], seen: m.TunnelsSeen, in_use: Container[NodeKey], now: float
+        self, stats: Mapping[bytes, PeerStats], seen: m.TunnelsPolled, in_use: Container[NodeKey], now: float
     ) -> list[Message]:
         self.asking.set_troubled(self._troubled(seen), now)
         outgoing = list(self._handle_waiting(stats, now))
@@ -76,7 +76,7 @@ class Diagnoser:
     def _wireguard(self, member: NodeKey) -> bytes:
         return self._planner.view.members[member].certified.wireguard
 
-    def _troubled(self, seen: m.TunnelsSeen) -> dict[NodeKey, bool]:
+    def _troubled(self, seen: m.TunnelsPolled) -> dict[NodeKey, bool]:
         """The members that can take part in a test of their troubled tunnels, each with whether the tunnel is stuck."""
         view, relayed = self._planner.view, self._planner.relayed
         by_tcp = (key for key in view.by_tcp if not view.state_of(key).agreement.is_udp_too_narrow)

@@ -58,7 +58,7 @@ class InterfacePlanner:
         self.tcp = m.TcpTunnels(view.mesh)
         self._wall = wall
         self._paths = m.PathsChanged(view.mesh)
-        self._seen = m.TunnelsSeen(view.mesh, {})
+        self._seen = m.TunnelsPolled(view.mesh, {})
         self._preshared = m.PresharedWanted(view.mesh, 0, {})
         self._state_without_keys: InterfaceState | None = None
         """The last plan, without preshared keys."""
@@ -86,7 +86,7 @@ class InterfacePlanner:
             case m.PathsChanged():
                 self._paths, self.is_outdated = message, True
                 self._update_states()
-            case m.TunnelsSeen():
+            case m.TunnelsPolled():
                 self._seen = message
                 self._update_states()
             case m.TcpTunnels():
@@ -108,7 +108,7 @@ class InterfacePlanner:
             case m.PresharedWanted():
                 self._preshared = message
                 self.is_outdated = True
-            case m.StaticClientsServed():
+            case m.DevicesServed():
                 self._static_clients, self._standby = message.clients, message.standby
                 self.drop_expired()
 

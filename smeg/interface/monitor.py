@@ -8,7 +8,7 @@ actor. So a node learns early that it needs a direct path to a member, and few p
 3. tests whether UDP works at all, and whether it works again with members that are reached by TCP
    (`udp_tester.py`);
 4. finds out why tunnels are silent (`diagnoser.py`);
-5. reports the silent tunnels (`TunnelsSeen`) and the used ones (`TunnelsUsed`) to `smeg/paths`, which agrees on other
+5. reports the silent tunnels (`TunnelsPolled`) and the used ones (`TunnelsUsed`) to `smeg/paths`, which agrees on other
    paths (`reports.py`).
 """
 
@@ -151,7 +151,7 @@ class TunnelMonitor:
             case m.SleptOrMoved():
                 self._underlay.refresh(now)
                 self._moved_at = now if message.has_moved else self._moved_at
-            case m.LinesMeasured():
+            case m.RttsMeasured():
                 self._margin.learn(message.tunnels, message.least)
             case m.PeersLate():
                 self._margin.set_peer_lag(message.seconds)
@@ -170,18 +170,18 @@ class TunnelMonitor:
                 stats = self._interface.read_stats()
                 self.handshakes.send_keepalives([key for key in stats if has_session(stats[key])], now)
                 self.poll_soon(now)
-            case m.PairMoved() if len(ends := self._planner.wireguard_keys((message.one, message.other))) == 2:
+            case m.PairLeftRelay() if len(ends := self._planner.wireguard_keys((message.one, message.other))) == 2:
                 self.port.end_sessions(ends[message.one], ends[message.other], now)
             case m.HostProbeNeeded():
                 self._meter.ping_host(message.member, now)
             case m.TestStepReceived():
                 self._diagnoser.receive(message)
                 self._poll_by(now + WAKE_DELAY)
-            case m.TunnelDoubted():
+            case m.TunnelSuspected():
                 self._searches.doubted.update(self._planner.wireguard_keys([message.member]).values())
                 self._meter.ping_host(message.member, now)
                 self.poll_soon(now)
-            case m.StaticClientsServed():
+            case m.DevicesServed():
                 self._devices.set_served(message)
                 self._poll_fast_while_connecting(now)
             case m.PeerStatsNeeded():

@@ -35,7 +35,7 @@ class TunnelReports:
         self._endpoints = planner.endpoints
         self._searches = searches
         self._own_endpoints = own_endpoints
-        self.seen = m.TunnelsSeen(planner.view.mesh, {})
+        self.seen = m.TunnelsPolled(planner.view.mesh, {})
         """The tunnels as the other actors know them."""
         self.has_reported_traffic = False
 
@@ -45,7 +45,7 @@ class TunnelReports:
         planned: Mapping[bytes, WgPeer],
         proven: AbstractSet[NodeKey],
         now: float,
-    ) -> m.TunnelsSeen:
+    ) -> m.TunnelsPolled:
         """The evidence about the tunnels. `proven`: the members that have answered a probe for a direct path."""
         planner, view, last = self._planner, self._planner.view, self.seen
         silent = self._endpoints.silences(self._searches.silent, planner.relayed, view)
@@ -69,7 +69,7 @@ class TunnelReports:
             udp_reach=udp_reach(stats, planned, self._searches.silent),
         )
 
-    def publish(self, report: m.TunnelsSeen) -> list[Message]:
+    def publish(self, report: m.TunnelsPolled) -> list[Message]:
         """The report, if it differs enough from the last one."""
         last, silent = self.seen, report.silent
         if replace(report, silent=last.silent) == last and not _differ(silent, last.silent):

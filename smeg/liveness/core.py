@@ -116,7 +116,7 @@ class Heartbeat(Scheduled):
             case m.MembersChanged():
                 self._set_members(message, now)
                 return [] if message.arrival.is_awaited else self._hiding.documents_complete(now)
-            case m.LinesMeasured():
+            case m.RttsMeasured():
                 self._probes.margin.learn(message.members, message.least)
             case m.DigestChanged():
                 self._anti_entropy.set_root(message.root, now)

@@ -41,7 +41,7 @@ class MemberRtts:
         """A node whose round-trip time was measured may be a member now."""
         self._stale = True
 
-    def changes(self) -> list[m.LinesMeasured]:
+    def changes(self) -> list[m.RttsMeasured]:
         """The state of each mesh, if anything may have changed since the last call."""
         if not self._stale:
             return []
@@ -54,7 +54,7 @@ class MemberRtts:
             holders = self._address_book.holders(mesh, slow)
             members = {member.key: slow[curve] for curve, member in holders.items()}
             tunnels = {member.certified.wireguard: slow[curve] for curve, member in holders.items()}
-            out.append(m.LinesMeasured(mesh, members, tunnels, least))
+            out.append(m.RttsMeasured(mesh, members, tunnels, least))
         return out
 
 

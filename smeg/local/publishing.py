@@ -102,7 +102,7 @@ class Publishing:
             case m.MembersChanged() if self._writer is not None:
                 if self._writer.adapt_to_members(message.members):
                     self._second_daemon.note_conflict(now)
-            case m.TwinGaveWay() if self._writer is not None:
+            case m.DuplicatePaused() if self._writer is not None:
                 # Members that have the twin's record dial the twin, so that record may never arrive here.
                 self._writer.raise_counter(message.counter + TWIN_MARGIN)
                 self._writer.supersede(self.record)

@@ -22,7 +22,7 @@ class Reconfigured(Struct, frozen=True):
     """The DNS zone of all meshes."""
 
 
-class NamesAccepted(Struct, frozen=True):
+class DomainsAccepted(Struct, frozen=True):
     """The outside domains in which the owner of this host lets meshes give names."""
 
     domains: Mapping[str, str]

@@ -101,7 +101,7 @@ class WitnessesChosen(Struct, frozen=True):
     """The counter of the newest record that this daemon has written."""
 
 
-class TwinGaveWay(Struct, frozen=True):
+class DuplicatePaused(Struct, frozen=True):
     """Another daemon with the keys of this node has stopped its tunnels. Members may still have its record and its
     sessions."""
 
@@ -110,7 +110,7 @@ class TwinGaveWay(Struct, frozen=True):
     """The counter of the last record that the other daemon has reported."""
 
 
-class TwinWasRestored(Struct, frozen=True):
+class DuplicateWasRestored(Struct, frozen=True):
     """Another daemon with the keys of this node runs with a state that was restored later than this daemon's."""
 
     mesh: str
@@ -210,7 +210,7 @@ class HostsReached(Struct, frozen=True):
     hosts: frozenset[str]
 
 
-class LinesMeasured(Struct, frozen=True):
+class RttsMeasured(Struct, frozen=True):
     """The round-trip times of slow links."""
 
     mesh: str
@@ -343,7 +343,7 @@ class AddressesFound(Struct, frozen=True):
     """The addresses that other members see, if enough of them agree."""
 
 
-class PortsOpened(Struct, frozen=True):
+class PortsMapped(Struct, frozen=True):
     """The endpoints at which a router forwards packets to this node."""
 
     mesh: str

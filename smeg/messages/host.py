@@ -19,7 +19,7 @@ class HostConfigured(Struct, frozen=True):
     settings: HostSettings
 
 
-class InterfacesLeft(Struct, frozen=True):
+class StaleInterfacesFound(Struct, frozen=True):
     """The interfaces of an earlier daemon, whose tables are to be removed with them."""
 
     names: frozenset[str]
@@ -61,14 +61,14 @@ class FilterLoaded(Struct, frozen=True):
     """The way the host filters after the error."""
 
 
-class InterfaceGuarded(Struct, frozen=True):
+class InterfaceFirewalled(Struct, frozen=True):
     """The Host actor has loaded the first table for this interface, or has tried and failed."""
 
     mesh: str
     interface: str
 
 
-class OffersChecked(Struct, frozen=True):
+class AdvertisementsChecked(Struct, frozen=True):
     """The networks that this host was to set up for the members of a mesh, and those for which that has failed. IPv4
     networks are mapped prefixes, and `::/0` stands for the exit."""
 
@@ -86,7 +86,7 @@ class Ipv4Routed(Struct, frozen=True):
     networks: Mapping[str, IPv4Network]
 
 
-class HostForDevices(Struct, frozen=True):
+class DeviceServices(Struct, frozen=True):
     """The service that this host gives the devices of a mesh, or would give a new one."""
 
     mesh: str
@@ -116,7 +116,7 @@ class ContainerBridges(Struct, frozen=True):
     by_index: Mapping[int, str]
 
 
-class ClosedToUsers(Struct, frozen=True):
+class DnsDeniedNetworks(Struct, frozen=True):
     """The networks in which the daemon asks no DNS server for the users of its exit. The server would take them for
     this host."""
 

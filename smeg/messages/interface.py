@@ -12,7 +12,7 @@ from smeg.model.devices.static_clients import StaticClient
 from smeg.model.tunnels.interface import InterfaceState, PeerStats
 
 
-class StaticClientsServed(Struct, frozen=True):
+class DevicesServed(Struct, frozen=True):
     """The static clients, such as phones, that may have their tunnel with this node, also as their spare."""
 
     mesh: str
@@ -28,7 +28,7 @@ class DevicesSeen(Struct, frozen=True):
     handshakes: Mapping[bytes, int]
     """The time of the last handshake, in seconds since 1970."""
     calling: Mapping[bytes, int]
-    """The part of `StaticClientsServed.standby` that has connected to this node since that turn began."""
+    """The part of `DevicesServed.standby` that has connected to this node since that turn began."""
 
 
 class DialBacksExpected(Struct, frozen=True):

@@ -32,7 +32,7 @@ class CaughtUp(Struct, frozen=True):
     """When the sending was done and the reading began. None means at `asked_at`."""
 
 
-class BeatsReceived(Struct, frozen=True):
+class HeartbeatsReceived(Struct, frozen=True):
     """These members have all sent the same heartbeat."""
 
     mesh: str
@@ -49,7 +49,7 @@ class OverloadChanged(Struct, frozen=True):
     is_overloaded: bool
 
 
-class PeersLate(Struct, frozen=True):
+class PeerLagChanged(Struct, frozen=True):
     """How late the peers that this node watches say they are. Their daemons relay handshakes and path messages."""
 
     mesh: str

@@ -16,7 +16,7 @@ from smeg.model.tunnels.path_state import Agreement, Diagnosis, PathState
 from smeg.model.tunnels.path_state import Silence as Silence
 
 
-class TunnelsSeen(Struct, frozen=True):
+class TunnelsPolled(Struct, frozen=True):
     """The result of polling the tunnels: which ones do not answer, and which direct paths do."""
 
     mesh: str
@@ -108,7 +108,7 @@ class PathStates(Struct, frozen=True):
     states: Mapping[NodeKey, PathState]
 
 
-class PairMoved(Struct, frozen=True):
+class PairLeftRelay(Struct, frozen=True):
     """Two members have agreed to move their packets from this relay to a direct path."""
 
     mesh: str
@@ -197,7 +197,7 @@ class TestStepReceived(Struct, frozen=True):
     body: bytes
 
 
-class TunnelDoubted(Struct, frozen=True):
+class TunnelSuspected(Struct, frozen=True):
     """Packets to a neighbour may be lost, so its tunnel has to be tested."""
 
     mesh: str

@@ -35,7 +35,7 @@ class Reply:
     problem: Problem | None = None
 
 
-class NamesServed(Struct, frozen=True):
+class DnsServed(Struct, frozen=True):
     """The state of the DNS server: where it answers, and how many questions it got."""
 
     endpoints: tuple[str, ...]
@@ -47,8 +47,8 @@ class NamesServed(Struct, frozen=True):
     """Whether the public names in accepted domains need the key `dnsUpstream`."""
 
 
-class AcceptanceApplied(Struct, frozen=True):
-    """The `NamesAccepted` that the programs of this host follow by now."""
+class DomainsApplied(Struct, frozen=True):
+    """The `DomainsAccepted` that the programs of this host follow by now."""
 
     source: str
     """The actor that makes names known: `hosts` or `dns`."""
@@ -72,7 +72,7 @@ class CheckResult(Enum):
     """A name in the hosts file was not found, for an unknown reason."""
 
 
-class NamesInForce(Struct, frozen=True):
+class DnsRecordsApplied(Struct, frozen=True):
     """The given names that an actor provides by now, and whether the programs of this host get its names."""
 
     source: str

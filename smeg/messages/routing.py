@@ -87,7 +87,7 @@ class NetworksLost(Struct, frozen=True):
     networks: frozenset[IPv6Network]
 
 
-class ExitImpaired(Struct, frozen=True):
+class ExitDegraded(Struct, frozen=True):
     """A sign that this node's exit does not serve its users, who then prefer other exits. `source` is the kind of actor
     that has seen the sign."""
 

@@ -105,7 +105,7 @@ class SaveFailed(Struct, frozen=True):
 
 class TakeBackup(Struct, frozen=True):
     """Write a backup of everything into one file. The answer is a `Reply` with the name of the file and with the meshes
-    of `KeysOnlyHere`."""
+    of `KeysWithoutBackup`."""
 
     ticket: int
 
@@ -124,7 +124,7 @@ class NoteExport(Struct, frozen=True):
     mesh: str
 
 
-class KeysOnlyHere(Struct, frozen=True):
+class KeysWithoutBackup(Struct, frozen=True):
     """The meshes whose root or admin key is on this node, but in no backup."""
 
     meshes: frozenset[str]

@@ -163,7 +163,7 @@ class GracePeriods:
 class TimeoutMargin(Generic[Key]):
     """The extra time for an answer from a member: about its RTT, which the kernel measures on the gossip connection.
 
-    The Gossip actor reports RTTs of 0.25 s or more as `LinesMeasured`. The keys are node keys or WireGuard keys.
+    The Gossip actor reports RTTs of 0.25 s or more as `RttsMeasured`. The keys are node keys or WireGuard keys.
     """
 
     def __init__(self) -> None:

@@ -76,7 +76,7 @@ class NamesForDevices:
         self._apex = apex
         self._snapshots: dict[str, dict[type[Message], Message]] = {}
         self._visible: dict[str, VisibleNames] = {}
-        self._accepted = m.NamesAccepted({})
+        self._accepted = m.DomainsAccepted({})
         self._up_to_date: set[str] = set()
 
     def update(self, message: Message) -> None:
@@ -84,7 +84,7 @@ class NamesForDevices:
         if isinstance(message, m.MeshStopped):
             self._snapshots.pop(message.mesh, None)
             self._visible.pop(message.mesh, None)
-        elif isinstance(message, m.NamesAccepted):
+        elif isinstance(message, m.DomainsAccepted):
             self._accepted = message
         elif isinstance(message, (*_OF_ZONE, *_OF_BRIDGES)):
             self._snapshots.setdefault(message.mesh, {})[type(message)] = message
@@ -107,7 +107,7 @@ class NamesForDevices:
                 visible.zone.update(snapshot)
         accepted = {domain: its_mesh for domain, its_mesh in self._accepted.domains.items() if its_mesh == mesh}
         if accepted != visible.zone.outside.accepted:
-            visible.zone.update(m.NamesAccepted(accepted))
+            visible.zone.update(m.DomainsAccepted(accepted))
         self._up_to_date.add(mesh)
         return visible
 

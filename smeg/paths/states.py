@@ -8,7 +8,7 @@ from smeg.documents.keys import NodeKey
 from smeg.model.tunnels.path_state import LOCALHOST, NO_AGREEMENT, PathState
 
 
-def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, seen: m.TunnelsSeen) -> dict[NodeKey, PathState]:
+def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, seen: m.TunnelsPolled) -> dict[NodeKey, PathState]:
     """Members at rest are left out."""
     not_at_rest = {*paths.agreements, *tcp.all(), *seen.silent, *seen.silent_through_relay, *seen.roamed_relays}
     return {

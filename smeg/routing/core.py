@@ -71,7 +71,7 @@ class RoutingTable(Scheduled):
         self._table.set_chained_exit(policy.is_chained_exit)
         self._changed_meshes: set[str] = set()
         """The meshes whose input has changed."""
-        self._early_reports: dict[str, m.OffersChecked] = {}
+        self._early_reports: dict[str, m.AdvertisementsChecked] = {}
         """The reports about meshes that are not known yet. A restarted actor gets its snapshots in any order."""
         self._overlays: frozenset[IPv6Network] = frozenset()
         self._expiry_at: float | None = None
@@ -96,7 +96,7 @@ class RoutingTable(Scheduled):
                 routed.received.set_pruned(routed.lost.keys, now)
                 routed.ipv4.set_down(message.down, now)
                 routed.faulty_exits.down = message.down
-            case m.TunnelsSeen(mesh) if mesh in self._meshes:
+            case m.TunnelsPolled(mesh) if mesh in self._meshes:
                 if self._meshes[mesh].lost.set_tunnels(message):
                     self._mark_changed(mesh).received.set_pruned(self._meshes[mesh].lost.keys, now)
             case m.OwnCertificates():
@@ -119,15 +119,15 @@ class RoutingTable(Scheduled):
             case m.UplinkChanged():
                 self._reached.uplink = message.reached
                 self._update_behind()
-            case m.ExitImpaired():
+            case m.ExitDegraded():
                 self._reached.impairments[message.source] = message.reason
             case m.NetworksLost():
                 self._reached.lost = message.networks
                 self._changed_meshes |= self._meshes.keys()
                 self._update_behind()
-            case m.OffersChecked(mesh) if mesh in self._meshes:
+            case m.AdvertisementsChecked(mesh) if mesh in self._meshes:
                 self._meshes[mesh].offers.set_report(message)
-            case m.OffersChecked(mesh):
+            case m.AdvertisementsChecked(mesh):
                 self._early_reports[mesh] = message
             case m.Reconfigured():
                 self._reconfigure(message.routes)

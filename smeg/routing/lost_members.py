@@ -14,7 +14,7 @@ from smeg.documents.keys import NodeKey
 class LostMembers:
     def __init__(self, mesh: str) -> None:
         self._liveness = m.LivenessChanged(mesh, None, frozenset())
-        self._tunnels = m.TunnelsSeen(mesh, {})
+        self._tunnels = m.TunnelsPolled(mesh, {})
         self._shut_down: frozenset[NodeKey] = frozenset()
 
     @property
@@ -25,7 +25,7 @@ class LostMembers:
         self._liveness = liveness
         self._shut_down &= liveness.down
 
-    def set_tunnels(self, tunnels: m.TunnelsSeen) -> bool:
+    def set_tunnels(self, tunnels: m.TunnelsPolled) -> bool:
         """Returns whether a member was lost. An older silence is no evidence: a relay or TCP may work around it."""
         before, self._tunnels = self._tunnels, tunnels
         fell_silent = tunnels.silent.keys() - before.silent.keys()

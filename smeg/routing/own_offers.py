@@ -38,7 +38,7 @@ class Reached:
         self.lost: frozenset[IPv6Network] = frozenset()
         """Networks behind this node to which its host has no route."""
         self.impairments: dict[str, str] = {}
-        """The `reason` of each `ExitImpaired`, by its source."""
+        """The `reason` of each `ExitDegraded`, by its source."""
 
     def behind(self, policy: RoutePolicy) -> frozenset[IPv6Network]:
         """The IPv6 prefixes behind this node that it can reach now."""
@@ -51,7 +51,7 @@ class Reached:
 
 class OwnOffers:
     def __init__(self, mesh: str) -> None:
-        self._report = m.OffersChecked(mesh, frozenset())
+        self._report = m.AdvertisementsChecked(mesh, frozenset())
         self._set_up: frozenset[IPv6Network] = frozenset()
         """The offers that were set up, perhaps before the start, and have not failed since."""
         self.failures: Withheld = {}
@@ -67,7 +67,7 @@ class OwnOffers:
         published = frozenset((*advertised(own), *(ipv4.mapped(share.network) for share in shared)))
         self._set_up |= published - self._report.failed
 
-    def set_report(self, report: m.OffersChecked) -> None:
+    def set_report(self, report: m.AdvertisementsChecked) -> None:
         self._report = report
         self._set_up = (self._set_up | report.checked) - report.failed
 

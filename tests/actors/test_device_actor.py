@@ -254,7 +254,7 @@ def test_an_adopted_interface_is_unchanged_until_routes_and_static_clients_are_k
     bench.on_message(m.RoutesChanged(HOME.id, ROUTES))
     bench.run(1.0)
     assert bench.device.planned == [], "the tunnels of devices would go"
-    bench.on_message(m.StaticClientsServed(HOME.id, ()))
+    bench.on_message(m.DevicesServed(HOME.id, ()))
     bench.run(0.0)
     assert len(bench.device.planned) == 1
     assert leads_beyond(bench)
@@ -263,7 +263,7 @@ def test_an_adopted_interface_is_unchanged_until_routes_and_static_clients_are_k
 
 def test_outdated_routes_of_an_adopted_interface_are_removed_once_routes_are_known() -> None:
     bench = restarted()
-    bench.on_message(m.StaticClientsServed(HOME.id, ()))
+    bench.on_message(m.DevicesServed(HOME.id, ()))
     bench.on_message(m.RoutesChanged(HOME.id, ()))
     bench.run(0.0)
     assert bench.device.read().unmarked_routes == ()
@@ -288,7 +288,7 @@ class LeftAsItShouldBe(Bench):
 
 def test_an_interface_that_needs_no_change_is_still_reported() -> None:
     bench = LeftAsItShouldBe(2, runs=0.0)
-    bench.on_message(m.StaticClientsServed(HOME.id, ()))
+    bench.on_message(m.DevicesServed(HOME.id, ()))
     bench.on_message(m.RoutesChanged(HOME.id, ()))
     bench.run(SETTLED)
     assert [found.plan for found in bench.received if isinstance(found, m.InterfaceApplied)] == [bench.device.read()]

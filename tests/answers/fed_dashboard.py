@@ -52,7 +52,7 @@ class FedDashboard:
         tcp: Mapping[NodeKey, int] | None = None,
         wall: int = WALL,
     ) -> None:
-        tunnels = m.TcpTunnels(HOME.id, tcp or {}), m.TunnelsSeen(HOME.id, silent or {})
+        tunnels = m.TcpTunnels(HOME.id, tcp or {}), m.TunnelsPolled(HOME.id, silent or {})
         states = path_states(agreed(HOME.id, hops or {}), *tunnels)
         view = View(HOME.id, OWN.key, self.members, dead, (), 51820, 1420, 25, states=states)
         plan = desired_state(view, lambda members: [ENDPOINT for _ in members])

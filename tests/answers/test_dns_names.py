@@ -14,7 +14,7 @@ FOUND = {"home.smeg": m.CheckResult.FOUND}
 def fed_with(checks):
     fed = FedDashboard()
     running = m.SupervisorReport((m.ActorState("hosts", "running", 0, ""),))
-    fed.feed(running, m.NamesInForce("hosts", frozenset(), frozenset(), checks))
+    fed.feed(running, m.DnsRecordsApplied("hosts", frozenset(), frozenset(), checks))
     return fed
 
 

@@ -18,13 +18,13 @@ from tests.helpers.builders import MadeMesh, NodeLedger, grant, older, secret
 PLAIN = RoutePolicy()
 
 
-def notes(views: list[MeshView], keys: m.KeysOnlyHere, policy: RoutePolicy = PLAIN) -> list[Problem]:
+def notes(views: list[MeshView], keys: m.KeysWithoutBackup, policy: RoutePolicy = PLAIN) -> list[Problem]:
     return all_notes(views, node_key(secret("own")), keys, policy)
 
 
 def test_an_exit_and_its_user_get_a_note_if_it_carries_only_ipv6() -> None:
     view = MeshView("a" * 32, "home")
-    nothing = m.KeysOnlyHere(frozenset())
+    nothing = m.KeysWithoutBackup(frozenset())
     assert notes([view], nothing) == []
     view.routes = m.RoutesChanged(view.id, (Route(DEFAULT, node_key(secret("exit"))),))
     (used,) = notes([view], nothing)
@@ -36,19 +36,19 @@ def test_an_exit_and_its_user_get_a_note_if_it_carries_only_ipv6() -> None:
 def test_admin_keys_that_exist_only_here_are_one_note() -> None:
     views = [MeshView(letter * 32, name) for letter, name in zip("abc", ("home", "shop", "lab"), strict=True)]
     first, everything = frozenset({views[0].id}), frozenset(view.id for view in views)
-    (one,) = notes(views, m.KeysOnlyHere(first, first))
+    (one,) = notes(views, m.KeysWithoutBackup(first, first))
     assert one.message == (
         "the admin key of home exists only on this machine; if it is lost, nobody can invite or evict members"
     )
-    (all_,) = notes(views, m.KeysOnlyHere(everything))
+    (all_,) = notes(views, m.KeysWithoutBackup(everything))
     assert all_.message.startswith("the admin keys of home, lab and shop exist only on this machine")
 
 
 def test_with_a_second_admin_only_the_root_key_gets_a_note() -> None:
     view = MeshView("a" * 32, "home", admin_count=2)
     mesh = frozenset({view.id})
-    assert notes([view], m.KeysOnlyHere(mesh)) == []
-    (note,) = notes([view], m.KeysOnlyHere(mesh, mesh))
+    assert notes([view], m.KeysWithoutBackup(mesh)) == []
+    (note,) = notes([view], m.KeysWithoutBackup(mesh, mesh))
     assert note.message == "the root key of home exists only on this machine; if it is lost, nobody can add admins"
 
 
@@ -75,7 +75,7 @@ def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:
 
     def messages(members: Members) -> str:
         view.members = m.MembersChanged(mesh.id, members)
-        found = notes([view], m.KeysOnlyHere(frozenset()))
+        found = notes([view], m.KeysWithoutBackup(frozenset()))
         return " ".join(note.message for note in found if note.code == "relays-can-read")
 
     assert messages(store.members) == ""

@@ -29,7 +29,7 @@ def column(view: MeshView, field: str) -> dict[str, object]:
 
 
 def notes(view: MeshView) -> list[str]:
-    found = all_notes([view], OWN.key, m.KeysOnlyHere(frozenset()), RoutePolicy())
+    found = all_notes([view], OWN.key, m.KeysWithoutBackup(frozenset()), RoutePolicy())
     return [note.message for note in found if note.code == "older-version"]
 
 

@@ -51,7 +51,7 @@ def test_the_command_keeps_traffic_in_at_once_and_the_configuration_from_the_fir
 def test_a_peer_without_its_exit_says_that_the_queries_of_its_devices_are_blocked(has_device, local_names, is_named):
     meshes = HostMeshes(HostSettings(ACCEPTING, ExitSwitch(use=True, local_names=local_names)), had_kill_switch=False)
     phone = StaticClient("phone", bytes(range(32)), NEVER, DeviceDetails(bytes(range(32))))
-    for message in (READY, m.StaticClientsServed(HOME, (phone,) if has_device else ()), WITH_EXIT, WITHOUT_EXIT):
+    for message in (READY, m.DevicesServed(HOME, (phone,) if has_device else ()), WITH_EXIT, WITHOUT_EXIT):
         meshes.handle(message)
     assert ("DNS queries of this peer's devices" in meshes.blocked_problem().message) is is_named
 
@@ -64,7 +64,7 @@ def test_the_block_of_an_earlier_daemon_stays_only_while_an_exit_is_wanted() -> 
 def test_an_interface_is_known_when_all_its_inputs_have_come() -> None:
     meshes = HostMeshes(HostSettings(), had_kill_switch=False)
     rules = (m.FilterWanted(HOME, "smeg-home", each) for each in (None, Filter("")))
-    for message in (WITHOUT_EXIT, m.StaticClientsServed(HOME, ()), READY, m.ForwardingNeeded(HOME, False), *rules):
+    for message in (WITHOUT_EXIT, m.DevicesServed(HOME, ()), READY, m.ForwardingNeeded(HOME, False), *rules):
         assert not meshes.knows(["smeg-home", "smeg-home-1"])
         meshes.handle(message)
     assert meshes.knows(["smeg-home", "smeg-home-1"])

@@ -217,7 +217,7 @@ class ChangingMesh:
         keys = [self._other(), *self.members.rings.favourites(self.own)]
         silent = dict.fromkeys(self.random.sample(keys, 1), m.Silence(0.0, ()))
         roamed = dict.fromkeys(self.random.sample(keys, 1), Endpoint("198.51.100.9", self.random.randint(1, 2)))
-        self.planner.handle(m.TunnelsSeen(MESH, silent, roamed_relays=roamed))
+        self.planner.handle(m.TunnelsPolled(MESH, silent, roamed_relays=roamed))
 
     def _use_tcp(self) -> None:
         ports = {self._other(): self.random.randrange(40000, 40003) for _ in range(self.random.randrange(3))}
@@ -267,7 +267,7 @@ class ChangingMesh:
     def _serve(self) -> None:
         keys = [*PHONES, self.members[self._anybody()].certified.wireguard]
         phones = (StaticClient("phone", key, self.wall + 100) for key in self.random.sample(keys, 2))
-        self.planner.handle(m.StaticClientsServed(MESH, tuple(phones)))
+        self.planner.handle(m.DevicesServed(MESH, tuple(phones)))
         self.planner.handle(m.DialBacksExpected(MESH, tuple(self.random.sample(keys, self.random.randrange(2)))))
 
     def _configure(self) -> None:

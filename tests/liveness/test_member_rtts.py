@@ -31,14 +31,14 @@ def test_slow_lines_are_told_and_what_is_expected_of_others_is_the_fastest() -> 
     address_book.members_changed(known)
     times.members_changed()
     by_node, by_tunnel = {FAR.key: SLOW_LINE}, {far.wireguard: SLOW_LINE}
-    assert times.changes() == [m.LinesMeasured(MESH.id, by_node, by_tunnel, SLOW_LINE)]
+    assert times.changes() == [m.RttsMeasured(MESH.id, by_node, by_tunnel, SLOW_LINE)]
     times.measured(far.curve, RoundTrip(0.9, 0.2))
     assert times.changes() == [], "it is nearly the same"
 
     times.measured(near.curve, QUICK_LINE)
-    assert times.changes() == [m.LinesMeasured(MESH.id, by_node, by_tunnel, UNKNOWN_RTT)]
+    assert times.changes() == [m.RttsMeasured(MESH.id, by_node, by_tunnel, UNKNOWN_RTT)]
     times.measured(far.curve, QUICK_LINE)
-    assert times.changes() == [m.LinesMeasured(MESH.id, {}, {}, UNKNOWN_RTT)]
+    assert times.changes() == [m.RttsMeasured(MESH.id, {}, {}, UNKNOWN_RTT)]
 
 
 def test_fast_lines_are_left_out() -> None:
@@ -46,4 +46,4 @@ def test_fast_lines_are_left_out() -> None:
     address_book.members_changed(members())
     times = MemberRtts(address_book)
     times.measured(b"somebody", QUICK_LINE)
-    assert times.changes() == [m.LinesMeasured(MESH.id, {}, {}, UNKNOWN_RTT)]
+    assert times.changes() == [m.RttsMeasured(MESH.id, {}, {}, UNKNOWN_RTT)]

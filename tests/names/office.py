@@ -48,7 +48,7 @@ def snapshots(*names: GivenName, accepted: tuple[str, ...] = ()) -> list[Message
     ]
     annex = annex_of(GATE.annex(shares.LABEL, body=shares.body([OFFICE])))
     return [
-        m.NamesAccepted(dict.fromkeys(accepted, HOME.id)),
+        m.DomainsAccepted(dict.fromkeys(accepted, HOME.id)),
         m.MeshStarted(HOME.id, "home", "fd00::1", "smeg-home"),
         facts_changed(HOME.id, _members(), {GATE.key: {shares.LABEL: annex}}, parts),
     ]

@@ -68,7 +68,7 @@ def test_the_member_that_shares_a_network_gets_plain_addresses_but_its_devices_d
 def test_an_outside_name_counts_only_in_a_domain_that_is_accepted_for_its_mesh() -> None:
     names = "wiki.example.org", "wiki.badexample.org", "bank.example.com", "a.work.example.org", "vpn.example.org"
     zone = zone_with(*(GivenName(f"{name}.", NAS) for name in names))
-    zone.update(m.NamesAccepted({"example.org": HOME.id, "work.example.org": WORK}))
+    zone.update(m.DomainsAccepted({"example.org": HOME.id, "work.example.org": WORK}))
     assert [meaning(zone, name) for name in names] == [MOVED, *["not ours"] * 4]
     assert list(zone.long_entries()) == [("wiki.example.org", (MOVED,))]
 

@@ -107,7 +107,7 @@ class End:
         if self.silent_since is not None and now - self.silent_since >= SILENT and not self.gone:
             silent = {self.other.key: m.Silence(self.silent_since, ())}
         direct, relayed = ({}, frozenset(silent)) if self.couple.is_relayed else (silent, frozenset())
-        self.send(m.TunnelsSeen(MESH.id, direct, silent_through_relay=relayed))
+        self.send(m.TunnelsPolled(MESH.id, direct, silent_through_relay=relayed))
         age = now - self.session if self.session is not None else None
         tunnels = {} if self.gone else {self.other.wireguard_key: PeerStats(None, age, seen, seen)}
         self.send(m.PeerStatsRead(MESH.id, tunnels))

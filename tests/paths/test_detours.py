@@ -37,7 +37,7 @@ class Peers(Cores):
         self.blocked = set(pairs)
         for key in KEYS:
             lost = {other: m.Silence(self.now, ()) for pair in pairs if key in pair for other in pair - {key}}
-            self.send(key, m.TunnelsSeen(MESH.id, lost))
+            self.send(key, m.TunnelsPolled(MESH.id, lost))
 
     def emitted(self, key: NodeKey, message: Message) -> None:
         super().emitted(key, message)
@@ -83,7 +83,7 @@ def test_two_that_are_relayed_learn_more_endpoints_of_each_other() -> None:
         peers.send(relay, m.PeerStatsRead(MESH.id, seen))
     for key, silent, last in ((one, other, 2), (other, one, 3)):
         inner = Endpoint(f"192.168.1.{last}", 51820)
-        peers.send(key, m.TunnelsSeen(MESH.id, {silent: m.Silence(0.0, ())}, own_endpoints=(inner,)))
+        peers.send(key, m.TunnelsPolled(MESH.id, {silent: m.Silence(0.0, ())}, own_endpoints=(inner,)))
     peers.run(4.0)
     assert peers.reports[one].agreements[other].endpoints == (Endpoint("192.168.1.3", 51820), outer[other])
     assert peers.reports[other].agreements[one].endpoints == (Endpoint("192.168.1.2", 51820), outer[one])
@@ -119,9 +119,9 @@ def test_peers_with_a_tunnel_or_a_relay_reach_each_other_after_any_earlier_block
 def test_requests_that_cross_lead_to_one_relay_without_a_timeout(seed: int) -> None:
     peers = Peers(seed)
     lower, higher = KEYS[:2]
-    peers.send(higher, m.TunnelsSeen(MESH.id, {lower: m.Silence(0.0, ()), KEYS[2]: m.Silence(0.0, ())}))
+    peers.send(higher, m.TunnelsPolled(MESH.id, {lower: m.Silence(0.0, ()), KEYS[2]: m.Silence(0.0, ())}))
     peers.run(HIGHER_KEY_DELAY + DELAY)
-    peers.send(lower, m.TunnelsSeen(MESH.id, {higher: m.Silence(peers.now, ())}))
+    peers.send(lower, m.TunnelsPolled(MESH.id, {higher: m.Silence(peers.now, ())}))
     peers.run(10 * DELAY)
     assert peers.relay(lower, higher) == peers.relay(higher, lower) in KEYS[3:]
 

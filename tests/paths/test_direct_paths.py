@@ -66,7 +66,7 @@ class Mesh(Cores):
             self.send_later(0.2, key, POLL)
         elif isinstance(message, m.PathsChanged) and self.passable and all(self._probes(*each) for each in DIRECTIONS):
             for one, other in DIRECTIONS:
-                self.send_later(0.05, one, m.TunnelsSeen(MESH.id, {}, frozenset({other})))
+                self.send_later(0.05, one, m.TunnelsPolled(MESH.id, {}, frozenset({other})))
 
     def _probes(self, one: NodeKey, other: NodeKey) -> bool:
         return bool({OUTSIDE[other], INSIDE} & {*self.reports[one].dialled.get(other, ())})
@@ -127,7 +127,7 @@ def test_a_tunnel_outlives_a_rumour_that_its_other_end_is_dead() -> None:
 def test_a_tunnel_that_falls_silent_is_left_by_both_ends_at_once() -> None:
     mesh = Mesh()
     mesh.talk(3.0)
-    mesh.send(ONE, m.TunnelsSeen(MESH.id, {TWO: m.Silence(mesh.now, ())}))
+    mesh.send(ONE, m.TunnelsPolled(MESH.id, {TWO: m.Silence(mesh.now, ())}))
     mesh.run(0.5)
     assert mesh.hops() == (None, None)
 

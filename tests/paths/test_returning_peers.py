@@ -22,7 +22,7 @@ def after_a_reboot(peers: int) -> Cores:
     UDP counts as blocked."""
     cores = Cores(NODES[:peers], ledger_of(NODES[:peers]), 1)
     report_down(cores, REBOOTING)
-    cores.send(OWN, m.TunnelsSeen(MESH.id, {REBOOTING: m.Silence(0.0, ())}, udp_blocked=peers == 2))
+    cores.send(OWN, m.TunnelsPolled(MESH.id, {REBOOTING: m.Silence(0.0, ())}, udp_blocked=peers == 2))
     cores.run(20)
     report_down(cores)
     cores.run(AFTER_RETURN - 0.1)
@@ -33,7 +33,7 @@ def after_a_reboot(peers: int) -> Cores:
 def test_no_other_path_is_asked_for_if_the_tunnel_answers_again() -> None:
     for peers in (2, 3):
         cores = after_a_reboot(peers)
-        cores.send(OWN, m.TunnelsSeen(MESH.id, {}))
+        cores.send(OWN, m.TunnelsPolled(MESH.id, {}))
         cores.run(20)
         assert cores.messages == 0
 
@@ -54,7 +54,7 @@ def test_a_peer_gives_up_its_choice_of_tcp_when_it_learns_that_the_other_end_can
     """Its tests of UDP would never arrive there, so the tunnel would stay on TCP."""
     cores, store = after_a_reboot(2), ledger_of(NODES[:2])
     cores.run(1)
-    cores.send(OWN, m.TunnelsSeen(MESH.id, {}))
+    cores.send(OWN, m.TunnelsPolled(MESH.id, {}))
     assert cores.reports[OWN].by_tcp == {REBOOTING}
     behind_nat = (Endpoint("192.168.7.2", 51820),)
     store.take([NODES[1].record(2, OwnRecord("bridge", behind_nat, behind_nat, diallable=False)).raw])

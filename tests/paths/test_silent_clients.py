@@ -16,8 +16,8 @@ CLIENT = MESH.founder("client", given=grant(Role.CLIENT))
 LEDGER = ledger_of([*NODES, CLIENT])
 RELAYS = Relays(LEDGER.members, frozenset()).of(LEDGER.members[CLIENT.key])
 OTHERS = [key for key in KEYS if key not in RELAYS.all()]
-RELAYED_IS_SILENT = m.TunnelsSeen(MESH.id, {}, silent_through_relay=frozenset({CLIENT.key}))
-DIRECT_IS_SILENT = m.TunnelsSeen(MESH.id, {CLIENT.key: m.Silence(0.0, ())})
+RELAYED_IS_SILENT = m.TunnelsPolled(MESH.id, {}, silent_through_relay=frozenset({CLIENT.key}))
+DIRECT_IS_SILENT = m.TunnelsPolled(MESH.id, {CLIENT.key: m.Silence(0.0, ())})
 
 
 class Mesh(Cores):
@@ -31,7 +31,7 @@ class Mesh(Cores):
         if isinstance(message, m.RestartTunnel) and key == self._listener:
             self._restarted.append(message.wireguard)
 
-    def restarts_after(self, key: NodeKey, report: m.TunnelsSeen) -> set[NodeKey]:
+    def restarts_after(self, key: NodeKey, report: m.TunnelsPolled) -> set[NodeKey]:
         """The peers whose tunnels the listener restarts after a member's WireGuard device actor has reported this."""
         self._restarted.clear()
         self.send(key, report)
@@ -59,7 +59,7 @@ def test_a_client_that_hears_nobody_queues_no_requests_at_its_relay() -> None:
         mesh = Mesh()
         for each in hears_nobody:
             mesh.send(CLIENT.key, m.HearingChanged(MESH.id, each))
-        mesh.send(CLIENT.key, m.TunnelsSeen(MESH.id, {}, silent_through_relay=frozenset({OTHERS[0]})))
+        mesh.send(CLIENT.key, m.TunnelsPolled(MESH.id, {}, silent_through_relay=frozenset({OTHERS[0]})))
         mesh.run(30.0)
         return mesh.messages
 
@@ -69,7 +69,7 @@ def test_a_client_that_hears_nobody_queues_no_requests_at_its_relay() -> None:
 
 def test_a_peer_that_cannot_be_dialled_restarts_the_tunnel_that_another_peer_finds_silent() -> None:
     gate, other = NODES[0], KEYS[1]
-    is_silent = m.TunnelsSeen(MESH.id, {gate.key: m.Silence(0.0, ())})
+    is_silent = m.TunnelsPolled(MESH.id, {gate.key: m.Silence(0.0, ())})
     assert Mesh(listener=gate.key).restarts_after(other, is_silent) == set()
     store = ledger_of([*NODES, CLIENT])
     store.take([gate.record(2, OwnRecord(gate.label, diallable=False)).raw])

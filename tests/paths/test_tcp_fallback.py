@@ -75,7 +75,7 @@ class Mesh(Cores):
         # A node that has just started knows at once that UDP is blocked. Others know it after a timeout.
         udp_blocked = own in self.blocked - self.unaware and (not since or self.now >= since + ANSWER_TIMEOUT)
         self.send(own, m.TcpTunnels(MESH.id, begun, served))
-        self.send(own, m.TunnelsSeen(MESH.id, silent, udp_restored=restored, udp_blocked=udp_blocked))
+        self.send(own, m.TunnelsPolled(MESH.id, silent, udp_restored=restored, udp_blocked=udp_blocked))
         self.send(own, m.PeerStatsRead(MESH.id, stats))
 
     def arrives(self, one: NodeKey, other: NodeKey) -> bool:
@@ -213,7 +213,7 @@ def test_at_a_new_address_udp_gets_a_moment_and_then_tcp_is_asked_for_whatever_f
     own, other = KEYS[:2]
     mesh = Cores(NODES[:2], ledger_of(NODES[:2]), seed=0)
     mesh.dead = frozenset({other})
-    mesh.send(own, m.TunnelsSeen(MESH.id, {other: m.Silence(0.0, ())}, udp_blocked=True))
+    mesh.send(own, m.TunnelsPolled(MESH.id, {other: m.Silence(0.0, ())}, udp_blocked=True))
     mesh.run(400.0)
     mesh.dead = frozenset()
     mesh.run(1.0)

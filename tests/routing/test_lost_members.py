@@ -36,9 +36,9 @@ class User:
 
     def sees_silent(self, *members, through_relay=False):
         if through_relay:
-            self._tell(m.TunnelsSeen(self._mesh, {}, silent_through_relay=frozenset(members)))
+            self._tell(m.TunnelsPolled(self._mesh, {}, silent_through_relay=frozenset(members)))
         else:
-            self._tell(m.TunnelsSeen(self._mesh, dict.fromkeys(members, m.Silence(self._world.now, ()))))
+            self._tell(m.TunnelsPolled(self._mesh, dict.fromkeys(members, m.Silence(self._world.now, ()))))
 
     def _tell(self, message):
         self._world.now += 1.0

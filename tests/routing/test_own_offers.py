@@ -38,7 +38,7 @@ REASON = f'it reports "{FAULT}"'
 
 
 def check(world: Meshes, gate: Daemon, *failed: IPv6Network, mesh: str = "a", policy: RoutePolicy = GATE) -> None:
-    gate.table.handle(m.OffersChecked(world[mesh].id, policy.offers, frozenset(failed), FAULT), world.now)
+    gate.table.handle(m.AdvertisementsChecked(world[mesh].id, policy.offers, frozenset(failed), FAULT), world.now)
     world.settle()
 
 

@@ -13,7 +13,7 @@ from smeg.documents.keys import NodeKey
 from smeg.domains import closest, outermost
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
-from smeg.messages import CheckResult, NamesInForce
+from smeg.messages import CheckResult, DnsRecordsApplied
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.settings.dns_records import GivenName, Machine, full_name
 from smeg.names.external_domains import OutsideNames
@@ -29,7 +29,7 @@ from smeg.problems.names import (
     UPSTREAM_UNKNOWN,
 )
 
-Services = Mapping[str, NamesInForce | None]
+Services = Mapping[str, DnsRecordsApplied | None]
 """The actors that make names known on this host, `hosts` and `dns`, each with its last report."""
 _FAILURES = {
     CheckResult.WITHOUT_FILES: ("the line `hosts` in /etc/nsswitch.conf lacks `files`", "files"),
@@ -165,7 +165,7 @@ class NamesReport:
         return _best(results)
 
 
-def _checked(report: NamesInForce | None, name: str) -> CheckResult | None:
+def _checked(report: DnsRecordsApplied | None, name: str) -> CheckResult | None:
     """The result for the domain of a name. A daemon that cannot check its names has to assume that they are found."""
     if report is None:
         return None

@@ -14,7 +14,7 @@ from smeg.clock_check import utc_time
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.membership.name_conflicts import name_keepers
-from smeg.messages import KeysOnlyHere
+from smeg.messages import KeysWithoutBackup
 from smeg.messages.paths import NoKeyReason
 from smeg.model.membership.members import keeps_the_past
 from smeg.model.routes.load_balancing import DEFAULT
@@ -28,7 +28,9 @@ from smeg.problems.names import NAME_SHARED
 from smeg.problems.tunnels import NO_ML_KEM, NOT_REACHED, RELAYS_CAN_READ, SMALL_PACKETS, UDP_BLOCKED
 
 
-def all_notes(views: Collection[MeshView], node: NodeKey, keys: KeysOnlyHere, policy: RoutePolicy) -> list[Problem]:
+def all_notes(
+    views: Collection[MeshView], node: NodeKey, keys: KeysWithoutBackup, policy: RoutePolicy
+) -> list[Problem]:
     """`keys` are the keys that exist in no backup."""
     notes = [*_keys_without_backup(views, keys), *_ipv6_only_exits(views, policy), *_paused_exit(policy)]
     if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views):
@@ -108,7 +110,7 @@ def _rules_on_trial(view: MeshView) -> list[Problem]:
     return [RULES_ON_TRIAL.problem(message)]
 
 
-def _keys_without_backup(views: Collection[MeshView], keys: KeysOnlyHere) -> Iterator[Problem]:
+def _keys_without_backup(views: Collection[MeshView], keys: KeysWithoutBackup) -> Iterator[Problem]:
     if only_admin := sorted(view.name for view in views if view.id in keys.meshes and view.admin_count < 2):
         yield _key_without_backup("admin", only_admin, "invite or evict members")
     if only_root := sorted(view.name for view in views if view.id in keys.roots and view.admin_count > 1):

@@ -37,7 +37,7 @@ class ServedDevices(Behaviour):
         self._context = context
         self._directory = context.directory
         self._own: tuple[StaticClient, ...] = ()
-        self._served = m.StaticClientsServed(context.mesh, ())
+        self._served = m.DevicesServed(context.mesh, ())
         self._seen = m.DevicesSeen(context.mesh, {}, {})
         self._sightings: Mapping[bytes, Sighting] = {}
         """The contents of the annex, which may not be published yet."""
@@ -52,7 +52,7 @@ class ServedDevices(Behaviour):
         elif isinstance(message, m.DevicesSeen):
             self._seen, self._review_at = message, now
 
-    def serve(self, own: tuple[StaticClient, ...]) -> m.StaticClientsServed:
+    def serve(self, own: tuple[StaticClient, ...]) -> m.DevicesServed:
         """`own` are the static clients of this node that are on disk."""
         context, directory = self._context, self._directory
         self._own, self._is_outdated = own, False
@@ -69,7 +69,7 @@ class ServedDevices(Behaviour):
             if client.wireguard in keys and peer != directory.own and self._is_shared(client)
         }
         enabled = (client for client in own if client.details is None or not client.details.disabled)
-        self._served = m.StaticClientsServed(context.mesh, (*enabled, *context.as_spare), standby)
+        self._served = m.DevicesServed(context.mesh, (*enabled, *context.as_spare), standby)
         self._problems = [*self._contested(), *_too_many(len(named))]
         self._review_at = 0.0 if keys or self._sightings else None
         return self._served

@@ -100,7 +100,7 @@ class RoutePolicy:
     local_names: bool = False
     """Whether queries to the local network's DNS server bypass the exit."""
     awaits_host: bool = False
-    """Whether a new offer is advertised only after `OffersChecked` has said that the host is set up for it."""
+    """Whether a new offer is advertised only after `AdvertisementsChecked` has said that the host is set up for it."""
 
     def of(self, mesh: str, name: str) -> MeshPolicy:
         return of_mesh(self.meshes, mesh, name) or self.general

@@ -73,7 +73,7 @@ class PathContext:
             case m.MembersChanged():
                 self.members = message.members
                 self.relays = Relays(self.members, self.pruned, self.down)
-            case m.LinesMeasured():
+            case m.RttsMeasured():
                 self.margin.learn(message.members, message.least)
             case m.PeersLate():
                 self.margin.set_peer_lag(message.seconds)
@@ -82,7 +82,7 @@ class PathContext:
                 self.offline = message.offline
                 self.down = message.down
                 self.relays = Relays(self.members, self.pruned, self.down)
-            case m.TunnelsSeen():
+            case m.TunnelsPolled():
                 self.silent = message.silent
                 self.silent_through_relay = message.silent_through_relay
                 self.direct_works = message.direct_works

@@ -100,7 +100,7 @@ class Paths(Scheduled):
                 self._context.note_returns(message, now)
                 self._context.update(message)
                 return doubts
-            case m.LinesMeasured() | m.PeersLate() | m.TunnelsSeen() | m.TcpTunnels() | m.PathsMeasured():
+            case m.RttsMeasured() | m.PeersLate() | m.TunnelsPolled() | m.TcpTunnels() | m.PathsMeasured():
                 self._context.update(message)
             case m.HostsReached() | m.HearingChanged():
                 self._context.update(message)
@@ -260,7 +260,7 @@ class Paths(Scheduled):
         # The relay between two peers can reach both, whatever path packets take.
         hops = [message.to] if between_peers else context.next_hops(message)
         sent = [m.SendMember(self._mesh, m.Channel.PATHS, hop, forwarded) for hop in hops]
-        doubted = [m.TunnelDoubted(self._mesh, hop) for hop in hops if message.kind is Kind.SILENT]
+        doubted = [m.TunnelSuspected(self._mesh, hop) for hop in hops if message.kind is Kind.SILENT]
         return [*sent, *doubted, *self._stop_relaying(message)]
 
     def _stop_relaying(self, message: PathMessage) -> list[Message]:
@@ -269,5 +269,5 @@ class Paths(Scheduled):
             self._move_requests[message.author, message.to] = message.number
         elif message.kind is Kind.AGREED and self._move_requests.get((message.to, message.author)) == message.number:
             del self._move_requests[message.to, message.author]
-            return [m.PairMoved(self._mesh, message.author, message.to)]
+            return [m.PairLeftRelay(self._mesh, message.author, message.to)]
         return []

@@ -66,7 +66,7 @@ class SilentClients:
         out: list[Message] = []
         for peer in sorted(peers - context.silent.keys()):
             if message.body == AGAIN:
-                out.append(m.TunnelDoubted(context.mesh, peer))
+                out.append(m.TunnelSuspected(context.mesh, peer))
             elif now >= self._pauses.until(peer):
                 self._pauses.failed(peer, now)
                 out.append(m.RestartTunnel(context.mesh, context.members[peer].certified.wireguard))

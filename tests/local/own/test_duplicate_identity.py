@@ -98,5 +98,5 @@ def test_a_daemon_that_returns_goes_beyond_all_counters_of_its_twin() -> None:
     later.receive(answer(earlier, later, 100.0), 100.1)
     act_until_settled(later.act, 200.0)
     later.set_witnesses(m.WitnessesChosen(MESH, (), 0, 0))
-    assert act_until_settled(later.act, 201.0)[0] == [m.TwinGaveWay(MESH, 7 + TWIN_MARGIN)]
+    assert act_until_settled(later.act, 201.0)[0] == [m.DuplicatePaused(MESH, 7 + TWIN_MARGIN)]
     assert act_until_settled(later.act, 202.0)[0] == []

@@ -108,7 +108,7 @@ def test_a_client_whose_peers_are_all_dead_waits_for_nothing() -> None:
     """A deadline that has passed would keep a processor busy until a peer is back."""
     own = Own(CLIENT)
     relay = own.via(0.0)
-    own.relay.update(m.TunnelsSeen(MESH.id, dict.fromkeys(peer.key for peer in PEERS)))
+    own.relay.update(m.TunnelsPolled(MESH.id, dict.fromkeys(peer.key for peer in PEERS)))
     own.via(1.0)
     assert own.schedule.deadline is not None
     own.dies(*(peer.key for peer in PEERS))

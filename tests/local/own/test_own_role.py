@@ -78,7 +78,7 @@ def test_earlier_endpoints_stay_until_the_router_has_answered() -> None:
     contents = node.next_record()
     assert (contents.gossip, contents.wireguard) == ((earlier,), (replace(earlier, port=51820),))
     opened = Endpoint("8.8.4.4", 1800), Endpoint("8.8.4.4", 1820)
-    node.role.update(m.PortsOpened(MESH.id, opened), 1.0)
+    node.role.update(m.PortsMapped(MESH.id, opened), 1.0)
     contents = node.next_record()
     assert (contents.gossip, contents.wireguard) == ((opened[0], HERE), (opened[1], replace(HERE, port=51820)))
 

@@ -409,7 +409,7 @@ def test_a_tester_that_gave_up_before_a_slow_handshake_could_end_does_not_count(
     slow = RoundTrip(0.9, 0.1)
     asker = Reachability(MESH.id, NODES[0].key, Random(1), Random(2).randbytes)
     asker.enabled = True
-    asker.update(m.LinesMeasured(MESH.id, {}, {}, slow), 0.0)
+    asker.update(m.RttsMeasured(MESH.id, {}, {}, slow), 0.0)
     asker.update(members(*NODES), 0.0)
     now = 0.0
     for _ in range(16):
