@@ -83,7 +83,7 @@ class Since:
 
     STATE_PARTS: Final = 7
     """Older members get the first documents as `FULL_STATE`, without `STATE_PART` and `TAKEN_NUMBERS`:
-    `smeg/membership/first_state.py`."""
+    `smeg/membership/state_transfer.py`."""
     SENIORITY: Final = 7
     """While a member with IPv4 is older, the lower key keeps an address that two members have published:
     `smeg/model/addressing/seniority.py`, `smeg/routing/claims.py`."""
@@ -102,7 +102,7 @@ class Since:
     """Older peers do not publish whether their devices are connected: `smeg/answers/members/rows.py`."""
     EPHEMERAL: Final = 7
     """Older members are not asked for `LONG_DEAD` (`smeg/liveness/hiding.py`). While a member is older, nobody drops
-    the documents of ephemeral members: `smeg/membership/past.py`, `smeg/membership/upkeep.py`."""
+    the documents of ephemeral members: `smeg/membership/garbage_collection.py`, `smeg/membership/gc_driver.py`."""
 
     # Release 5 speaks version 8.
 

@@ -27,7 +27,7 @@ from smeg.edges.dns.resolved import ResolvedLinks
 from smeg.edges.dns.resolved_fallback import FIXED_IN, FallbackWatch
 from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
-from smeg.model.settings.dns_records import GivenName
+from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.dns_messages import Responder
 from smeg.names.forwarding import ToOffice, ToUpstream
 from smeg.names.query_routing import FromZone, OtherMember, Reply, ThisHost, choose_answerer
@@ -81,7 +81,7 @@ class DnsActor(Actor):
         self._decision = Decision({}, ())
         """The last decision about the short names."""
         self._check = NameCheck(self, self._is_resolver_told) if checks_resolver else None
-        self._given: frozenset[tuple[str, GivenName]] = frozenset()
+        self._given: frozenset[tuple[str, DnsRecord]] = frozenset()
         self._undecided: frozenset[str] = frozenset()
         self._in_force_for: object = None
         """Everything from which `_given`, `_undecided` and the probes were made."""

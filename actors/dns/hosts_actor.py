@@ -19,7 +19,7 @@ from smeg.edges.dns.local_servers import serves_dns_to_network
 from smeg.edges.dns.short_names import Network
 from smeg.edges.netlink.host_routes import RoutedIpv4
 from smeg.errors import LocalError, Problem
-from smeg.model.settings.dns_records import GivenName
+from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.hosts_file import usable, without_addresses_in
 from smeg.names.short_names import Decision
 from smeg.names.zone import Zone
@@ -57,7 +57,7 @@ class HostsActor(Actor):
         )  # fmt: skip
         self._check = NameCheck(self) if is_of_host else None
         """None for any file but /etc/hosts, because the C library reads only that file."""
-        self._given: frozenset[tuple[str, GivenName]] = frozenset()
+        self._given: frozenset[tuple[str, DnsRecord]] = frozenset()
         """The given names that the file is known to have."""
         self._undecided: frozenset[str] = frozenset()
         self._routed = RoutedIpv4()

@@ -27,7 +27,7 @@ from smeg.edges.disk.exit_override import read_exit_override, write_exit_overrid
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.disk.shares_file import read_shared, write_shared
 from smeg.errors import LocalError, Problem, set_by_key
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import read_network
 from smeg.model.routes.route_policy import names_exit
 from smeg.problems.exits import EXIT_TURNED_OFF
@@ -70,7 +70,7 @@ def save_switches(before: Config, after: Config) -> None:
 @switches(EXIT_USE)
 def _use_exit(config: Config, arguments: UseExitRequest, wall: int) -> tuple[Config, Changed]:
     node, or_direct = arguments.get("node", ""), arguments.get("or_direct", False)
-    switch = ExitSwitch(arguments["use"], node, or_direct, config.exit.offer, arguments.get("local_names", False))
+    switch = ExitOverride(arguments["use"], node, or_direct, config.exit.offer, arguments.get("local_names", False))
     if not switch.use:
         return _with(config, exit=replace(switch, turned_off=config.exit_use))
     if not config.exit_use:

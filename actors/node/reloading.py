@@ -30,7 +30,7 @@ from smeg.edges.as_root.protected_files import read_accepted_domains, save_accep
 from smeg.edges.disk.exit_override import write_exit_override
 from smeg.errors import LocalError, Problem
 from smeg.model.per_mesh_config import without_mesh
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.problems.daemon import RELOAD_FAILED
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -138,7 +138,7 @@ class ReloadHandler:
             # The settings in force stay the same.
             self._factory.environment = replace(self._factory.environment, config=replace(config, exit=switch))
 
-    def _try_to_save(self, switch: ExitSwitch) -> None:
+    def _try_to_save(self, switch: ExitOverride) -> None:
         """For a change that the next daemon would make by itself, too."""
         try:
             write_exit_override(self._factory.config.state_dir, switch)

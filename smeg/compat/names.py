@@ -16,10 +16,10 @@ from smeg.replacing import replace
 if TYPE_CHECKING:
     from smeg.answers.dashboard import Dashboard
     from smeg.model.host_setup.forwarding import Setting
-    from smeg.model.routes.exit_choice import ExitSwitch
+    from smeg.model.routes.exit_choice import ExitOverride
 
 
-def after_request(self: ExitSwitch, asked: Mapping[str, object]) -> ExitSwitch:
+def after_request(self: ExitOverride, asked: Mapping[str, object]) -> ExitOverride:
     """The switch after a request with some of these fields. A request about `use` ends a pause. Raises `LocalError`
     (`bad-argument`)."""
     match asked:

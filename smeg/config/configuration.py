@@ -24,7 +24,7 @@ from smeg.documents.keys import Secret
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Hook, HookPolicy, Hooks
 from smeg.model.per_mesh_config import of_mesh
-from smeg.model.routes.exit_choice import WHICHEVER, ExitSwitch
+from smeg.model.routes.exit_choice import WHICHEVER, ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.local_shares import SharedHere
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
@@ -42,7 +42,7 @@ class Config(FileConfig):
 
     meshes: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """The settings for single meshes: by the name or id of the mesh, and then by field."""
-    exit: ExitSwitch = field(default_factory=ExitSwitch)
+    exit: ExitOverride = field(default_factory=ExitOverride)
     """The switch of `smeg-cli exit`. It overrides `accept_defaults` and `advertise_defaults`. `exit_in_force`
     combines it with the other keys."""
     shared: SharedHere = field(default_factory=SharedHere)
@@ -78,15 +78,15 @@ class Config(FileConfig):
         return self.exit_use not in ("", NO_EXIT) and self.exit.turned_off in (self.exit_use, WHICHEVER)
 
     @property
-    def exit_in_force(self) -> ExitSwitch:
+    def exit_in_force(self) -> ExitOverride:
         """The keys take precedence over what the commands have set, except over `exit off`."""
         offer = self.exit.offer if self.exit_offer is None else self.exit_offer
         if not self.exit_use:
             return replace(self.exit, offer=offer, turned_off="")
         if self.exit_use == NO_EXIT or self.is_exit_turned_off:
-            return ExitSwitch(use=False, offer=offer)
+            return ExitOverride(use=False, offer=offer)
         node = "" if self.exit_use == ANY_EXIT else self.exit_use
-        return ExitSwitch(True, node, self.exit_or_direct, offer, self.exit_local_names, self.exit.paused_until)
+        return ExitOverride(True, node, self.exit_or_direct, offer, self.exit_local_names, self.exit.paused_until)
 
     @property
     def shared_in_force(self) -> SharedHere:

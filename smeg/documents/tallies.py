@@ -1,7 +1,7 @@
 """Tallies: how often ephemeral invitations were used before some time. A peer signs one as a part of its record.
 
 Uses are counted from credentials. So the credentials of ephemeral members can be dropped only when a tally has counted
-them (`smeg/membership/past.py`).
+them (`smeg/membership/garbage_collection.py`).
 
 A tally has a count for each invitation and *sponsor*: the permanent peer that admitted a node, itself or through
 ephemeral ones. So the counts do not grow in number when jobs admit jobs, and they still add up when the sides of a long

@@ -20,11 +20,11 @@ from smeg.model.host_setup.kernel_routing import (
     LOCAL_TABLE,
     MAIN_TABLE,
     Address,
+    ForeignRule,
+    ForeignRuleSummary,
     ListedRoute,
-    OtherRule,
-    OtherRules,
     Packet,
-    Routed,
+    RouteLookup,
 )
 from smeg.problems.host import MISROUTED, MISROUTED_BY_SOURCE, NO_DEFAULT_ROUTE, REFUSED_BY_SOURCE, TUNNEL_MISROUTED
 from smeg.problems.kind import ProblemKind, encodable
@@ -35,13 +35,13 @@ MAX_PROBLEMS = 4
 MAX_BY_SOURCE = 512
 """The most packets from certain senders that are looked up."""
 _MAX_SUBJECTS = 3
-LookUp = Callable[[Packet], Routed]
+LookUp = Callable[[Packet], RouteLookup]
 TunnelPackets = Mapping[str, Collection[Packet]]
 """For the names of some peers, a packet of WireGuard to each of their endpoints. There is none for a host name."""
 
 
 class _Culprit(Struct, frozen=True):
-    rule: OtherRule
+    rule: ForeignRule
     route: ListedRoute | None
     """None if the rule itself refuses the packet."""
 
@@ -65,7 +65,7 @@ def routing_problems(layout: Layout, tunnels: TunnelPackets, look_up: LookUp) ->
     return sorted(by_remedy.values(), key=lambda problem: problem.code not in first)[:MAX_PROBLEMS]
 
 
-def way_of(destination: Address, look_up: LookUp) -> tuple[Packet, Routed]:
+def way_of(destination: Address, look_up: LookUp) -> tuple[Packet, RouteLookup]:
     """A packet of a connection from this host, and where it goes. The kernel routes again once it has chosen the source
     address."""
     packet = Packet(destination, USUAL_PORT)
@@ -76,7 +76,7 @@ def way_of(destination: Address, look_up: LookUp) -> tuple[Packet, Routed]:
     return packet, routed
 
 
-def explain_way(packet: Packet, routed: Routed, facts: HostFacts) -> Problem:
+def explain_way(packet: Packet, routed: RouteLookup, facts: HostFacts) -> Problem:
     """Why a packet does not enter a mesh, although the plan says so."""
     seen = f"packets for {packet.destination} {_fate(routed)}"
     culprit = _culprit(packet, routed, facts)
@@ -91,7 +91,7 @@ def explain_way(packet: Packet, routed: Routed, facts: HostFacts) -> Problem:
     return Problem(SHARE_HIDDEN.code, encodable(f"{seen}, because {reason}"))
 
 
-def _route_of(expected: Expected, look_up: LookUp) -> tuple[Packet, Routed]:
+def _route_of(expected: Expected, look_up: LookUp) -> tuple[Packet, RouteLookup]:
     """The packet as the kernel routes it last, and the kernel's answer."""
     packet = expected.packet
     routed = look_up(packet)
@@ -101,7 +101,7 @@ def _route_of(expected: Expected, look_up: LookUp) -> tuple[Packet, Routed]:
     return packet, routed
 
 
-def _problem(expected: Expected, packet: Packet, routed: Routed, facts: HostFacts) -> Problem | None:
+def _problem(expected: Expected, packet: Packet, routed: RouteLookup, facts: HostFacts) -> Problem | None:
     seen = f"packets for {expected.subject} {_fate(routed)}"
     if expected.goal is Goal.THIS_HOST and all(rule.table != LOCAL_TABLE for rule in _rules(packet, facts)):
         message = f"{seen}, because no routing rule leads to the local table"
@@ -149,7 +149,7 @@ def _source_problem(culprit: _Culprit, fate: str, samples: Sequence[Expected]) -
     return kind.problem(f"{seen}, because of {_described(rule)}", "throw", command=" && ".join(commands))
 
 
-def _is_right(expected: Expected, routed: Routed, facts: HostFacts) -> bool:
+def _is_right(expected: Expected, routed: RouteLookup, facts: HostFacts) -> bool:
     goal = expected.goal
     if routed.kind == "local" or goal is Goal.THIS_HOST:
         return routed.kind == "local"
@@ -168,7 +168,7 @@ def _is_set_up(expected: Expected, facts: HostFacts) -> bool:
     return any(expected.goal is Goal.EXIT or route.prefix.prefixlen for route in own)
 
 
-def _is_own_network(packet: Packet, routed: Routed, culprit: _Culprit | None, facts: HostFacts) -> bool:
+def _is_own_network(packet: Packet, routed: RouteLookup, culprit: _Culprit | None, facts: HostFacts) -> bool:
     addresses = (each for link in facts.links if link.name == routed.interface for each in link.addresses)
     route = culprit.route if culprit is not None and routed.table == MAIN_TABLE else None
     return (route is not None and not route.is_wide) or any(packet.destination in each.network for each in addresses)
@@ -189,20 +189,20 @@ def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) 
         yield NO_DEFAULT_ROUTE.problem("this host has no route to the internet")
 
 
-def _leaves(routed: Routed, facts: HostFacts) -> bool:
+def _leaves(routed: RouteLookup, facts: HostFacts) -> bool:
     return routed.interface not in ("", DEAD_END, *facts.mesh_indexes)
 
 
-def _fate(routed: Routed) -> str:
+def _fate(routed: RouteLookup) -> str:
     return f"go to {routed.interface}" if routed.interface else "are not sent"
 
 
-def _rules(packet: Packet, facts: HostFacts) -> list[OtherRule]:
-    listed = facts.other_rules.get(packet.destination.version, OtherRules()).listed
+def _rules(packet: Packet, facts: HostFacts) -> list[ForeignRule]:
+    listed = facts.other_rules.get(packet.destination.version, ForeignRuleSummary()).listed
     return [rule for rule in listed if rule.matches(packet, facts.user)]
 
 
-def _culprit(packet: Packet, routed: Routed, facts: HostFacts) -> _Culprit | None:
+def _culprit(packet: Packet, routed: RouteLookup, facts: HostFacts) -> _Culprit | None:
     for rule in _rules(packet, facts):
         if rule.refusal == routed.kind:
             return _Culprit(rule, None)
@@ -231,11 +231,11 @@ def _blame(kind: ProblemKind, seen: str, packet: Packet, culprit: _Culprit | Non
     return kind.problem(message, command=f"{ip} route delete {words} table {route.table} metric {route.metric}")
 
 
-def _described(rule: OtherRule) -> str:
+def _described(rule: ForeignRule) -> str:
     return f"another program's routing rule {rule.priority} ({_action(rule)})"
 
 
-def _action(rule: OtherRule) -> str:
+def _action(rule: ForeignRule) -> str:
     return rule.refusal or f"table {rule.table}"
 
 

@@ -28,7 +28,7 @@ from smeg.model.host_setup.kernel_routing import (
     TCP,
     UDP,
     UNMARKED_TABLE,
-    OtherRules,
+    ForeignRuleSummary,
     RoutingRule,
     own_table,
 )
@@ -83,7 +83,7 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
     a leak, so answers to the internet then stop."""
     if family not in layout.exit_families:
         return
-    if layout.facts.other_rules.get(family, OtherRules()).local_priority > _LOCAL:
+    if layout.facts.other_rules.get(family, ForeignRuleSummary()).local_priority > _LOCAL:
         # Cilium moves the kernel's rule for the host's own addresses from 0 to 100.
         yield RoutingRule(_LOCAL, LOCAL_TABLE)
     yield RoutingRule(_MARKED, UNMARKED_TABLE, mark=EXIT_MARK)

@@ -31,7 +31,7 @@ from smeg.local.lifecycle import State
 from smeg.local.persisted_state import about, remember
 from smeg.local.record import OwnRecordWriter
 from smeg.local.settings import Keys, Origin
-from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
@@ -143,7 +143,7 @@ class Mesh(Scheduled):
         if self._behaviours.alarms.removed and self._progress.is_member:
             return self._end(self._behaviours.alarms.why_removed())
         if not self._context.directory.is_alone():
-            if message.arrival is Arrival.INTERRUPTED:
+            if message.initial_sync is InitialSync.INTERRUPTED:
                 self._introduction.interrupted(self._context.directory.contacts(MAX_CONTACTS), now)
             else:
                 self._introduction.members_changed(message.members, self._saving.stored.contacts)

@@ -70,7 +70,7 @@ class MemberDirectory:
                 self.members, self.with_hidden = message.members, message.with_hidden
                 self.quarantined = message.quarantined
                 self.forgotten = message.forgotten
-                self.is_catching_up = message.arrival.is_awaited
+                self.is_catching_up = message.initial_sync.is_awaited
             case m.AuthorityChanged():
                 self.issuers = message.issuers
                 self.admins = message.admins

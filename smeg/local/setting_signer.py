@@ -97,9 +97,9 @@ class SettingSigner:
         self._last[name] = number
         return Signed(number, (admin.document.raw, *(document.raw for document in signed)))
 
-    def forget_arrived(self, standings: Mapping[str, MergedState]) -> None:
+    def forget_arrived(self, merged_states: Mapping[str, MergedState]) -> None:
         """Forget the numbers of the versions that the replica has now."""
-        tops = {name: standings[name].top for name in self._last if name in standings}
+        tops = {name: merged_states[name].top for name in self._last if name in merged_states}
         self._last = {name: number for name, number in self._last.items() if tops.get(name, 0) < number}
 
     def _next_number(self, state: MergedState, lasts: bool = False, repeats: SettingChange | None = None) -> int:

@@ -54,7 +54,7 @@ class Admission:
         self._chain = store.chain
         self._replica = store.replica
         self._roster = store.roster
-        self._past = store.past
+        self._gc = store.gc
         self._verifier = store.verifier
         self._identity = identity
         self._curve = curve
@@ -202,7 +202,7 @@ class Admission:
         users = self._chain.users(invitation)
         if node in users or not invite.grant.ephemeral:
             return len(users - {node})
-        uses = uses_by_invite(self._chain.joined_with(invitation), self._past.tallies)
+        uses = uses_by_invite(self._chain.joined_with(invitation), self._gc.tallies)
         return uses[invitation[:INVITE_PREFIX_BYTES]]
 
     def _check_earlier_membership(self, certificate: NodeCertificate) -> None:

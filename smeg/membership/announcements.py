@@ -10,12 +10,12 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.membership.clocks import Clocks
 from smeg.membership.document_store import DocumentStore
-from smeg.membership.first_state import FirstState
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.roster import Verdict
 from smeg.membership.settings_watch import SettingsWatch
 from smeg.membership.shown_members import ShownMembers
+from smeg.membership.state_transfer import StateTransfer
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.settings_in_force import SettingsInForce
@@ -33,7 +33,7 @@ class Announcements:
         self,
         own: NodeKey,
         store: DocumentStore,
-        first_state: FirstState,
+        first_state: StateTransfer,
         recovery: Recovery,
         clocks: Clocks,
         wall: Callable[[], int],
@@ -93,7 +93,7 @@ class Announcements:
         return last if is_same else SettingsInForce(self._mesh, documents, clock, self._recovery.loss)
 
     def _authority(self, settings: SettingsInForce) -> m.AuthorityChanged:
-        chain, tallies, last = self._store.chain, self._store.past.tallies, self._last.authority
+        chain, tallies, last = self._store.chain, self._store.gc.tallies, self._last.authority
         is_same = chain.credentials is last.credentials and tallies == last.tallies
         if is_same and settings is self._last.facts.settings and not self.have_admins_signed():
             return last
@@ -118,7 +118,14 @@ class Announcements:
 
     def _members_snapshot(self) -> m.MembersChanged:
         roster, state = self._store.roster, self._first_state
-        basis = roster.version, state.arrival, state.is_misleading, state.numbers is None, self.hidden, self.has_ended
+        basis = (
+            roster.version,
+            state.initial_sync,
+            state.is_misleading,
+            state.numbers is None,
+            self.hidden,
+            self.has_ended,
+        )
         if (basis, self._recovery.loss) == self._announced_basis:
             return self._last.members
         self._announced_basis = basis, self._recovery.loss
@@ -133,7 +140,7 @@ class Announcements:
             gone=() if state.is_misleading else (*hidden, *roster.departures(self.members, self._wall())),
             expired=roster.expired,
             forgotten=roster.forgotten,
-            arrival=state.arrival,
+            initial_sync=state.initial_sync,
             taken_numbers=state.numbers,
             unabridged=members if self.hidden else None,
         )

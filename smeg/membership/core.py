@@ -13,10 +13,11 @@
 A rumour can get lost, so replicas are also compared: at intervals (`repair_rounds.py`), and when heartbeats show that
 they differ (`DigestDiffers`). `repair.py` exchanges the differences, within `answer_limits.py`. A node that is not
 known as a member may ask to join (`admission.py`) or introduce itself (`introductions.py`). A node that knows nobody
-yet gets all documents at once (`first_state.py`). One whose database has lost documents fails closed (`recovery.py`).
+yet gets all documents at once (`state_transfer.py`). One whose database has lost documents fails closed
+(`recovery.py`).
 
-The documents of ephemeral members that have ended are dropped: `past.py` says which, and `upkeep.py` when. The
-documents of expired tokens follow (`retired_tokens.py`).
+The documents of ephemeral members that have ended are dropped: `garbage_collection.py` says which, and `gc_driver.py`
+when. The documents of expired tokens follow (`retired_tokens.py`).
 
 This core does not decide who is alive, and sends no document that it has not verified.
 """
@@ -41,7 +42,7 @@ from smeg.membership.answer_limits import MAX_ASKERS, AnswerLimits
 from smeg.membership.clocks import Clocks, time_payload
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.double_counters import DoubleCounterAlarm
-from smeg.membership.first_state import FirstState, Part, read_numbers, read_part
+from smeg.membership.gc_driver import GcDriver
 from smeg.membership.introductions import (
     MAX_INTRODUCTION_ITEMS,
     current_records,
@@ -55,8 +56,8 @@ from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.repair_rounds import RepairRounds
 from smeg.membership.rumours import ClientRumours, Rumours, goes_to_peers
+from smeg.membership.state_transfer import Part, StateTransfer, read_numbers, read_part
 from smeg.membership.store_changes import StoreChanges
-from smeg.membership.upkeep import Upkeep
 from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule, Scheduled
 from smeg.wire import PayloadKind, expect, pack, unpack
@@ -99,7 +100,7 @@ class Membership(Scheduled):
         self._introduction_limits = AnswerLimits(self._count_refusal)
         self._flood_answers = TokenBuckets(1 / FLOOD_ANSWER_INTERVAL, 1.0, None, MAX_ASKERS)
         self._has_others = has_others
-        self._first_state = FirstState(own, store)
+        self._first_state = StateTransfer(own, store)
         self._peer_rumours = Rumours(store)
         self._client_rumours = ClientRumours(store)
         self._do_own_documents_wait = False
@@ -111,7 +112,7 @@ class Membership(Scheduled):
         self._day = wall() // DAY
         """In days since 1970, as of the last repair round."""
         self._double_counters = DoubleCounterAlarm()
-        self._upkeep = Upkeep(own, store, self._clocks, wall, random)
+        self._gc_driver = GcDriver(own, store, self._clocks, wall, random)
         self._announced = Announcements(own, store, self._first_state, self._recovery, self._clocks, wall)
 
     def begin(self, now: float) -> list[Message]:
@@ -164,13 +165,15 @@ class Membership(Scheduled):
         self._first_state.act(schedule)
         out = self._send_rumours(schedule)
         is_round_due = schedule.is_due(self._rounds.due_at)  # This timer also serves to poll the wall clock.
-        if (dropped := self._upkeep.follow_horizon(schedule.now, is_round_due)) is not None:
+        if (dropped := self._gc_driver.follow_horizon(schedule.now, is_round_due)) is not None:
             out += self._react(dropped, None, schedule.now)
-        if (dropped := self._upkeep.follow_retired_tokens()) is not None:
+        if (dropped := self._gc_driver.follow_retired_tokens()) is not None:
             out += self._react(dropped, None, schedule.now)
         if is_round_due:
             out += self._poll_wall_clock()
-            out += [] if self._first_state.arrival.is_awaited else self._upkeep.poll(self._offline, schedule.now)
+            out += (
+                [] if self._first_state.initial_sync.is_awaited else self._gc_driver.poll(self._offline, schedule.now)
+            )
             members = self._announced.members
             out += self._rounds.begin_round(members, self._offline, self._wall(), schedule.now, self._announced.hidden)
         self._double_counters.act(self.store.replica.records, schedule)
@@ -178,7 +181,7 @@ class Membership(Scheduled):
             # These come from requests to join. `_react` sends all other documents to the Store actor.
             out.append(m.Learned(self._mesh, tuple(certificates)))
         out += self._recovery.update()
-        self._announced.has_ended = self._upkeep.has_ended
+        self._announced.has_ended = self._gc_driver.has_ended
         # If heartbeats showed news that the clients have yet to get, all clients would begin repairs. But a command
         # that waits until all members have this node's documents must not see the old digest.
         self._announced.lagging_digest = None if self._do_own_documents_wait else self._client_rumours.lagging_digest
@@ -326,7 +329,7 @@ class Membership(Scheduled):
         if awaits_batch or not self._limits_for(member).may_begin_repair(member, now):
             return []
         # The member may not believe the horizon, because its clock is behind.
-        time = [time_payload(self._wall())] if self.store.past.horizon.before else []
+        time = [time_payload(self._wall())] if self.store.gc.horizon.before else []
         return self._send(member, [*time, self.store.repair.opening()])
 
     def _answer_repair(self, member: NodeKey, kind: PayloadKind, items: list[bytes], now: float) -> list[Message]:
@@ -336,7 +339,7 @@ class Membership(Scheduled):
         if kind is PayloadKind.ROOT_DIGEST:
             (digest,) = expect(items, DIGEST_BYTES)
             if digest == self.store.replica.digest.of():
-                if not self._first_state.arrival.is_awaited:
+                if not self._first_state.initial_sync.is_awaited:
                     self._first_state.completed()
                 return []
             awaits_batch = limits is self._client_limits and digest == self._client_rumours.lagging_digest
@@ -347,9 +350,9 @@ class Membership(Scheduled):
     # Requests of nodes that may not be known as members.
 
     def _answer_joiner(self, kind: PayloadKind, curve: bytes, items: list[bytes], now: float) -> list[Message]:
-        self._admission.clock_error = self._wall() - self._upkeep.likely_time(now)
+        self._admission.clock_error = self._wall() - self._gc_driver.likely_time(now)
         try:
-            if self._first_state.arrival.is_awaited:
+            if self._first_state.initial_sync.is_awaited:
                 # It may not know yet that the token is cancelled or used up.
                 raise RemoteError("no-authority", "the node that was asked is still catching up", "try again soon")
             self._admission.tokens_since = self._recovery.admits_tokens_since()

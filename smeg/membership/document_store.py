@@ -40,7 +40,7 @@ from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain, InviteFlooded, MissingDocuments
 from smeg.membership.double_counters import DoubleCounter
-from smeg.membership.past import Past
+from smeg.membership.garbage_collection import GarbageCollector
 from smeg.membership.repair import Repair
 from smeg.membership.replica import Outcome, Replica
 from smeg.membership.roster import Roster
@@ -87,7 +87,7 @@ class DocumentStore:
         self.chain = Chain(mesh, verifier)
         self.roster = Roster(mesh, self.replica, self.chain)
         self.chain.is_confirmed = self.roster.removals.is_confirmed
-        self.past = Past(self.replica, self.chain, self.roster)
+        self.gc = GarbageCollector(self.replica, self.chain, self.roster)
         self.repair = Repair(self.replica, self.chain)
         self.refused: Counter[str] = Counter()
         """The number of refused documents, by error code."""
@@ -104,7 +104,7 @@ class DocumentStore:
         forked.replica.copy_from(self.replica)
         forked.chain.copy_from(self.chain)
         forked.roster.copy_from(self.roster)
-        forked.past.copy_from(self.past)
+        forked.gc.copy_from(self.gc)
         forked._reported_counters = self._reported_counters
         return forked
 
@@ -139,7 +139,7 @@ class DocumentStore:
             self.chain.drop_excess()
             if dropped := self._drop_displaced_nodes(changes):
                 self.roster.update(dropped, wall)
-        self.past.update(changes.changed)
+        self.gc.update(changes.changed)
         if changes.has_ended:
             self._drop_unneeded_credentials(changes)
         changes.certificates = self.chain.pop_new()
@@ -148,12 +148,12 @@ class DocumentStore:
         return changes
 
     def drop_past(self, own: NodeKey, wall: int) -> StoreChanges:
-        """Drop the documents that lie behind the horizon (`past.py`), except those of the node `own`."""
-        changes = StoreChanges(changed={node: [] for node in self.past.ended() if node != own})
+        """Drop the documents that lie behind the horizon (`garbage_collection.py`), except those of the node `own`."""
+        changes = StoreChanges(changed={node: [] for node in self.gc.ended() if node != own})
         for node in changes.changed:
             self.replica.drop_node(node)
         self.roster.update(changes.changed, wall)
-        self.past.update(changes.changed)
+        self.gc.update(changes.changed)
         self._drop_unneeded_credentials(changes)
         changes.obsolete += self.replica.pop_obsolete()
         return changes
@@ -173,7 +173,7 @@ class DocumentStore:
         return token in self.roster.removals.retired and self.roster.members.all_support_retiring
 
     def _drop_unneeded_credentials(self, changes: StoreChanges) -> None:
-        changes.obsolete += self.chain.drop_credentials(self.past.unneeded_credentials())
+        changes.obsolete += self.chain.drop_credentials(self.gc.unneeded_credentials())
         self.roster.removals.clear_cache()
 
     def _parse(self, documents: Iterable[bytes], received_at: float | None) -> _Batch:
@@ -269,7 +269,7 @@ class DocumentStore:
         certified = self.chain.verify_credential(record.credential, batch.certificates)
         if certified.node != record.node:
             raise RemoteError("wrong-credential", "the record uses the credential of another node")
-        if batch.received_at is not None and self.past.has_ended(record):
+        if batch.received_at is not None and self.gc.has_ended(record):
             batch.changes.has_ended = True
             raise RemoteError("ended", "the record is of an ephemeral member, and has ended long ago")
         outcome = self.replica.add_record(record)

@@ -67,8 +67,9 @@ def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.S
 
 
 def proof_of_end(store: DocumentStore) -> list[bytes]:
-    """The payloads that show an ephemeral member why it was dropped: a record with the horizon (`past.py`)."""
-    signers = store.past.signers(store.past.horizon)[:1]
+    """The payloads that show an ephemeral member why it was dropped: a record with the horizon
+    (`garbage_collection.py`)."""
+    signers = store.gc.signers(store.gc.horizon)[:1]
     records = [store.replica.records[node] for node in signers if node in store.replica.records]
     documents = (raw for each in records for raw in (*store.chain.ancestry([each.credential]), each.raw))
     return list(chunks(PayloadKind.DOCUMENTS, documents))

@@ -51,7 +51,8 @@ class Verdict(Enum):
     FORGOTTEN = "forgotten"
     """An admin has removed the node because it was dead, and the node has signed no record since."""
     ENDED = "ended"
-    """The node is ephemeral, and the others have dropped it (`past.py`). Only the node itself comes to this verdict."""
+    """The node is ephemeral, and the others have dropped it (`garbage_collection.py`). Only the node itself comes to
+    this verdict."""
     EXPIRED = "expired"
     """The node's certificate has expired, and no other member has seen it for a year."""
 

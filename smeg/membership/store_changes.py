@@ -32,7 +32,7 @@ class StoreChanges(Struct):
     """The invitations that had no room for a credential."""
     alarms: list[DoubleCounter] = field(default_factory=list)
     has_ended: bool = False
-    """Whether a record was refused because it lies behind the horizon (`past.py`)."""
+    """Whether a record was refused because it lies behind the horizon (`garbage_collection.py`)."""
 
     @property
     def are_urgent(self) -> bool:

@@ -11,7 +11,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member, Record
 from smeg.documents.tallies import Tally
 from smeg.messages.people import Reply
-from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.replacing import replace
@@ -32,7 +32,7 @@ class MembersChanged(Struct, frozen=True):
     `leave`, `evict`, `hidden`, or its verdict."""
     expired: frozenset[NodeKey] = frozenset()
     """Nodes whose certificates have expired. A node with a clock that is behind still treats them as members."""
-    arrival: Arrival = Arrival.COMPLETE
+    initial_sync: InitialSync = InitialSync.COMPLETE
     """Whether this node has all documents of the mesh. Until then, members and annexes may be missing."""
     taken_numbers: frozenset[int] | None = None
     """Until then: the IPv4 numbers of all other nodes, if a member has listed them."""

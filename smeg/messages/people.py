@@ -10,7 +10,7 @@ from typing import Any
 from msgspec import Struct
 
 from smeg.errors import Problem
-from smeg.model.settings.dns_records import GivenName
+from smeg.model.settings.dns_records import DnsRecord
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,7 +77,7 @@ class DnsRecordsApplied(Struct, frozen=True):
 
     source: str
     """The actor that makes names known: `hosts` or `dns`."""
-    given: frozenset[tuple[str, GivenName]]
+    given: frozenset[tuple[str, DnsRecord]]
     """Each name after the id of its mesh."""
     undecided: frozenset[str]
     """The labels of given names that may still become short names."""

@@ -15,7 +15,7 @@ from math import inf
 from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
-from smeg.model.addressing.ipv4_numbers import Ipv4Numbers
+from smeg.model.addressing.host_numbers import HostNumbers
 from smeg.model.devices import evictions, static_clients
 from smeg.model.devices.numbers import device_addresses
 from smeg.model.devices.static_clients import Listing
@@ -30,10 +30,10 @@ from smeg.replacing import replace
 
 
 class _LatestNumbers(Struct):
-    """All `MeshFacts` that descend from each other share one of these. The result of `Ipv4Numbers.after` does not
+    """All `MeshFacts` that descend from each other share one of these. The result of `HostNumbers.after` does not
     depend on where it starts, so it does not matter which thread has written last."""
 
-    numbers: Ipv4Numbers = field(default_factory=Ipv4Numbers)
+    numbers: HostNumbers = field(default_factory=HostNumbers)
 
 
 class MeshFacts(Struct, frozen=True, eq=False, dict=True):
@@ -68,7 +68,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return self.settings.ipv4.for_all or is_ipv4_wanted(self.members, self.annexes)
 
     @cached_property
-    def numbers(self) -> Ipv4Numbers:
+    def numbers(self) -> HostNumbers:
         """The numbers that nodes have published for their addresses in `network`."""
         numbers = self._latest.numbers = self._latest.numbers.after(self.members, self.annexes)
         return numbers

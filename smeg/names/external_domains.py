@@ -12,14 +12,14 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.domains import MAX_DOMAINS, closest, is_within, outermost
 from smeg.model.membership.members import Members
-from smeg.model.settings.dns_records import GivenName, GivenNames
+from smeg.model.settings.dns_records import DnsRecord, DnsRecords
 
 
 class OutsideNames:
     def __init__(self) -> None:
         self.accepted: Mapping[str, str] = {}
         """The id of the mesh for each accepted domain."""
-        self.given: dict[str, GivenNames] = {}
+        self.given: dict[str, DnsRecords] = {}
         """All given names, by mesh id. A mesh is missing until its documents are loaded."""
         self._members: dict[str, Members] = {}
         self._endpoints: frozenset[str] | None = None
@@ -45,7 +45,7 @@ class OutsideNames:
         """The id of the mesh that may give this name on this host."""
         return self.accepted.get(closest(name, self.accepted) or "")
 
-    def find(self, name: str) -> GivenName | None:
+    def find(self, name: str) -> DnsRecord | None:
         """The given name that answers for `name`, in the mesh of `mesh_of`."""
         given = self.given.get(self.mesh_of(name) or "")
         found = given.covering(f"{name}.") if given is not None else None
@@ -65,7 +65,7 @@ class OutsideNames:
         narrow = outermost(part for name in self.given[mesh].outside for part in self._accepted_parts(mesh, name))
         return narrow if len(narrow) <= MAX_DOMAINS else outermost(accepted)
 
-    def _accepted_parts(self, mesh: str, name: GivenName) -> Iterator[str]:
+    def _accepted_parts(self, mesh: str, name: DnsRecord) -> Iterator[str]:
         if self.mesh_of(name.base) == mesh:
             yield name.base
         elif not name.is_exact:

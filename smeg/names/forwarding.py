@@ -27,7 +27,7 @@ from dns.rdtypes.IN.AAAA import AAAA
 from dns.rdtypes.svcbbase import MandatoryParam, ParamKey, SVCBBase
 from msgspec import Struct
 
-from smeg.model.settings.dns_records import GivenName
+from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.dns_messages import empty_response, max_answer_size, rcode_of
 from smeg.names.exit_queries import OtherMeshes, final_answer
 from smeg.names.named_mesh import NamedMesh
@@ -89,7 +89,7 @@ def _without_denial(query: dns.message.Message, answer: bytes) -> bytes:
 class ToOffice(Struct, frozen=True):
     query: dns.message.Message
     mesh: NamedMesh
-    domain: GivenName
+    domain: DnsRecord
 
     def corrected(self, answer: bytes | None, tcp: bool) -> bytes:
         """SERVFAIL if the server was silent, or if its answer cannot be read."""

@@ -25,7 +25,7 @@ from smeg.documents.records import Member
 from smeg.membership.device_names import DeviceIndex
 from smeg.membership.name_conflicts import name_keepers
 from smeg.model.membership.members import Members
-from smeg.model.settings.dns_records import GivenName, Machine
+from smeg.model.settings.dns_records import DnsRecord, Machine
 from smeg.names.aliases import alias_holder
 
 MAX_MEMBERS = 16
@@ -41,7 +41,7 @@ class MeshNames:
         self.members = Members()
         self.static_clients = DeviceIndex()
         """The static clients for which these members vouch."""
-        self.given: Mapping[str, GivenName] = {}
+        self.given: Mapping[str, DnsRecord] = {}
         """The labels that admins have given."""
         self._pruned: frozenset[NodeKey] = frozenset()
         self._ids: dict[str, NodeKey] = {}

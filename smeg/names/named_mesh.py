@@ -10,7 +10,7 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing.ipv4 import EVERYTHING, mapped
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.dns_records import GivenName, GivenNames, Machine
+from smeg.model.settings.dns_records import DnsRecord, DnsRecords, Machine
 from smeg.names.index import MeshNames
 
 _SHARD_BITS = MAX_SHARDS.bit_length() - 1
@@ -39,7 +39,7 @@ class NamedMesh:
         return changed or old != new
 
     @property
-    def given(self) -> GivenNames:
+    def given(self) -> DnsRecords:
         return self.facts.settings.given_names
 
     @property
@@ -129,7 +129,7 @@ class NamedMesh:
         prefixes = (each.prefix for each in self.routes.routes if each.prefix.prefixlen > _SHARD_BITS)
         return any(address in each for each in (overlay_prefix(self.id), *prefixes))
 
-    def moved(self, domain: GivenName, address: IPv4Address) -> IPv4Address:
+    def moved(self, domain: DnsRecord, address: IPv4Address) -> IPv4Address:
         """An address from an answer for a forwarded domain, in the range of the first site that has a place for it. It
         does not matter which of the servers has answered."""
         given = domain.forwarding.site

@@ -7,11 +7,11 @@ from collections.abc import Iterable, Iterator
 from smeg.gossip_versions import Since
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.dns_records import DNS_PORT, Forwarding, GivenName
+from smeg.model.settings.dns_records import DNS_PORT, DnsRecord, Forwarding
 from smeg.model.settings.setting_kinds import listed
 
 
-def incomplete_name(facts: MeshFacts, name: GivenName, mesh_name: str, zone: str) -> Iterator[str]:
+def incomplete_name(facts: MeshFacts, name: DnsRecord, mesh_name: str, zone: str) -> Iterator[str]:
     """`git.web` and `wiki.home` are outside domains, but were probably meant to be in the mesh's zone."""
     if not name.is_outside:
         return
@@ -30,7 +30,7 @@ def kept_from_server(members: list[str], server: str, port: int) -> str:
     return f"the access rules do not let {listed(members)} reach the DNS server {server}; {remedy}"
 
 
-def older_members(facts: MeshFacts, names: Iterable[GivenName]) -> Iterator[str]:
+def older_members(facts: MeshFacts, names: Iterable[DnsRecord]) -> Iterator[str]:
     """A warning for each forwarded domain that members of release 5 treat differently."""
     if not (detailed := [name for name in names if name.forwarding != Forwarding()]):
         return
@@ -41,7 +41,7 @@ def older_members(facts: MeshFacts, names: Iterable[GivenName]) -> Iterator[str]
             yield f"for {name.base}, the older version of smegmesh on {listed(older)} {differences}"
 
 
-def _differences(facts: MeshFacts, name: GivenName) -> Iterator[str]:
+def _differences(facts: MeshFacts, name: DnsRecord) -> Iterator[str]:
     details = name.forwarding
     if details.port != DNS_PORT:
         yield f"asks port {DNS_PORT} instead of {details.port}"

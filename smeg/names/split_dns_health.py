@@ -13,7 +13,7 @@ from dns.rdatatype import RdataType
 from msgspec import Struct
 
 from smeg.errors import Problem
-from smeg.model.settings.dns_records import DnsServer, GivenName
+from smeg.model.settings.dns_records import DnsRecord, DnsServer
 from smeg.names.forwarding import ToOffice
 from smeg.names.named_mesh import NamedMesh
 from smeg.problems.names import OFFICE_DNS_SILENT
@@ -31,7 +31,7 @@ class Suspect(Struct, eq=False):
     """A server that has left a query unanswered."""
 
     mesh: NamedMesh
-    domain: GivenName
+    domain: DnsRecord
     server: DnsServer
     test_at: float
     until: float = 0.0
@@ -56,7 +56,7 @@ class OfficeSilence:
     """Times are monotonic seconds."""
 
     def __init__(self) -> None:
-        self._suspects: dict[tuple[str, GivenName, DnsServer], Suspect] = {}
+        self._suspects: dict[tuple[str, DnsRecord, DnsServer], Suspect] = {}
 
     def forget(self) -> None:
         """The failures so far no longer count."""

@@ -7,7 +7,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.model.settings.dns_records import GivenName, full_name
+from smeg.model.settings.dns_records import DnsRecord, full_name
 from smeg.names.external_domains import OutsideNames
 from smeg.names.named_mesh import NamedMesh
 
@@ -152,7 +152,7 @@ class ZoneMeshes:
                 if given.is_exact and "." in key and is_in_force:
                     yield full_name(key, mesh_zone), mesh.addresses_of(given.target)
 
-    def given_names(self) -> Iterator[tuple[NamedMesh, GivenName]]:
+    def given_names(self) -> Iterator[tuple[NamedMesh, DnsRecord]]:
         return ((mesh, given) for mesh in self.started.values() for given in mesh.given.by_key.values())
 
     def _mesh_called(self, label: str) -> NamedMesh | None:

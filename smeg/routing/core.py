@@ -84,7 +84,7 @@ class RoutingTable(Scheduled):
             case m.FactsChanged(mesh, facts, members=members):
                 routed = self._mark_changed(mesh)
                 routed.facts, routed.received.members, routed.received.annexes = facts, facts.members, facts.annexes
-                routed.ipv4.arrival, routed.ipv4.taken_numbers = members.arrival, members.taken_numbers
+                routed.ipv4.initial_sync, routed.ipv4.taken_numbers = members.initial_sync, members.taken_numbers
                 routed.ipv4.chosen.nodes = members
                 if facts.annexes and not routed.has_restored_distances:
                     routed.has_restored_distances = True

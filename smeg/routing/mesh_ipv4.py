@@ -18,7 +18,7 @@ from smeg.documents.records import Route
 from smeg.errors import Problem
 from smeg.model.addressing import ipv4
 from smeg.model.addressing.seniority import number_claim, range_claim
-from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes import shares
@@ -57,7 +57,7 @@ class MeshIpv4:
         """The user's filter for the networks of other members."""
         self.refused: frozenset[IPv4Network] = frozenset()
         """The networks that it should share, but that its certificate does not allow."""
-        self.arrival = Arrival.COMPLETE
+        self.initial_sync = InitialSync.COMPLETE
         self.taken_numbers: frozenset[int] | None = None
         """See `MembersChanged`."""
         self._claims = OwnClaims(own)
@@ -106,14 +106,14 @@ class MeshIpv4:
         self._resume(members, annexes, shared.get(self._own, ()), wall, now)
         self._choose_ranges(members, annexes, shared, wanted, now)
         is_needed = needed or bool(self.shares) or facts.has_ipv4_for_all
-        if is_needed or (self.number and self.arrival.is_awaited):
+        if is_needed or (self.number and self.initial_sync.is_awaited):
             self._choose_number(facts, wall, now)
         else:
             self.number = 0
             self._numbers = {}
-        if not self.arrival.is_awaited and (unmet := self.chosen.problem(self.number, facts)):
+        if not self.initial_sync.is_awaited and (unmet := self.chosen.problem(self.number, facts)):
             self._lacks.append(unmet)
-        self._claims.hold(_claims(self.number, self.shares), self.arrival is Arrival.COMPLETE, now)
+        self._claims.hold(_claims(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
         self.held_for = self._claims.contested()
         self._losses = [loss for loss in self._losses if loss[0] > now]
         self._choose_gateways({**shared, self._own: self._ranked(self.shares, shared)}, pruned, now)
@@ -136,7 +136,7 @@ class MeshIpv4:
     def _accepts(self, network: IPv4Network) -> bool:
         """The filter is not about the mesh's own network: a range in it takes no address away from this host. The plain
         addresses of a network belong to one of its sites, and which one is known only when all sites are."""
-        return network.subnet_of(self._network) or (self.imports.passes(network) and not self.arrival.is_awaited)
+        return network.subnet_of(self._network) or (self.imports.passes(network) and not self.initial_sync.is_awaited)
 
     def problems(self) -> list[Problem]:
         return [*self._lacks, *(problem for _, problem in reversed(self._losses))]
@@ -192,7 +192,7 @@ class MeshIpv4:
             **shares.holders(others),
             **kept,
         }
-        if self.arrival.is_awaited:
+        if self.initial_sync.is_awaited:
             allowed = [share for share in allowed if share.location in kept.values()]
         chosen = shares.with_ranges(allowed, ranges, self._lost_ranges)
         self.shares = tuple(self._without_taken_range(share, ranges) for share in chosen)
@@ -238,7 +238,7 @@ class MeshIpv4:
             if self.number == self.chosen.number:
                 self.chosen.back_off(self._rivals(facts), now)
             self.number = 0
-        knows_taken = self.taken_numbers is not None or not self.arrival.is_awaited
+        knows_taken = self.taken_numbers is not None or not self.initial_sync.is_awaited
         if knows_taken and self.number != self.chosen.number and self.chosen.is_free(self._taken(facts), now):
             self._former_number, self.number = self.number, self.chosen.number
             self._claims.begin(number_claim(self.number), wall)

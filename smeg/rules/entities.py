@@ -157,7 +157,7 @@ def _phones(facts: MeshFacts) -> Iterable[Entity]:
             (IPv6Network(address),) if own is None else (IPv6Network(address), IPv4Network(own)),
             frozenset((peer,)),
             f"{client.name}.{members[first].record.name}",
-            tags_of_device(first, client, facts.settings.standings),
+            tags_of_device(first, client, facts.settings.merged_states),
             is_translated=client.details is None,
             has_default_route=client.details is not None and client.details.exit,
             standby=spare_of(client, members) if peer == first else first,

@@ -22,7 +22,7 @@ from smeg.host.layout import WHOLE_HOST
 from smeg.host.outcome import Applied
 from smeg.host.packet_path import KILL_SWITCH_CHAIN, TABLE
 from smeg.model.host_setup.forwarding import Mode
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.local_shares import SharedHere
 from smeg.model.routes.shares import Share
@@ -49,7 +49,7 @@ SERVING = replace(
     HOME, phones=IPv4Network("10.7.192.0/18"), devices=DEVICE, exit_devices=DEVICE, foreign_devices=DEVICE
 )
 EVERYTHING = Case(
-    ExitSwitch(use=True, offer=True),
+    ExitOverride(use=True, offer=True),
     SharedHere((Share(LAN, "oslo"),), {LAN_6: True}, both_ways=frozenset({LAN, LAN_6})),
     meshes=(replace(SERVING, has_ipv4_exit=True, shared=(FAR_LAN, FAR_LAN_6)), WORK),
     answers_containers=True,
@@ -222,7 +222,7 @@ def an_offer_is_open_only_to_the_meshes_in_which_the_node_may_make_it(folder: Pa
         sh(f"""{add_namespace(name)}; ip link add {name} up master {bridge} type veth peer eth0 netns {name}
             ip -n {name} link set eth0 up; ip -n {name} address add {address} dev eth0
             ip -n {name} route add default via {router}""")
-    offering = Case(ExitSwitch(offer=True), SharedHere((Share(LAN, "oslo"),)))
+    offering = Case(ExitOverride(offer=True), SharedHere((Share(LAN, "oslo"),)))
     with closing(Keeper(folder)) as keeper:
         for forbidden, expected in (((), "yes yes"), ((LAN,), "no yes"), ((DEFAULT,), "yes no")):
             keeper.set_up(replace(offering, meshes=(replace(HOME, forbidden=forbidden), WORK)))
@@ -254,7 +254,7 @@ def a_share_is_set_up_on_a_full_disk_and_the_next_daemon_turns_its_forwarding_of
 
 def the_sysctl_that_a_container_is_told_to_set_is_enough(folder: Path) -> None:
     sh(NETWORKS + "mount --bind /proc/sys /proc/sys; mount -o remount,bind,ro /proc/sys")
-    using = Case(ExitSwitch(use=True), meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN,)),))
+    using = Case(ExitOverride(use=True), meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN,)),))
     with closing(Keeper(folder)) as keeper:
         problem = SysctlManager(folder, print).ensure(replace(using, facts=keeper.read()).plan().sysctls, ())
         setting = problem.hint.partition("--sysctl ")[2].strip("`")

@@ -20,7 +20,7 @@ from smeg.host.layout import Layout
 from smeg.host.misrouting import routing_problems
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.host_setup.kernel_routing import UNMARKED_TABLE
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import SharedHere
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
@@ -28,7 +28,7 @@ from smeg.schedule import Schedule
 from tests.edges.keeper_checks import NETWORKS, Keeper, sh
 from tests.host.hosts import FAR_LAN, FAR_LAN_6, HOME, LAN, Case
 
-USER = Case(ExitSwitch(use=True), meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN, LAN)),))
+USER = Case(ExitOverride(use=True), meshes=(replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN, LAN)),))
 OTHER_TABLE = "ip route add default dev lan table 7; ip -6 route add default dev lan table 7"
 HARMLESS = """
 ip rule add priority 5 fwmark 9 table 7; ip rule add priority 5 iif lan table 7

@@ -7,7 +7,7 @@ from itertools import count
 import dns.message
 import dns.rrset
 
-from smeg.model.settings.dns_records import GivenName
+from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.dns_messages import Responder
 from smeg.names.exit_queries import final_answer, other_meshes, query_for_exit, read_query
 from smeg.names.query_routing import ThisHost, choose_answerer
@@ -21,7 +21,7 @@ class Dns(Target):
         zone = zone_of(members([("paris", alias("web"))]))
         self._responder, self._hidden, self._seconds = Responder(zone), other_meshes(zone), count()
         self._short_query = dns.message.make_query("paris.", "A")
-        self._outside = zone_with(GivenName("paris.", NAS, True), GivenName("*.org.", NAS), accepted=("paris", "org"))
+        self._outside = zone_with(DnsRecord("paris.", NAS, True), DnsRecord("*.org.", NAS), accepted=("paris", "org"))
         self._office = choose_answerer(self._short_query.to_wire(), ThisHost(self._outside))
 
     def examples(self):

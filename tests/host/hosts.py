@@ -11,7 +11,7 @@ from smeg.host.layout import WHOLE_HOST, Layout
 from smeg.host.plan import plan_host
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings, MeshOnHost
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.local_shares import SharedHere
 from smeg.model.routes.route_policy import RoutePolicy
@@ -50,7 +50,7 @@ def sysctls(forwards: bool = False, rp_filter: int = 0, is_old: bool = False) ->
 class Case:
     """The arguments of `plan_host`."""
 
-    exit: ExitSwitch = field(default_factory=ExitSwitch)
+    exit: ExitOverride = field(default_factory=ExitOverride)
     shared: SharedHere = field(default_factory=SharedHere)
     advertised: frozenset[IPv6Network] = frozenset()
     mode: Mode = Mode.MESH
@@ -116,7 +116,7 @@ def random_case(random: Random) -> Case:
         can_rewrite_packets=maybe(),
     )
     return Case(
-        ExitSwitch(maybe() or None, "", maybe() and maybe(), maybe(), maybe()),
+        ExitOverride(maybe() or None, "", maybe() and maybe(), maybe(), maybe()),
         SharedHere(ipv4, ipv6, both_ways=frozenset(some(*(each.network for each in ipv4), *ipv6))),
         frozenset(some(ADVERTISED)),
         random.choice(list(Mode)),

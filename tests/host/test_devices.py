@@ -7,7 +7,7 @@ import pytest
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import WHOLE_HOST
 from smeg.model.host_setup.forwarding import Mode
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.replacing import replace
 from tests.host.hosts import DEVICE, HOME, WORK, Case, sysctls
@@ -19,20 +19,20 @@ SERVING = replace(HOME, devices=DEVICE, exit_devices=DEVICE, forwards_between_me
 @pytest.mark.parametrize(
     ("switch", "has_exit", "way"),
     [
-        (ExitSwitch(), False, "device-exit-blocked"),
-        (ExitSwitch(offer=True), False, "direct"),
-        (ExitSwitch(use=True, local_names=True), True, HOME.interface),
-        (ExitSwitch(use=True), False, "device-exit-blocked"),
-        (ExitSwitch(use=True, or_direct=True), False, "device-exit-blocked"),
-        (ExitSwitch(use=True, paused_until=1), False, "device-exit-blocked"),
-        (ExitSwitch(use=True, offer=True, or_direct=True), True, HOME.interface),
-        (ExitSwitch(use=True, offer=True), False, "device-exit-blocked"),
-        (ExitSwitch(use=True, offer=True, or_direct=True), False, "direct"),
-        (ExitSwitch(use=True, offer=True, paused_until=1), False, "direct"),
+        (ExitOverride(), False, "device-exit-blocked"),
+        (ExitOverride(offer=True), False, "direct"),
+        (ExitOverride(use=True, local_names=True), True, HOME.interface),
+        (ExitOverride(use=True), False, "device-exit-blocked"),
+        (ExitOverride(use=True, or_direct=True), False, "device-exit-blocked"),
+        (ExitOverride(use=True, paused_until=1), False, "device-exit-blocked"),
+        (ExitOverride(use=True, offer=True, or_direct=True), True, HOME.interface),
+        (ExitOverride(use=True, offer=True), False, "device-exit-blocked"),
+        (ExitOverride(use=True, offer=True, or_direct=True), False, "direct"),
+        (ExitOverride(use=True, offer=True, paused_until=1), False, "direct"),
     ],
 )
 def test_a_device_has_one_way_to_the_internet_or_its_peer_says_why_not(
-    switch: ExitSwitch, has_exit: bool, way: str
+    switch: ExitOverride, has_exit: bool, way: str
 ) -> None:
     found = outcome(Case(switch, meshes=(replace(SERVING, has_ipv4_exit=has_exit),)))
     (host,) = found.for_devices
@@ -45,13 +45,13 @@ def test_a_device_has_one_way_to_the_internet_or_its_peer_says_why_not(
 
 
 def test_an_exit_that_the_certificate_does_not_allow_is_no_way() -> None:
-    found = outcome(Case(ExitSwitch(offer=True), meshes=(replace(SERVING, forbidden=(DEFAULT,)),)))
+    found = outcome(Case(ExitOverride(offer=True), meshes=(replace(SERVING, forbidden=(DEFAULT,)),)))
     assert (found.for_devices[0].may_be_exit, found.devices_blocked is not None) == (False, True)
 
 
 def test_a_spare_does_not_lend_the_exit_of_another_mesh() -> None:
     for mesh, is_blocked in ((SERVING, False), (replace(SERVING, foreign_devices=DEVICE), True)):
-        found = outcome(Case(ExitSwitch(use=True), meshes=(mesh, replace(WORK, has_ipv4_exit=True))))
+        found = outcome(Case(ExitOverride(use=True), meshes=(mesh, replace(WORK, has_ipv4_exit=True))))
         assert (found.devices_blocked is not None, "@foreign_devices" in found.plan.packet_path.chains) == (
             is_blocked,
         ) * 2

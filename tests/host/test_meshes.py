@@ -15,7 +15,7 @@ from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.static_clients import NEVER, StaticClient
 from smeg.model.host_setup.host_plan import Filter, HostSettings
 from smeg.model.routes import withheld_offers
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from tests.helpers.odd_annexes import MeshWithLiar
@@ -30,7 +30,7 @@ WITHOUT_EXIT = m.RoutesChanged(HOME, (), address=ADDRESS)
 
 
 def test_the_command_keeps_traffic_in_at_once_and_the_configuration_from_the_first_exit_on() -> None:
-    commanded = HostMeshes(HostSettings(ACCEPTING, ExitSwitch(use=True)), had_kill_switch=False)
+    commanded = HostMeshes(HostSettings(ACCEPTING, ExitOverride(use=True)), had_kill_switch=False)
     configured = HostMeshes(HostSettings(ACCEPTING), had_kill_switch=False)
     assert (commanded.has_kill_switch, commanded.awaits_exit(), configured.has_kill_switch) == (True, True, False)
     for meshes, blocked in ((commanded, "Traffic"), (configured, "IPv6 traffic")):
@@ -49,7 +49,7 @@ def test_the_command_keeps_traffic_in_at_once_and_the_configuration_from_the_fir
     ("has_device", "local_names", "is_named"), [(True, False, True), (False, False, False), (True, True, False)]
 )
 def test_a_peer_without_its_exit_says_that_the_queries_of_its_devices_are_blocked(has_device, local_names, is_named):
-    meshes = HostMeshes(HostSettings(ACCEPTING, ExitSwitch(use=True, local_names=local_names)), had_kill_switch=False)
+    meshes = HostMeshes(HostSettings(ACCEPTING, ExitOverride(use=True, local_names=local_names)), had_kill_switch=False)
     phone = StaticClient("phone", bytes(range(32)), NEVER, DeviceDetails(bytes(range(32))))
     for message in (READY, m.DevicesServed(HOME, (phone,) if has_device else ()), WITH_EXIT, WITHOUT_EXIT):
         meshes.handle(message)

@@ -9,7 +9,7 @@ import pytest
 
 from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import mapped
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.local_shares import SharedHere
 from smeg.model.routes.shares import Share
@@ -17,7 +17,7 @@ from smeg.replacing import replace
 from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, SEED_RANGES, UPLINK, Case, random_case
 from tests.host.outcomes import NO_NFT, judged, outcome
 
-OFFERING = Case(ExitSwitch(offer=True), SharedHere((Share(LAN, "oslo"),), {LAN_6: True}))
+OFFERING = Case(ExitOverride(offer=True), SharedHere((Share(LAN, "oslo"),), {LAN_6: True}))
 ALL = {DEFAULT, mapped(LAN), LAN_6}
 
 
@@ -63,7 +63,7 @@ def test_a_closed_firewall_withdraws_an_offer_unless_it_is_left_to_its_owner() -
 
 
 def test_the_use_of_an_exit_fails_without_its_table() -> None:
-    found = outcome(Case(ExitSwitch(use=True)), table_error=NO_NFT)
+    found = outcome(Case(ExitOverride(use=True)), table_error=NO_NFT)
     assert [each.code for each in found.exit_problems()] == ["exit-open"]
 
 

@@ -14,7 +14,7 @@ from smeg.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan
 from smeg.model.host_setup.kernel_routing import MAIN_TABLE, METRIC
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import SharedHere
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
@@ -34,7 +34,7 @@ from tests.host.hosts import (
 )
 
 SHARING = Case(shared=SharedHere((Share(LAN, "oslo"),)))
-USING = Case(exit=ExitSwitch(use=True))
+USING = Case(exit=ExitOverride(use=True))
 
 
 @pytest.fixture(scope="module", params=SEED_RANGES)
@@ -155,7 +155,7 @@ def test_a_strict_rp_filter_stays_strict_outside_the_meshes() -> None:
 
 def test_the_table_for_the_boot_names_no_network_of_the_host_and_outlasts_a_pause() -> None:
     assert USING.plan().at_boot == replace(USING, meshes=()).with_facts(links=()).plan().at_boot
-    paused = Case(exit=ExitSwitch(use=True, paused_until=1)).plan()
+    paused = Case(exit=ExitOverride(use=True, paused_until=1)).plan()
     assert paused.at_boot == USING.plan().at_boot
     assert paused.packet_path == Case().plan().packet_path
 

@@ -9,7 +9,7 @@ from smeg.host.meshes import HostMeshes
 from smeg.host.outcome import Applied, Outcome
 from smeg.host.replies import OFFER_TIMEOUT, ROUTE_TIMEOUT, Replies
 from smeg.model.host_setup.host_plan import HostSettings
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import SharedHere
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
@@ -17,8 +17,8 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.host.hosts import HOME, LAN, Case
 
-OFFERING = Case(ExitSwitch(offer=True), SharedHere((Share(LAN, "oslo"),)))
-USING = HostSettings(RoutePolicy(general=MeshPolicy(accept_defaults=True)), ExitSwitch(use=True))
+OFFERING = Case(ExitOverride(offer=True), SharedHere((Share(LAN, "oslo"),)))
+USING = HostSettings(RoutePolicy(general=MeshPolicy(accept_defaults=True)), ExitOverride(use=True))
 DONE = {"changed": True}
 SHARE = m.Request(1, "share", {"network": str(LAN)}, DONE)
 OFFER = m.Request(1, "exit", {"offer": True}, DONE)

@@ -17,7 +17,7 @@ from smeg.documents.annexes import seal_annex
 from smeg.documents.keys import NodeKey, new_secret, node_key
 from smeg.membership.document_store import DocumentStore
 from smeg.model.addressing import ipv4
-from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.replacing import replace
 
@@ -31,7 +31,7 @@ class WatchedHost(Host):
         super().__init__(world, number)
         self.addresses: list[IPv4Interface] = []
         self.has_documents = True
-        self.arrival = Arrival.UNDER_WAY
+        self.initial_sync = InitialSync.UNDER_WAY
 
     def _environment(self, settings: Mapping[str, Any]) -> ActorEnvironment:
         environment = super()._environment(settings)
@@ -44,7 +44,7 @@ class WatchedHost(Host):
         if isinstance(message, m.RoutesChanged) and message.address and [message.address] != self.addresses[-1:]:
             self.addresses.append(message.address)
         if isinstance(message, m.FactsChanged):
-            self.arrival = message.members.arrival
+            self.initial_sync = message.members.initial_sync
 
     def draw_key(self, is_wanted: Callable[[NodeKey], bool]) -> None:
         secrets = (new_secret(self.runtime.entropy) for _ in range(10**6))

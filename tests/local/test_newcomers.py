@@ -6,8 +6,8 @@ import pytest
 
 from smeg import messages as m
 from smeg.membership import answer_limits
-from smeg.membership.first_state import INTERRUPTED_AFTER, OVERDUE_AFTER
-from smeg.model.membership.initial_sync import Arrival
+from smeg.membership.state_transfer import INTERRUPTED_AFTER, OVERDUE_AFTER
+from smeg.model.membership.initial_sync import InitialSync
 from tests.local.addressed_mesh import AddressedMesh
 from tests.local.worlds import codes, only_via
 
@@ -19,7 +19,7 @@ def join_at_once(world: AddressedMesh) -> int:
     token, seconds = world.begin(), 0
     for host in world.newcomers:
         host.join(token)
-    while any(host.arrival is not Arrival.COMPLETE for host in world.newcomers):
+    while any(host.initial_sync is not InitialSync.COMPLETE for host in world.newcomers):
         assert seconds < 120
         world.run(1.0)
         seconds += 1
@@ -71,7 +71,7 @@ def test_a_newcomer_gets_everything_although_its_peer_dies_halfway(
     newcomer.join(only_via(peer, token) if payloads == 2 else token)
     world.run(12.0)
     assert len(sent) > payloads
-    assert newcomer.arrival is Arrival.COMPLETE
+    assert newcomer.initial_sync is InitialSync.COMPLETE
     assert world.moved() == []
     assert len(newcomer.addresses) == 1
     assert world.agree(world.hosts[1:])

@@ -18,7 +18,7 @@ from smeg.documents.tallies import INVITE_PREFIX_BYTES, uses_by_invite
 from smeg.local.record import contents_of
 from smeg.membership.core import Membership
 from smeg.membership.document_store import DocumentStore
-from smeg.membership.first_state import FirstState
+from smeg.membership.state_transfer import StateTransfer
 from smeg.replacing import replace
 from smeg.wire import PayloadKind, chunks
 from tests.helpers.builders import DAY, VERIFIER, WALL, Invite, MadeMesh, Node, grant
@@ -67,7 +67,7 @@ class Peer:
         self.tell(m.Publish(self.node.mesh, (raw,)))
 
     def uses(self, invite: Invite) -> int:
-        uses = uses_by_invite(self.store.chain.credentials.values(), self.store.past.tallies)
+        uses = uses_by_invite(self.store.chain.credentials.values(), self.store.gc.tallies)
         return uses[invite.document.hash[:INVITE_PREFIX_BYTES]]
 
     def knows(self, node: Node) -> bool:
@@ -76,7 +76,7 @@ class Peer:
     def first_state_bytes(self) -> int:
         """The bytes that a newcomer gets from this peer."""
         return sum(
-            map(len, FirstState(self.node.key, self.store).payloads_for(self.store.roster.members[self.node.key]))
+            map(len, StateTransfer(self.node.key, self.store).payloads_for(self.store.roster.members[self.node.key]))
         )
 
 

@@ -15,7 +15,7 @@ from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.membership.members import Members
 from smeg.model.routes import shares
 from smeg.model.settings import forwardings
-from smeg.model.settings.dns_records import GivenName, Machine
+from smeg.model.settings.dns_records import DnsRecord, Machine
 from smeg.model.settings.name_merging import SETTING, Decision, pack
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import APEX
@@ -38,7 +38,7 @@ def _members() -> Members:
     return Members.of({WEB.key: WEB, GATE.key: store.members[GATE.key]})
 
 
-def snapshots(*names: GivenName, accepted: tuple[str, ...] = ()) -> list[Message]:
+def snapshots(*names: DnsRecord, accepted: tuple[str, ...] = ()) -> list[Message]:
     value = pack({each.key: Decision(each.key, each, (HOME.admin.hash, 1), WALL) for each in names})
     details = forwardings.pack({(each.key, (HOME.admin.hash, 1)): each.forwarding for each in names})
     parts = [
@@ -54,7 +54,7 @@ def snapshots(*names: GivenName, accepted: tuple[str, ...] = ()) -> list[Message
     ]
 
 
-def zone_with(*names: GivenName, accepted: tuple[str, ...] = (), apex: tuple[str, ...] = APEX) -> Zone:
+def zone_with(*names: DnsRecord, accepted: tuple[str, ...] = (), apex: tuple[str, ...] = APEX) -> Zone:
     zone = Zone((), apex)
     for message in snapshots(*names, accepted=accepted):
         zone.update(message)

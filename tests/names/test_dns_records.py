@@ -10,7 +10,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.config.configuration import parse
-from smeg.model.settings.dns_records import GivenName, Machine
+from smeg.model.settings.dns_records import DnsRecord, Machine
 from smeg.names.device_names import NamesForDevices
 from smeg.names.exit_queries import final_answer, other_meshes
 from smeg.names.zone import Zone
@@ -42,23 +42,23 @@ def meaning(zone: Zone, name: str) -> object:
 def test_names_in_the_zone_of_the_mesh(name: str, expected: object) -> None:
     targets = {"wiki": WEB.key, "gate": WEB.key, "*.web": WEB.key, "*.apps": WEB.key, "printer": NAS, "git.wiki": NAS}
     targets |= {id_of(WEB): GATE.key, "old.web": GONE, "shop": Machine("shop", NAS.address)}
-    assert meaning(zone_with(*(GivenName(*each) for each in targets.items())), f"{name}.home.smeg") == expected
+    assert meaning(zone_with(*(DnsRecord(*each) for each in targets.items())), f"{name}.home.smeg") == expected
 
 
 def test_a_member_cannot_take_the_name_of_a_removed_member() -> None:
-    zone = zone_with(GivenName("web", GONE))
+    zone = zone_with(DnsRecord("web", GONE))
     assert meaning(zone, "web.home.smeg") == "nowhere"
     assert [label for label, *_ in zone.host_entries()] == ["gate"]
 
 
 def test_the_first_entry_for_the_hosts_file_has_the_name_that_dns_gives_to_the_address() -> None:
-    zone = zone_with(GivenName("api", WEB.key), GivenName("wiki", WEB.key))
+    zone = zone_with(DnsRecord("api", WEB.key), DnsRecord("wiki", WEB.key))
     assert [label for label, _, addresses in zone.host_entries() if WEB.address in addresses] == ["web", "api", "wiki"]
 
 
 def test_the_member_that_shares_a_network_gets_plain_addresses_but_its_devices_do_not() -> None:
     zone, devices = Zone(()), NamesForDevices(APEX)
-    for message in (*snapshots(GivenName("printer", NAS)), m.RoutesChanged(HOME.id, (), shares=(OFFICE,))):
+    for message in (*snapshots(DnsRecord("printer", NAS)), m.RoutesChanged(HOME.id, (), shares=(OFFICE,))):
         zone.update(message)
         devices.update(message)
     assert meaning(zone, "printer.home.smeg") == NAS.address
@@ -67,14 +67,14 @@ def test_the_member_that_shares_a_network_gets_plain_addresses_but_its_devices_d
 
 def test_an_outside_name_counts_only_in_a_domain_that_is_accepted_for_its_mesh() -> None:
     names = "wiki.example.org", "wiki.badexample.org", "bank.example.com", "a.work.example.org", "vpn.example.org"
-    zone = zone_with(*(GivenName(f"{name}.", NAS) for name in names))
+    zone = zone_with(*(DnsRecord(f"{name}.", NAS) for name in names))
     zone.update(m.DomainsAccepted({"example.org": HOME.id, "work.example.org": WORK}))
     assert [meaning(zone, name) for name in names] == [MOVED, *["not ours"] * 4]
     assert list(zone.long_entries()) == [("wiki.example.org", (MOVED,))]
 
 
 def test_an_accepted_domain_never_hides_the_zone_of_a_mesh() -> None:
-    zone = zone_with(GivenName("*.corp.lan.", NAS), accepted=("lan",), apex=("corp", "lan"))
+    zone = zone_with(DnsRecord("*.corp.lan.", NAS), accepted=("lan",), apex=("corp", "lan"))
     assert [meaning(zone, f"{name}.corp.lan") for name in ("web.home", "x.home", "x")] == [
         WEB.address,
         "nowhere",
@@ -83,15 +83,15 @@ def test_an_accepted_domain_never_hides_the_zone_of_a_mesh() -> None:
 
 
 def test_a_resolver_is_told_narrow_domains_unless_they_are_too_many() -> None:
-    names = [GivenName("*.lab.example.org.", NAS), GivenName("a.lab.example.org.", NAS), GivenName("lan.", NAS, True)]
+    names = [DnsRecord("*.lab.example.org.", NAS), DnsRecord("a.lab.example.org.", NAS), DnsRecord("lan.", NAS, True)]
     accepted = ("example.org", "office.lan")
     assert zone_with(*names, accepted=accepted).outside.domains(HOME.id) == ["lab.example.org", "office.lan"]
-    names += [GivenName(f"n{number}.example.org.", NAS) for number in range(100)]
+    names += [DnsRecord(f"n{number}.example.org.", NAS) for number in range(100)]
     assert zone_with(*names, accepted=accepted).outside.domains(HOME.id) == list(accepted)
 
 
 def test_outside_names_are_hidden_from_other_meshes_also_behind_a_cname() -> None:
-    zone = zone_with(GivenName("example.org.", NAS, True), accepted=("org",))
+    zone = zone_with(DnsRecord("example.org.", NAS, True), accepted=("org",))
     names = [dns.name.from_text(each) for each in ("nas.example.org", "vpn.example.org", "other.org")]
     assert list(map(other_meshes(zone, WORK).has_name, names)) == [True, False, False]
     assert not other_meshes(zone, HOME.id).has_name(names[0])

@@ -8,7 +8,7 @@ import dns.rcode
 import pytest
 
 from smeg import messages as m
-from smeg.model.settings.dns_records import GivenName
+from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.container_names import ContainerZone
 from smeg.names.device_names import NamesForDevices
 from smeg.names.exit_queries import OtherMeshes
@@ -19,8 +19,8 @@ from tests.names.named_meshes import HOME
 from tests.names.office import NAS, WEB, snapshots, zone_with
 
 GIVEN = [
-    *(GivenName(key, NAS, True) for key in ("office.lan.", "corp.local.")),
-    *(GivenName(key, WEB.key) for key in ("wiki.office.lan.", "*.example.org.")),
+    *(DnsRecord(key, NAS, True) for key in ("office.lan.", "corp.local.")),
+    *(DnsRecord(key, WEB.key) for key in ("wiki.office.lan.", "*.example.org.")),
 ]
 ACCEPTED = ("office.lan", "corp.local", "flat.local", "example.org")
 SERVER = ("192.0.2.53", 53)

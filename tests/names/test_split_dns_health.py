@@ -6,14 +6,14 @@ import dns.message
 import pytest
 
 from smeg import messages as m
-from smeg.model.settings.dns_records import DnsServer, Forwarding, GivenName
+from smeg.model.settings.dns_records import DnsRecord, DnsServer, Forwarding
 from smeg.names.query_routing import ThisHost, choose_answerer
 from smeg.names.split_dns_health import WATCH_SECONDS, OfficeSilence
 from smeg.schedule import Schedule
 from tests.names.named_meshes import HOME
 from tests.names.office import GATE, WEB, snapshots, zone_with
 
-DOMAIN = GivenName("office.lan.", GATE.key, True, Forwarding(5353, DnsServer(WEB.key)))
+DOMAIN = DnsRecord("office.lan.", GATE.key, True, Forwarding(5353, DnsServer(WEB.key)))
 NOTE = "the DNS server gate:5353 of office.lan in home does not answer this host"
 
 
@@ -59,7 +59,7 @@ def test_earlier_silence_no_longer_counts(event: str) -> None:
     if event == "dead":
         watched.zone.update(m.LivenessChanged(HOME.id, None, frozenset({GATE.key})))
     elif event == "replaced":
-        watched.zone.update(snapshots(GivenName("office.lan.", GATE.key, True))[-1])
+        watched.zone.update(snapshots(DnsRecord("office.lan.", GATE.key, True))[-1])
     else:
         watched.silence.forget()
     assert watched.notes_after(0) == watched.notes_after(60) == []

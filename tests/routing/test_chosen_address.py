@@ -10,7 +10,7 @@ import pytest
 from smeg import messages as m
 from smeg.config.configuration import parse
 from smeg.model.addressing import ipv4
-from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.members import Members
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.routing.chosen_address import BACKOFF
@@ -143,7 +143,9 @@ def test_a_newcomer_takes_its_address_when_it_knows_that_it_is_free(taken: froze
     world = Mesh(1)
     table = RoutingTable(world.all[0].key, choosing(5), lambda: WALL)
     table.handle(m.MeshStarted(world.id, "a", "", "smeg0"), 0)
-    table.handle(facts_changed(world.id, world.members(world.id), arrival=Arrival.UNDER_WAY, taken_numbers=taken), 0)
+    table.handle(
+        facts_changed(world.id, world.members(world.id), initial_sync=InitialSync.UNDER_WAY, taken_numbers=taken), 0
+    )
     assert [each.number for each in table.settle(0) if isinstance(each, m.AdvertisementsChanged)] == [number]
     assert table.problems_by_mesh() == {world.id: []}
 

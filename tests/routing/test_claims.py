@@ -9,7 +9,7 @@ import pytest
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.model.addressing import ipv4, seniority
-from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.members import Members
 from smeg.model.routes import shares
 from smeg.model.routes.route_policy import RoutePolicy
@@ -195,15 +195,15 @@ def test_a_newcomer_takes_nothing_before_it_knows_what_is_taken(world: Rivals) -
     members, table = world.members(world.id), newcomer.table
     table.handle(m.MeshStarted(world.id, "a", "", "smeg0"), world.now)
 
-    def published(arrival: Arrival, taken: frozenset[int] | None = None) -> tuple[int, int]:
-        table.handle(facts_changed(world.id, members, arrival=arrival, taken_numbers=taken), world.now)
+    def published(initial_sync: InitialSync, taken: frozenset[int] | None = None) -> tuple[int, int]:
+        table.handle(facts_changed(world.id, members, initial_sync=initial_sync, taken_numbers=taken), world.now)
         (sent,) = (each for each in table.settle(world.now) if isinstance(each, m.AdvertisementsChanged))
         return sent.number, len(sent.shares)
 
     table.handle(m.Reconfigured("y", 25, replace(sharing(sites_with_one_range()[1]), ipv4=True)), world.now)
-    assert published(Arrival.UNDER_WAY) == (0, 0)
-    assert published(Arrival.UNDER_WAY, frozenset({7})) == (8, 0)
-    assert published(Arrival.OVERDUE) == (8, 1)
+    assert published(InitialSync.UNDER_WAY) == (0, 0)
+    assert published(InitialSync.UNDER_WAY, frozenset({7})) == (8, 0)
+    assert published(InitialSync.OVERDUE) == (8, 1)
 
     # The range was a guess, so the newcomer gives it up however much later it hears of the other.
     before = world.range(earlier)

@@ -17,7 +17,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import node_key
 from smeg.model.addressing import ipv4
 from smeg.model.routes import exit_chains
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.replacing import replace
@@ -35,7 +35,7 @@ def id_of(label: str) -> str:
 
 def policy(uses: str | None = None, offer: bool = True, or_direct: bool = False) -> RoutePolicy:
     """The policy after `exit offer`, and after `exit use` unless `uses` is None."""
-    switch = ExitSwitch(uses is not None, id_of(uses) if uses else "", or_direct, offer)
+    switch = ExitOverride(uses is not None, id_of(uses) if uses else "", or_direct, offer)
     return replace(parse("backend: dry-run", "node.yaml"), exit=switch).routes
 
 
@@ -86,7 +86,7 @@ def test_an_exit_by_its_configuration_file_uses_no_other() -> None:
 
 
 def test_during_a_pause_an_exit_offers_its_own_uplink_and_keeps_its_address() -> None:
-    paused = ExitSwitch(True, id_of("far"), offer=True, paused_until=WALL + 60)
+    paused = ExitOverride(True, id_of("far"), offer=True, paused_until=WALL + 60)
     routes = replace(parse("backend: dry-run", "node.yaml"), exit=paused).routes
     world = mesh_of(far=policy(), home=routes)
     assert (routes.paused_until, routes.ipv4, used(world)) == (WALL + 60, True, {})

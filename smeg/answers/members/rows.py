@@ -147,7 +147,7 @@ def static_client_rows(
             "address": str(address),
             "ipv4": str(ipv4[address]) if address in ipv4 else None,
             "ipv4_problem": "" if address in ipv4 else why_without_ipv4(facts.network, client),
-            "tags": sorted(tags_of_device(client.first_peer or peer, client, facts.settings.standings)),
+            "tags": sorted(tags_of_device(client.first_peer or peer, client, facts.settings.merged_states)),
             "state": (state := _static_client_state(view, own, peer, client.wireguard)),
             "condition": "unreachable" if paths.condition(peer) == "unreachable" else state,
             "via": view.display_name(peer),

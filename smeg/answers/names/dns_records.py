@@ -15,7 +15,7 @@ from smeg.errors import Problem
 from smeg.gossip_versions import Since
 from smeg.messages import CheckResult, DnsRecordsApplied
 from smeg.model.membership.name_resolution import names_of
-from smeg.model.settings.dns_records import GivenName, Machine, full_name
+from smeg.model.settings.dns_records import DnsRecord, Machine, full_name
 from smeg.names.external_domains import OutsideNames
 from smeg.names.hosts_file import may_be_written
 from smeg.names.record_warnings import older_members
@@ -103,7 +103,7 @@ class NamesReport:
     def _accepted(self) -> list[str]:
         return sorted(domain for domain, mesh in self._outside.accepted.items() if mesh == self._view.id)
 
-    def _not_found(self, names: list[GivenName]) -> Iterator[Problem]:
+    def _not_found(self, names: list[DnsRecord]) -> Iterator[Problem]:
         """One note for each kind of failure."""
         missed: dict[CheckResult, list[str]] = {}
         of_members = _best([_checked(report, self._zone) for report in self._services.values()])
@@ -119,7 +119,7 @@ class NamesReport:
             seen, remedy = _FAILURES[result]
             yield NAMES_NOT_FOUND.problem(f"this host cannot resolve {' or '.join(subjects)}: {seen}", remedy)
 
-    def row(self, name: GivenName) -> NameRow:
+    def row(self, name: DnsRecord) -> NameRow:
         target = name.target
         return {
             "name": full_name(name.key, self._zone),
@@ -136,7 +136,7 @@ class NamesReport:
             return self._view.facts.sites.address_of(target) is not None
         return target in self._view.table
 
-    def _state(self, name: GivenName) -> NameState:
+    def _state(self, name: DnsRecord) -> NameState:
         if not any(self._exists(each.host) for each in name.servers):
             return "no-target"
         if name.is_outside and self._outside.mesh_of(name.base) != self._view.id:
@@ -150,11 +150,11 @@ class NamesReport:
         result = self._result(name)
         return "unchecked" if result is None else "active" if result is CheckResult.FOUND else "not-found"
 
-    def _fits_file(self, name: GivenName) -> bool:
+    def _fits_file(self, name: DnsRecord) -> bool:
         address = self._view.facts.sites.address_of(name.target) if isinstance(name.target, Machine) else None
         return name.is_exact and (address is None or may_be_written(address))
 
-    def _result(self, name: GivenName) -> CheckResult | None:
+    def _result(self, name: DnsRecord) -> CheckResult | None:
         """None while it is unknown whether this host finds the name."""
         results = []
         for source, report in self._services.items():

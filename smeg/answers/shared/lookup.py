@@ -19,7 +19,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.membership.device_names import find_device
-from smeg.model.settings.dns_records import GivenName, Machine, full_name, key_of
+from smeg.model.settings.dns_records import DnsRecord, Machine, full_name, key_of
 from smeg.names.external_domains import OutsideNames
 
 Views = Mapping[str, MeshView]
@@ -34,7 +34,7 @@ class Host(Struct, frozen=True):
 
 class Given(Struct, frozen=True):
     view: MeshView
-    name: GivenName
+    name: DnsRecord
 
 
 class Lookup(Struct, frozen=True):

@@ -8,28 +8,28 @@ from pathlib import Path
 import orjson
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder, write_file
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 
 _FILE = "exit.json"
 
 
-def read_exit_override(folder: Path) -> ExitSwitch:
+def read_exit_override(folder: Path) -> ExitOverride:
     """The switch in a state folder. If the file is damaged, an exit counts as in use, so that no traffic gets out."""
     try:
         return _parse(orjson.loads((folder / _FILE).read_bytes()))
     except OSError:
-        return ExitSwitch()
+        return ExitOverride()
     except ValueError:
-        return ExitSwitch(use=True)
+        return ExitOverride(use=True)
 
 
-def write_exit_override(folder: Path, switch: ExitSwitch) -> None:
+def write_exit_override(folder: Path, switch: ExitOverride) -> None:
     """Raises `LocalError` (`store-failed`, `folder-exposed`)."""
     ensure_private_folder(folder)
     write_file(folder / _FILE, orjson.dumps(asdict(switch)) + b"\n", PRIVATE_FILE)
 
 
-def _parse(fields: object) -> ExitSwitch:
+def _parse(fields: object) -> ExitOverride:
     """Unknown fields are ignored: a later version may have written them. Raises `ValueError`."""
     match fields:
         case {
@@ -42,5 +42,5 @@ def _parse(fields: object) -> ExitSwitch:
             until = later.get("paused_until")
             paused_until = until if isinstance(until, int) else 0
             local_names, turned_off = later.get("local_names") is True, str(later.get("turned_off", ""))
-            return ExitSwitch(use, node, direct, offer, local_names, paused_until, turned_off)
+            return ExitOverride(use, node, direct, offer, local_names, paused_until, turned_off)
     raise ValueError("exit.json lacks a field, or one has the wrong type")

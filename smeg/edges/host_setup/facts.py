@@ -26,10 +26,10 @@ from smeg.model.host_setup.kernel_routing import (
     LOCAL_TABLE,
     MAIN_TABLE,
     Diversion,
+    ForeignRule,
+    ForeignRuleSummary,
     ListedRoute,
     Network,
-    OtherRule,
-    OtherRules,
 )
 from smeg.problems.host import EXIT_DIVERTED
 
@@ -78,9 +78,9 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
     )
 
 
-def _other_rules(listed: list[OtherRule] | None, wide: list[ListedRoute], family: int) -> OtherRules:
+def _other_rules(listed: list[ForeignRule] | None, wide: list[ListedRoute], family: int) -> ForeignRuleSummary:
     if listed is None:
-        return OtherRules()
+        return ForeignRuleSummary()
     general = [rule for rule in listed if rule.is_general]
     local = next((rule.priority for rule in general if rule.table == LOCAL_TABLE), 0)
     interfaces = {route.table: route.interface for route in reversed(wide) if route.prefix.version == family}
@@ -90,7 +90,7 @@ def _other_rules(listed: list[OtherRule] | None, wide: list[ListedRoute], family
     if first and first.table in interfaces and (first.table != MAIN_TABLE or first.priority < INTERFACE_RULES.stop):
         name = interfaces[first.table]
         diversion = Diversion(first.priority, first.table, name, is_tunnel(name))
-    return OtherRules(local, first is not None, diversion, tuple(listed))
+    return ForeignRuleSummary(local, first is not None, diversion, tuple(listed))
 
 
 def check_no_other_vpn() -> None:

@@ -12,7 +12,7 @@ from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.host.misrouting import explain_way, way_of
-from smeg.model.host_setup.kernel_routing import DEAD_END, Packet, Routed
+from smeg.model.host_setup.kernel_routing import DEAD_END, Packet, RouteLookup
 from smeg.problems.kind import encodable
 
 
@@ -40,22 +40,22 @@ def _checked(plan: Trace) -> Trace:
     return answer
 
 
-def _failure(plan: Trace, packet: Packet, routed: Routed) -> Trace:
+def _failure(plan: Trace, packet: Packet, routed: RouteLookup) -> Trace:
     problem = _explained(packet, routed)
     real: Step = {"mesh": "", "from": "here", "to": plan["destination"], "rule": _by_interface(routed)}
     steps = [real] if routed.interface else []
     return {**plan, "reached": False, "steps": steps, "problem": problem.message, "hint": problem.hint}
 
 
-def _enters_mesh(routed: Routed) -> bool:
+def _enters_mesh(routed: RouteLookup) -> bool:
     return routed.interface.startswith(MESH_PREFIX)
 
 
-def _by_interface(routed: Routed) -> str:
+def _by_interface(routed: RouteLookup) -> str:
     gateway = f", through the gateway {routed.gateway}" if routed.gateway else ""
     return encodable(f"the kernel sends these packets to {routed.interface}{gateway}")
 
 
-def _explained(packet: Packet, routed: Routed) -> Problem:
+def _explained(packet: Packet, routed: RouteLookup) -> Problem:
     with closing(RouteSocket()) as ip:
         return explain_way(packet, routed, read_facts(ip, [ip_network(packet.destination)]))

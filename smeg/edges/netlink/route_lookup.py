@@ -34,7 +34,7 @@ from smeg.edges.netlink.route_decoding import (
     interface_at,
 )
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.model.host_setup.kernel_routing import UDP, Packet, Refusal, Routed
+from smeg.model.host_setup.kernel_routing import UDP, Packet, Refusal, RouteLookup
 
 _RTM_F_LOOKUP_TABLE, _RTM_F_FIB_MATCH = 0x1000, 0x2000
 _REFUSALS: dict[int | None, Refusal] = {
@@ -63,15 +63,15 @@ def way_to(address: IPv4Address | IPv6Address, mark: int) -> Way | None:
     return Way(routed.interface, routed.gateway) if routed.interface else None
 
 
-def look_up(packet: Packet) -> Routed:
+def look_up(packet: Packet) -> RouteLookup:
     """Raises `OSError` if the kernel cannot be asked."""
     with closing(Netlink(socket.NETLINK_ROUTE)) as kernel:
         answer = _ask(kernel, packet, _RTM_F_LOOKUP_TABLE)
     if isinstance(answer, str):
-        return Routed(answer)
+        return RouteLookup(answer)
     *_, kind, _ = ROUTE.unpack_from(answer, HEADER_BYTES)
     fields = fields_of(answer)
-    return Routed(
+    return RouteLookup(
         "local" if KINDS.get(kind) == "local" else "unicast",
         interface_at(number_in(fields, RTA_OIF)),
         number_in(fields, RTA_TABLE),

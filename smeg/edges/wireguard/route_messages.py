@@ -23,8 +23,8 @@ from smeg.model.host_setup.kernel_routing import (
     ANY,
     MAIN_TABLE,
     PROTOCOL,
+    ForeignRule,
     KernelRoute,
-    OtherRule,
     Refusal,
     RouteKind,
     RoutingRule,
@@ -152,9 +152,9 @@ def read_rule(rule: nlmsg) -> RoutingRule:
     )
 
 
-def read_other_rule(rule: nlmsg) -> OtherRule:
+def read_other_rule(rule: nlmsg) -> ForeignRule:
     common = read_rule(rule)
-    return OtherRule(
+    return ForeignRule(
         common.priority,
         common.table,
         _REFUSALS.get(rule["action"]),

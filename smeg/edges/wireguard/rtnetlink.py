@@ -33,7 +33,7 @@ from smeg.edges.wireguard.route_messages import (
     route_message,
     rule_message,
 )
-from smeg.model.host_setup.kernel_routing import PROTOCOL, KernelRoute, OtherRule, RoutingRule
+from smeg.model.host_setup.kernel_routing import PROTOCOL, ForeignRule, KernelRoute, RoutingRule
 from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.problems.interfaces import NO_POLICY_ROUTING
 
@@ -205,7 +205,7 @@ class RouteSocket:
         found = self._all_rules(family)
         return None if found is None else [read_rule(each) for each in found if each.get("protocol") == PROTOCOL]
 
-    def other_rules(self, family: int) -> list[OtherRule] | None:
+    def other_rules(self, family: int) -> list[ForeignRule] | None:
         """The rules of the kernel and of other programs, in order. None if the kernel has no policy routing."""
         found = self._all_rules(family)
         return None if found is None else [read_other_rule(each) for each in found if each.get("protocol") != PROTOCOL]

@@ -27,7 +27,7 @@ from smeg.local.command_handlers import method_carries_out
 from smeg.local.context import MeshContext
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.settings import forwardings
-from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, Forwarding, GivenName, GivenNames, full_name, key_of
+from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, DnsRecord, DnsRecords, Forwarding, full_name, key_of
 from smeg.model.settings.name_merging import SETTING, Decision, pack
 from smeg.names.external_domains import endpoint_names
 from smeg.names.record_warnings import incomplete_name, kept_from_server, older_members
@@ -109,13 +109,13 @@ class NameGiver:
     def _full_name(self, key: str, arguments: Mapping[str, object]) -> str:
         return full_name(key, f"{self._directory.mesh_name}.{_zones(arguments)['zone']}")
 
-    def _give(self, name: GivenName, arguments: TargetArguments) -> Change[ChangedName]:
+    def _give(self, name: DnsRecord, arguments: TargetArguments) -> Change[ChangedName]:
         zones, present = _zones(arguments), self._directory.facts.settings.given_names.by_key
         if name.is_outside and (name.base == zones["zone"] or closest(name.base, zones["mesh_zones"])):
             raise LocalError("bad-argument", f"{name.base} is reserved for the zones of meshes", "use another domain")
         if name.key not in present:
             self._check_is_unused(name.key)
-            _check_limits(GivenNames([*present.values(), name]))
+            _check_limits(DnsRecords([*present.values(), name]))
         elif present[name.key] != name and not arguments.get("replace"):
             message = f"{self._full_name(name.key, arguments)} already has another target"
             raise LocalError("name-taken", message, "to change its target, add --replace")
@@ -135,7 +135,7 @@ class NameGiver:
             if device.name == label and (key == label or peer in names_of(members[device.first_peer or serving])):
                 raise LocalError("name-taken", f"{key} already resolves to a device", "choose another name")
 
-    def _decide(self, key: str, name: GivenName | None, arguments: Mapping[str, object]) -> Change[ChangedName]:
+    def _decide(self, key: str, name: DnsRecord | None, arguments: Mapping[str, object]) -> Change[ChangedName]:
         """A decision that counts already is signed again only to settle a conflict."""
         signer, merged = self._context.settings, self._directory.facts.settings.merged_names
         before = merged.decisions.get(key)
@@ -169,7 +169,7 @@ class NameGiver:
         documents = *self._sign_forwarding(name, (admin, signed.number)), *signed.documents
         return Change(documents=tuple(dict.fromkeys(documents)), answer=answer)
 
-    def _sign_forwarding(self, name: GivenName, change: ChangeId) -> tuple[bytes, ...]:
+    def _sign_forwarding(self, name: DnsRecord, change: ChangeId) -> tuple[bytes, ...]:
         directory, state = self._directory, self._directory.setting(forwardings.SETTING)
         merged = directory.facts.settings.merged_names
         others = forwardings.still_needed(directory.setting(SETTING), merged, state.concurrent)
@@ -183,7 +183,7 @@ def _zones(arguments: Mapping[str, object]) -> HostZones:
     return cast("HostZones", arguments)
 
 
-def _check_limits(names: GivenNames) -> None:
+def _check_limits(names: DnsRecords) -> None:
     if len(names.by_key) > MAX_NAMES:
         raise LocalError("too-many-names", f"a mesh can have at most {MAX_NAMES} DNS records", _MAKE_ROOM)
     if len(names.outside_domains()) > MAX_DOMAINS:

@@ -70,7 +70,7 @@ class Granting:
 def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:
     """The documents that give tags to a member, or take them away, and all tags that it has then."""
     before, named = (
-        tags.merged_tags(member, context.directory.facts.settings.standings),
+        tags.merged_tags(member, context.directory.facts.settings.merged_states),
         tags.checked(arguments.get("tags", ())),
     )
     after = tags.changed(before.tags, named, arguments.get("revoke") is True)

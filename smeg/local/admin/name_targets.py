@@ -16,7 +16,7 @@ from smeg.domains import without_zone
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
 from smeg.local.lookup import find_member, member_at
-from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsServer, Forwarding, GivenName, Machine
+from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsRecord, DnsServer, Forwarding, Machine
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_of
@@ -35,13 +35,13 @@ class TargetFinder:
         self._zones = zones
         self._site = label_or_text(site or "")
 
-    def name(self, key: str, text: str) -> GivenName:
+    def name(self, key: str, text: str) -> DnsRecord:
         target = self._find(text)
         if self._site and not isinstance(target, Machine):
             raise LocalError("bad-argument", f"{text[:60]!r} is a member", "a name of a member needs no site")
-        return GivenName(key, target)
+        return DnsRecord(key, target)
 
-    def forwarded_domain(self, key: str, first_text: str, second_text: str | None) -> GivenName:
+    def forwarded_domain(self, key: str, first_text: str, second_text: str | None) -> DnsRecord:
         first, second = self._server(first_text), self._server(second_text) if second_text else None
         if first == second:
             raise LocalError("bad-argument", "the second server is the same as the first", "leave it out")
@@ -49,7 +49,7 @@ class TargetFinder:
             raise LocalError("bad-argument", f"no subnet is shared at the site {self._site[:63]}", _SITES_HINT)
         # A machine has its own site.
         has_member = any(each is not None and not isinstance(each.host, Machine) for each in (first, second))
-        return GivenName(key, first.host, True, Forwarding(first.port, second, self._site if has_member else ""))
+        return DnsRecord(key, first.host, True, Forwarding(first.port, second, self._site if has_member else ""))
 
     def _server(self, text: str) -> DnsServer:
         parts = _WITH_PORT.fullmatch(text.strip())

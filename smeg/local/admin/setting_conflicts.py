@@ -12,9 +12,9 @@ from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.model.settings.setting_kinds import KINDS, MeshAndSigners
 
 
-def conflicts(directory: MemberDirectory, standings: Mapping[str, MergedState]) -> list[Problem]:
+def conflicts(directory: MemberDirectory, merged_states: Mapping[str, MergedState]) -> list[Problem]:
     """At most one problem for each kind of setting."""
-    found = (kind.conflict(standings, mesh_and_signers(directory)) for kind in KINDS if kind.conflict is not None)
+    found = (kind.conflict(merged_states, mesh_and_signers(directory)) for kind in KINDS if kind.conflict is not None)
     return [problem for problem in found if problem is not None]
 
 

@@ -64,21 +64,21 @@ class SettingCopies(Behaviour):
         if values == self._examined:
             return
         self._examined = values
-        all_states = directory.facts.settings.standings
+        all_states = directory.facts.settings.merged_states
         self._signer.forget_arrived(all_states)
         # A setting with one change and nothing else needs no attention. Most are like that.
-        standings = {name: each for name, each in all_states.items() if name in TIMED or not _is_simple(each)}
-        if not standings or not self._context.authority.is_admin():
-            standings = {}
-        self._wanted = [*self._copies(standings), *self._merges(standings)]
+        merged_states = {name: each for name, each in all_states.items() if name in TIMED or not _is_simple(each)}
+        if not merged_states or not self._context.authority.is_admin():
+            merged_states = {}
+        self._wanted = [*self._copies(merged_states), *self._merges(merged_states)]
         if not self._wanted:
             self._due_at = None
         elif self._due_at is None:
-            self._due_at = max(self._paused_until, now + self._delay(standings))
-        self._conflicts = conflicts(directory, standings)
+            self._due_at = max(self._paused_until, now + self._delay(merged_states))
+        self._conflicts = conflicts(directory, merged_states)
 
-    def _copies(self, standings: Mapping[str, MergedState]) -> Iterator[Callable[[], Signed]]:
-        for state in (standings[name] for name in TIMED if name in standings):
+    def _copies(self, merged_states: Mapping[str, MergedState]) -> Iterator[Callable[[], Signed]]:
+        for state in (merged_states[name] for name in TIMED if name in merged_states):
             checked = self._checked_times(state)
             # Admins whose clocks differ must not sign against each other. So only what gets signed may decide.
             decided = state.with_checked_times(checked)
@@ -93,15 +93,15 @@ class SettingCopies(Behaviour):
                 checked[id_] = checked.get(id_, False) or (state.name, id_) in clock.in_future
         return checked
 
-    def _merges(self, standings: Mapping[str, MergedState]) -> Iterator[Callable[[], Signed]]:
+    def _merges(self, merged_states: Mapping[str, MergedState]) -> Iterator[Callable[[], Signed]]:
         for merge in filter(None, (kind.merged_for_release_3 for kind in KINDS)):
-            for state, value in merge(standings, mesh_and_signers(self._directory)):
+            for state, value in merge(merged_states, mesh_and_signers(self._directory)):
                 yield partial(self._signer.merged, state, value)
 
-    def _delay(self, standings: Mapping[str, MergedState]) -> float:
+    def _delay(self, merged_states: Mapping[str, MergedState]) -> float:
         """The admin that began a trial ends it at once."""
         own = self._context.authority.admin()[0].document.hash
-        if any(each.settings[0].by == own and summary(each.settings[0]).until for each in standings.values()):
+        if any(each.settings[0].by == own and summary(each.settings[0]).until for each in merged_states.values()):
             return 0.0
         up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]
         return PAUSE + TURN * (up.index(self._directory.own) if self._directory.own in up else len(up))

@@ -16,7 +16,7 @@ from smeg.domains import USUAL_ZONE
 from smeg.errors import Problem
 from smeg.local.directory import MemberDirectory
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.dns_records import GivenName, Machine, full_name
+from smeg.model.settings.dns_records import DnsRecord, Machine, full_name
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.rebinding import command_to_rebind, stale_names
 from smeg.rules.signed_rules import rules_of
@@ -84,7 +84,7 @@ class _Removal:
                 hint = f"remove it with `{remove}`; or, once a replacement has joined, run {command} here"
             yield Problem("stale-name", f"the {kind} {name} still points to the old {old[0]}", hint)
 
-    def _command_to_replace(self, record: GivenName, name: str) -> str:
+    def _command_to_replace(self, record: DnsRecord, name: str) -> str:
         first, *others = (each.text(self._name_of) for each in record.servers)
         words = ["smeg-cli", "name", "forward" if record.is_forwarded else "add", self._mesh, name, first]
         words += ["--second", *others] if others else []

@@ -11,8 +11,8 @@ from smeg.errors import Problem
 from smeg.model.host_setup.firewall_openings import Opening
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.kernel_routing import Address as Address
-from smeg.model.host_setup.kernel_routing import ListedRoute, Network, OtherRules, RouteKind, RoutingRule
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.host_setup.kernel_routing import ForeignRuleSummary, ListedRoute, Network, RouteKind, RoutingRule
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import SharedHere
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
@@ -25,7 +25,7 @@ class HostSettings(Struct, frozen=True):
     """The user's wishes, from the configuration and from commands."""
 
     routes: RoutePolicy = field(default_factory=RoutePolicy)
-    exit: ExitSwitch = field(default_factory=ExitSwitch)
+    exit: ExitOverride = field(default_factory=ExitOverride)
     shared: SharedHere = field(default_factory=SharedHere)
     forwarding: Mode = Mode.MESH
     opens_firewalls: bool = True
@@ -110,7 +110,7 @@ class HostFacts(Struct, frozen=True):
     first_ephemeral_port: int = 32768
     user: int = 0
     """The id of the user as whom the daemon runs."""
-    other_rules: Mapping[int, OtherRules] = field(default_factory=dict)
+    other_rules: Mapping[int, ForeignRuleSummary] = field(default_factory=dict)
     """By family."""
     overtaken: Mapping[int, int] = field(default_factory=dict)
     """By family, the priority of the diversion before which the meshes need rules: see `smeg/host/diversions.py`."""
@@ -127,7 +127,7 @@ class HostFacts(Struct, frozen=True):
 
     @property
     def has_ipv6_policy_routing(self) -> bool:
-        return bool(self.other_rules.get(6, OtherRules()).listed)
+        return bool(self.other_rules.get(6, ForeignRuleSummary()).listed)
 
 
 class Filter(Struct, frozen=True):

@@ -116,7 +116,7 @@ class Packet(Struct, frozen=True):
     """The interface by which a forwarded packet arrives. Empty for a packet of this host."""
 
 
-class Routed(Struct, frozen=True):
+class RouteLookup(Struct, frozen=True):
     """The kernel's answer to the question where a packet goes. A packet without a route is `unreachable`."""
 
     kind: Literal["unicast", "local"] | Refusal
@@ -126,7 +126,7 @@ class Routed(Struct, frozen=True):
     source: Address | None = None
 
 
-class OtherRule(Struct, frozen=True):
+class ForeignRule(Struct, frozen=True):
     """A routing rule of the kernel or of another program, which looks up a table or refuses packets."""
 
     priority: int
@@ -176,7 +176,7 @@ class Diversion(Struct, frozen=True):
     is_tunnel: bool
 
 
-class OtherRules(Struct, frozen=True):
+class ForeignRuleSummary(Struct, frozen=True):
     """The routing rules of the kernel and of other programs, for one family."""
 
     local_priority: int = 0
@@ -184,7 +184,7 @@ class OtherRules(Struct, frozen=True):
     has_main_rule: bool = True
     diversion: Diversion | None = None
     """The first diversion, if it comes before the rule for the main table."""
-    listed: tuple[OtherRule, ...] = ()
+    listed: tuple[ForeignRule, ...] = ()
     """In the order in which the kernel applies them."""
 
 

@@ -1,11 +1,11 @@
-"""How far a node that began without documents has received those of its mesh (`smeg/membership/first_state.py`)."""
+"""How far a node that began without documents has received those of its mesh (`smeg/membership/state_transfer.py`)."""
 
 from __future__ import annotations
 
 from enum import Enum
 
 
-class Arrival(Enum):
+class InitialSync(Enum):
     UNDER_WAY = "under-way"
     INTERRUPTED = "interrupted"
     """Nothing has come for some seconds, so other members have to be asked."""
@@ -16,4 +16,4 @@ class Arrival(Enum):
     @property
     def is_awaited(self) -> bool:
         """Whether decisions that need all documents have to wait."""
-        return self in (Arrival.UNDER_WAY, Arrival.INTERRUPTED)
+        return self in (InitialSync.UNDER_WAY, InitialSync.INTERRUPTED)

@@ -22,7 +22,7 @@ WHICHEVER = "*"
 
 
 @dataclass(frozen=True, slots=True)
-class ExitSwitch:
+class ExitOverride:
     """Where a field is None, the configuration decides."""
 
     use: bool | None = None

@@ -56,7 +56,7 @@ class Forwarding(Struct, frozen=True):
     """The site whose addresses are in the answers. If it is empty, the sites of the servers count."""
 
 
-class GivenName(Struct, frozen=True):
+class DnsRecord(Struct, frozen=True):
     key: str
     target: NodeKey | Machine
     is_forwarded: bool = False
@@ -84,19 +84,19 @@ class GivenName(Struct, frozen=True):
         return self.key.removeprefix(WILDCARD).removesuffix(".")
 
 
-class GivenNames:
+class DnsRecords:
     """The names of one mesh."""
 
-    def __init__(self, names: Iterable[GivenName] = ()) -> None:
+    def __init__(self, names: Iterable[DnsRecord] = ()) -> None:
         self.by_key = {each.key: each for each in sorted(names, key=lambda each: each.key)}
 
     @cached_property
-    def labels(self) -> Mapping[str, GivenName]:
+    def labels(self) -> Mapping[str, DnsRecord]:
         """The names of a single label, which come before the aliases and names of members."""
         return {key: each for key, each in self.by_key.items() if "." not in key}
 
     @cached_property
-    def outside(self) -> list[GivenName]:
+    def outside(self) -> list[DnsRecord]:
         return [each for each in self.by_key.values() if each.is_outside]
 
     @cached_property
@@ -111,7 +111,7 @@ class GivenNames:
             for each in self.outside
         )
 
-    def covering(self, key: str) -> GivenName | None:
+    def covering(self, key: str) -> DnsRecord | None:
         """The name with this key, or else the closest wildcard or forwarded domain above it."""
         if key in self.by_key:
             return self.by_key[key]
@@ -125,7 +125,7 @@ class GivenNames:
                 return self.by_key[parent]
         return None
 
-    def forwarded(self, key: str) -> GivenName | None:
+    def forwarded(self, key: str) -> DnsRecord | None:
         """The closest forwarded domain that contains this key."""
         around = (self.by_key[each] for each in with_parents(key) if each in self.by_key)
         return next((each for each in around if each.is_forwarded), None)

@@ -22,7 +22,7 @@ from smeg.dns_labels import label
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey
 from smeg.documents.version_vectors import ChangeId, has_seen
-from smeg.model.settings.dns_records import Forwarding, GivenName, GivenNames, Machine, checked_key
+from smeg.model.settings.dns_records import DnsRecord, DnsRecords, Forwarding, Machine, checked_key
 from smeg.model.settings.merged_state import ChangeVersion
 from smeg.replacing import replace
 from smeg.untrusted_json import parse_json
@@ -40,7 +40,7 @@ Forwardings = Mapping[tuple[str, ChangeId], Forwarding]
 
 class Decision(Struct, frozen=True):
     key: str
-    name: GivenName | None
+    name: DnsRecord | None
     """None if the name was removed."""
     change: ChangeId
     at: int
@@ -77,8 +77,8 @@ class _Value(Struct):
     names: list[_Row]
 
 
-def names_in(decisions: Iterable[Decision]) -> GivenNames:
-    return GivenNames(each.name for each in decisions if each.name is not None)
+def names_in(decisions: Iterable[Decision]) -> DnsRecords:
+    return DnsRecords(each.name for each in decisions if each.name is not None)
 
 
 def merge(concurrent: Sequence[ChangeVersion], forwardings: Forwardings) -> MergedNames:
@@ -127,7 +127,7 @@ def unpack(value: bytes) -> Mapping[str, Decision] | None:
         return {
             checked_key(row.key): Decision(
                 row.key,
-                None if row.target is None else GivenName(row.key, targets[row.target], row.is_forwarded),
+                None if row.target is None else DnsRecord(row.key, targets[row.target], row.is_forwarded),
                 (content.admins[row.admin], row.version),
                 row.at,
             )

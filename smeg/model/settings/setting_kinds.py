@@ -80,10 +80,10 @@ class SettingKind(Struct, frozen=True, kw_only=True):
 
 
 def _lost_version(
-    name: str, subject: str, kind: ProblemKind, standings: MergedStates, mesh: MeshAndSigners
+    name: str, subject: str, kind: ProblemKind, merged_states: MergedStates, mesh: MeshAndSigners
 ) -> Problem | None:
     """The conflict of any setting with `Merge.LATEST_WINS`. `subject` is what people call the setting."""
-    state = standings.get(name)
+    state = merged_states.get(name)
     if state is None or not state.lost:
         return None
     winner, *losers = mesh.signers([state.concurrent[0], *state.lost])
@@ -94,10 +94,10 @@ def _lost_version(
     return kind.problem(message, mesh=mesh.name)
 
 
-def _tags_conflict(standings: MergedStates, mesh: MeshAndSigners) -> Problem | None:
+def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
     overruled = [
         f"{tag} of {member.record.name}"
-        for member, state in tags.of_members(mesh.members, standings)
+        for member, state in tags.of_members(mesh.members, merged_states)
         for tag in tags.overruled(member, state)
     ]
     if not overruled:
@@ -107,15 +107,16 @@ def _tags_conflict(standings: MergedStates, mesh: MeshAndSigners) -> Problem | N
     return TAGS_CONFLICT.problem(message)
 
 
-def _merged_tags(standings: MergedStates, mesh: MeshAndSigners) -> Iterator[tuple[MergedState, bytes]]:
-    for member, state in tags.of_members(mesh.members, standings):
+def _merged_tags(merged_states: MergedStates, mesh: MeshAndSigners) -> Iterator[tuple[MergedState, bytes]]:
+    for member, state in tags.of_members(mesh.members, merged_states):
         if (value := tags.value_for_release_3(member, state)) is not None:
             yield state, value
 
 
-def _names_conflict(standings: MergedStates, mesh: MeshAndSigners) -> Problem | None:
+def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem | None:
     concurrent = (
-        standings[name].concurrent if name in standings else () for name in (name_merging.SETTING, forwardings.SETTING)
+        merged_states[name].concurrent if name in merged_states else ()
+        for name in (name_merging.SETTING, forwardings.SETTING)
     )
     if not (lost := forwardings.merge_with_names(*concurrent).lost):
         return None

@@ -14,7 +14,7 @@ from smeg.documents.removes import AdminDocument
 from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import evicted_by_settings
 from smeg.model.settings import enforced_rules, forwardings, name_merging, tags
-from smeg.model.settings.dns_records import GivenNames
+from smeg.model.settings.dns_records import DnsRecords
 from smeg.model.settings.merged_state import MergedState, SettingsClock, merged_state_of, standings
 from smeg.model.storage.manifest import Loss
 
@@ -61,7 +61,7 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
         return forwardings.merge_with_names(names.concurrent, self.merged_state(forwardings.SETTING).concurrent)
 
     @cached_property
-    def given_names(self) -> GivenNames:
+    def given_names(self) -> DnsRecords:
         return name_merging.names_in(self.merged_names.decisions.values())
 
     @cached_property

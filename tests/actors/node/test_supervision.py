@@ -22,7 +22,7 @@ from smeg.config.configuration import Config, defaults
 from smeg.core import Message
 from smeg.edges.disk.exit_override import read_exit_override
 from smeg.errors import LocalError, Problem
-from smeg.model.routes.exit_choice import ExitSwitch
+from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -438,7 +438,7 @@ def test_an_exit_that_was_left_for_a_while_is_used_again_by_itself(tmp_path: Pat
     if sleeps:
         vars(host.runtime)["wall"] = lambda: read_exit_override(tmp_path).paused_until
     host.world.run(2.0 if sleeps else 202.0)
-    assert read_exit_override(tmp_path) == ExitSwitch(use=True)
+    assert read_exit_override(tmp_path) == ExitOverride(use=True)
 
 
 def test_a_setting_that_comes_before_the_daemon_is_ready_is_confirmed(tmp_path: Path) -> None:

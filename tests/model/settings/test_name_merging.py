@@ -9,7 +9,7 @@ import pytest
 
 from smeg.documents.signed_settings import LONGEST
 from smeg.model.settings import forwardings
-from smeg.model.settings.dns_records import MAX_NAMES, GivenName
+from smeg.model.settings.dns_records import MAX_NAMES, DnsRecord
 from smeg.model.settings.name_merging import MAX_REMOVED, Decision, pack, unpack
 from tests.helpers.builders import WALL
 
@@ -18,7 +18,7 @@ def test_the_most_names_fit_even_if_each_is_random_and_has_its_own_member() -> N
     random, decisions = Random(1), {}
     for number in range(MAX_NAMES + MAX_REMOVED):
         key = f"{random.randbytes(15).hex()}.example.org."
-        name = GivenName(key, random.randbytes(32)) if number < MAX_NAMES else None
+        name = DnsRecord(key, random.randbytes(32)) if number < MAX_NAMES else None
         decisions[key] = Decision(key, name, (bytes([number % 8]) * 32, number), WALL + random.randrange(10**7))
     assert len(pack(decisions)) < LONGEST
     assert unpack(pack(decisions)) == decisions
@@ -26,7 +26,7 @@ def test_the_most_names_fit_even_if_each_is_random_and_has_its_own_member() -> N
 
 @pytest.mark.parametrize("key", ["", ".", "*.", "*", "Wiki", "a b", "a\n", "a..", "web.work.smeg.", "localhost."])
 def test_a_version_with_an_impossible_name_is_not_read(key: str) -> None:
-    assert unpack(pack({key: Decision(key, GivenName(key, bytes(32)), (b"a", 1), WALL)})) is None
+    assert unpack(pack({key: Decision(key, DnsRecord(key, bytes(32)), (b"a", 1), WALL)})) is None
 
 
 @pytest.mark.parametrize(

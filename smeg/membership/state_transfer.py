@@ -22,7 +22,7 @@ from smeg.gossip_versions import Since
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.range_digest import DIGEST_BYTES
 from smeg.model.addressing import ipv4
-from smeg.model.membership.initial_sync import Arrival
+from smeg.model.membership.initial_sync import InitialSync
 from smeg.schedule import Schedule
 from smeg.wire import MAX_PAYLOAD, PayloadKind, expect, pack
 
@@ -79,13 +79,13 @@ class _Transfer(Struct):
     """Documents that have to wait for an earlier part."""
 
 
-class FirstState:
+class StateTransfer:
     """Sends the state of the node `own`, and follows the arrival of its own. Senders are named by their CURVE keys."""
 
     def __init__(self, own: NodeKey, store: DocumentStore) -> None:
         self._own = own
         self._store = store
-        self.arrival = Arrival.COMPLETE
+        self.initial_sync = InitialSync.COMPLETE
         self.is_misleading = False
         """Whether the roster may have members whose removals are still to come."""
         self.numbers: frozenset[int] | None = None
@@ -103,7 +103,7 @@ class FirstState:
         payloads = [*of_members, *others]
         if asker.record.protocol < Since.STATE_PARTS or len(payloads) > _MOST_PARTS:
             return payloads
-        counts = 0 if self.is_misleading else len(of_members), 0 if self.arrival.is_awaited else len(payloads)
+        counts = 0 if self.is_misleading else len(of_members), 0 if self.initial_sync.is_awaited else len(payloads)
         state = store.replica.digest.of()
         parts = [Part(state, index, *counts).with_documents(payload) for index, payload in enumerate(payloads)]
         return [*self.taken_numbers(asker), *parts] if len(parts) > 1 else parts
@@ -113,7 +113,7 @@ class FirstState:
         before it lost its database, it has to wait for that annex instead.
 
         A sender that is too busy to send the state sends only this list, so that the asker goes on waiting."""
-        if self.arrival is not Arrival.COMPLETE or asker.record.protocol < Since.STATE_PARTS:
+        if self.initial_sync is not InitialSync.COMPLETE or asker.record.protocol < Since.STATE_PARTS:
             return []
         published = ipv4.published(self._store.replica.annexes)
         if asker.key in published or len(published) > _MOST_NUMBERS:
@@ -124,10 +124,10 @@ class FirstState:
 
     def expect(self) -> None:
         """This node knows no other member yet."""
-        self.arrival = Arrival.UNDER_WAY
+        self.initial_sync = InitialSync.UNDER_WAY
 
     def completed(self) -> None:
-        self.arrival = Arrival.COMPLETE
+        self.initial_sync = InitialSync.COMPLETE
         self.is_misleading = False
         self.numbers = None
         self._transfers.clear()
@@ -138,14 +138,14 @@ class FirstState:
         return [holder for holder in holders if holder is not None]
 
     def add_numbers(self, numbers: frozenset[int], now: float) -> None:
-        if self.arrival is not Arrival.COMPLETE:
+        if self.initial_sync is not InitialSync.COMPLETE:
             self.numbers = numbers
             self._overdue_at = None
             self._note_progress(now)
 
     def may_mislead(self, part: Part | None) -> bool:
         """Whether a part may have records of nodes that are not members. Those of earlier releases are None."""
-        return self.arrival.is_awaited and (part is None or part.index >= part.of_members)
+        return self.initial_sync.is_awaited and (part is None or part.index >= part.of_members)
 
     def pop_early(self, sender: bytes, part: Part) -> list[bytes]:
         """The documents of later parts that may have waited for this one."""
@@ -157,7 +157,7 @@ class FirstState:
 
     def add_part(self, sender: bytes, part: Part, waiting: list[bytes], now: float) -> None:
         """The ledger has taken a part, except for the documents in `waiting`."""
-        if self.arrival is Arrival.COMPLETE:
+        if self.initial_sync is InitialSync.COMPLETE:
             return
         transfer = self._continue(sender, part, now)
         transfer.received.add(part.index)
@@ -168,7 +168,7 @@ class FirstState:
     def add_unnumbered(self, sender: bytes, size: int, has_annexes: bool, now: float) -> bool:
         """The ledger has taken a payload of `size` bytes from an earlier release. Returns whether the sender has to be
         asked something, because only its answer will show where the state ends."""
-        if self.arrival is Arrival.COMPLETE:
+        if self.initial_sync is InitialSync.COMPLETE:
             return False
         transfer = self._continue(sender, None, now)
         transfer.received.add(len(transfer.received))
@@ -194,18 +194,18 @@ class FirstState:
         return self._transfers[sender]
 
     def _note_progress(self, now: float) -> None:
-        if self.arrival.is_awaited:
-            self.arrival = Arrival.UNDER_WAY
+        if self.initial_sync.is_awaited:
+            self.initial_sync = InitialSync.UNDER_WAY
             self._interrupted_at = now + INTERRUPTED_AFTER
 
     def act(self, schedule: Schedule) -> None:
         """Notice that nothing comes. The time runs from when this node has a record, because only then it can ask."""
-        if self.arrival is Arrival.UNDER_WAY:
+        if self.initial_sync is InitialSync.UNDER_WAY:
             if self._interrupted_at is None and self._own in self._store.replica.records:
                 self._note_progress(schedule.now)
             if schedule.is_due(self._interrupted_at):
-                self.arrival = Arrival.INTERRUPTED
+                self.initial_sync = InitialSync.INTERRUPTED
                 self._overdue_at = self._overdue_at or schedule.now + OVERDUE_AFTER
-        if self.arrival is Arrival.INTERRUPTED and schedule.is_due(self._overdue_at):
-            self.arrival = Arrival.OVERDUE
+        if self.initial_sync is InitialSync.INTERRUPTED and schedule.is_due(self._overdue_at):
+            self.initial_sync = InitialSync.OVERDUE
             self.is_misleading = False

@@ -1,7 +1,7 @@
 """The past of a mesh: which documents of ephemeral members are dropped, and how their uses of tokens are still counted.
 
 The record of an ephemeral member has an end, which the member renews. Now and then a peer signs a tally of the uses
-before some time, about half a day ago (`upkeep.py`). The latest tally is the *horizon*: each node drops the members
+before some time, about half a day ago (`gc_driver.py`). The latest tally is the *horizon*: each node drops the members
 that ended before it, and refuses their records. Since the horizon is a part of the replica, all nodes drop the same
 documents at the same moment, whatever their clocks show. A clock only decides whether a tally lies in the future. Such
 a tally does not count, so no peer can have a member dropped that keeps renewing its record.
@@ -39,7 +39,7 @@ from smeg.membership.roster import Roster, Verdict
 NO_TALLY = Tally(0, Map())
 
 
-class Past:
+class GarbageCollector:
     """All times are in seconds since 1970."""
 
     def __init__(self, replica: Replica, chain: Chain, roster: Roster) -> None:
@@ -55,7 +55,7 @@ class Past:
         """The uses that this node knew when it last dropped documents. The signer of the horizon may have missed
         some."""
 
-    def copy_from(self, other: Past) -> None:
+    def copy_from(self, other: GarbageCollector) -> None:
         """Start from the state of another object: see `DocumentStore.fork`."""
         self.published = other.published
         self.believed = other.believed

@@ -1,4 +1,5 @@
-"""This node's part in dropping the past (`past.py`): it renews the end of its record, and as a peer it signs tallies.
+"""This node's part in dropping the past (`garbage_collection.py`): it renews the end of its record, and as a peer it
+signs tallies.
 
 Both go by the clocks of most members, not by this host's alone (`clocks.py`). A tally needs this host's clock, the
 others' clocks and all living members to agree that its time is over. So a wrong clock can at worst delay the dropping.
@@ -38,13 +39,13 @@ UNCHECKED_SECONDS = 600.0
 """The same, if some are up."""
 
 
-class Upkeep:
+class GcDriver:
     def __init__(
         self, own: NodeKey, store: DocumentStore, clocks: Clocks, wall: Callable[[], int], random: Random
     ) -> None:
         self._own = own
         self._store = store
-        self._past = store.past
+        self._gc = store.gc
         self._clocks = clocks
         self._wall = wall
         self._random = random
@@ -68,19 +69,19 @@ class Upkeep:
     def has_ended(self) -> bool:
         """Whether this node is ephemeral, and has been away for so long that it has to join again."""
         record = self._store.replica.records.get(self._own)
-        return self._has_given_up or (record is not None and self._past.has_ended(record))
+        return self._has_given_up or (record is not None and self._gc.has_ended(record))
 
     def follow_horizon(self, now: float, has_polled: bool) -> StoreChanges | None:
         """Drop the documents that lie behind the horizon. None if the horizon is the same as before."""
-        store, past = self._store, self._past
-        inputs = past.published, store.roster.members.with_older_release
-        if not (past.published or past.tallies) or (inputs == self._followed and not has_polled):
+        store, gc = self._store, self._gc
+        inputs = gc.published, store.roster.members.with_older_release
+        if not (gc.published or gc.tallies) or (inputs == self._followed and not has_polled):
             return None
         self._followed = inputs
         error = self._error(now)
         if error.is_checked and abs(error.most - error.likely) <= KEPT_SECONDS:
-            past.clocks_agree_on(self._wall() - error.likely)
-        if not past.choose_horizon(self._wall() - error.most):
+            gc.clocks_agree_on(self._wall() - error.likely)
+        if not gc.choose_horizon(self._wall() - error.most):
             return None
         return store.drop_past(self._own, self._wall())
 
@@ -142,7 +143,7 @@ class Upkeep:
         if own.role is not Role.PEER or self._own not in members or members.with_older_release or not error.is_checked:
             return None
         latest = _step_before(self._wall() - max(error.most, 0) - KEPT_SECONDS)
-        inputs = latest, self._past.believed
+        inputs = latest, self._gc.believed
         if self._check_at is None and inputs != self._checked:
             spread = min(MAX_DELAY_SECONDS, MIN_DELAY_SECONDS + len(members))
             self._check_at = now + MIN_DELAY_SECONDS + self._random.uniform(0, spread)
@@ -155,13 +156,13 @@ class Upkeep:
         return self._missing_tally(before, own)
 
     def _missing_tally(self, before: int, own: Member) -> bytes | None:
-        past = self._past
-        tally = past.count(max(before, past.horizon.before))
+        gc = self._gc
+        tally = gc.count(max(before, gc.horizon.before))
         # If the horizon is lost, this node's own count may be all that is left of the dropped uses.
-        is_lost = bool(past.tallies) and not past.horizon.before
-        if tally.before > past.horizon.before and not is_lost and not past.ended(tally):
-            tally = past.count(past.horizon.before)
-        signers = past.signers(tally)
+        is_lost = bool(gc.tallies) and not gc.horizon.before
+        if tally.before > gc.horizon.before and not is_lost and not gc.ended(tally):
+            tally = gc.count(gc.horizon.before)
+        signers = gc.signers(tally)
         if self._own in signers:
             return None
         if tally.before and len(signers) < SIGNERS:

@@ -12,8 +12,8 @@ from smeg.documents.records import OwnRecord
 from smeg.errors import RemoteError
 from smeg.membership.core import Membership
 from smeg.membership.document_store import DocumentStore
-from smeg.membership.first_state import INTERRUPTED_AFTER, OVERDUE_AFTER, FirstState, read_numbers, read_part
-from smeg.model.membership.initial_sync import Arrival
+from smeg.membership.state_transfer import INTERRUPTED_AFTER, OVERDUE_AFTER, StateTransfer, read_numbers, read_part
+from smeg.model.membership.initial_sync import InitialSync
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack, unpack
 from tests.helpers.builders import VERIFIER, WALL, Invite, MadeMesh, Node, NodeLedger
 
@@ -44,7 +44,7 @@ def past() -> NodeLedger:
 
 
 def todays_state() -> list[bytes]:
-    return FirstState(PEER.key, past().store).payloads_for(past().members[NEWCOMER.key])
+    return StateTransfer(PEER.key, past().store).payloads_for(past().members[NEWCOMER.key])
 
 
 def state_of_release_3() -> list[bytes]:
@@ -76,9 +76,9 @@ class Newcomer:
     def snapshots(self) -> list[m.MembersChanged]:
         return [message for message in self.out if isinstance(message, m.MembersChanged)]
 
-    def wait(self, until: float) -> Arrival:
+    def wait(self, until: float) -> InitialSync:
         self.out += self.core.settle(until)
-        return self.snapshots()[-1].arrival
+        return self.snapshots()[-1].initial_sync
 
     def saw_only_members(self) -> bool:
         return all(snapshot.members.keys() <= past().members.keys() for snapshot in self.snapshots())
@@ -90,10 +90,10 @@ def test_the_members_come_first_and_nobody_else_ever_counts() -> None:
     snapshot = newcomer.snapshots()[-1]
     assert PEER.key in snapshot.members
     assert len(snapshot.members) > 20
-    assert (snapshot.arrival, snapshot.taken_numbers) == (Arrival.UNDER_WAY, set(range(1, 61)))
+    assert (snapshot.initial_sync, snapshot.taken_numbers) == (InitialSync.UNDER_WAY, set(range(1, 61)))
     newcomer.receive(*rest)
     assert newcomer.saw_only_members()
-    assert newcomer.snapshots()[-1].arrival is Arrival.COMPLETE
+    assert newcomer.snapshots()[-1].initial_sync is InitialSync.COMPLETE
     assert newcomer.snapshots()[-1].members.keys() == past().members.keys()
     assert newcomer.core.store.replica == past().replica
 
@@ -104,10 +104,10 @@ def test_parts_may_overtake_each_other_and_come_twice(seed: int) -> None:
     assert max(map(len, payloads)) <= MAX_PAYLOAD
     last, *others = Random(seed).sample(payloads[1:], len(payloads) - 1)
     newcomer.receive(*others, others[0])
-    assert newcomer.snapshots()[-1].arrival is Arrival.UNDER_WAY
+    assert newcomer.snapshots()[-1].initial_sync is InitialSync.UNDER_WAY
     newcomer.receive(last)
     assert newcomer.saw_only_members()
-    assert newcomer.snapshots()[-1].arrival is Arrival.COMPLETE
+    assert newcomer.snapshots()[-1].initial_sync is InitialSync.COMPLETE
     assert newcomer.core.store.replica == past().replica
 
 
@@ -117,7 +117,7 @@ def test_the_state_from_release_3_counts_when_its_removals_are_over() -> None:
     assert newcomer.snapshots()[-1].members.keys() <= {PEER.key, NEWCOMER.key}
     newcomer.receive(most[-1], last, pack(PayloadKind.RANGE_DIGESTS, []))
     assert newcomer.saw_only_members()
-    assert newcomer.snapshots()[-1].arrival is Arrival.COMPLETE
+    assert newcomer.snapshots()[-1].initial_sync is InitialSync.COMPLETE
     assert newcomer.snapshots()[-1].members.keys() == past().members.keys()
 
 
@@ -126,7 +126,7 @@ def test_a_newcomer_of_release_3_gets_the_payloads_that_it_knows_and_no_record_b
     old = NodeLedger(MESH.id)
     old.take([*NEWCOMER.certificates, NEWCOMER.record(1, OwnRecord("old", protocol=6)).raw])
     for payloads in (
-        FirstState(PEER.key, past().store).payloads_for(old.members[member.key]),
+        StateTransfer(PEER.key, past().store).payloads_for(old.members[member.key]),
         past().store.repair.documents(past().replica),
     ):
         store = NodeLedger(MESH.id)
@@ -140,11 +140,11 @@ def test_a_newcomer_of_release_3_gets_the_payloads_that_it_knows_and_no_record_b
 def test_a_lost_payload_is_noticed_and_waited_for_only_so_long() -> None:
     newcomer, (numbers, first, _, *rest) = Newcomer(), todays_state()
     newcomer.receive(numbers, first, *rest)
-    assert newcomer.wait(INTERRUPTED_AFTER - 0.1) is Arrival.UNDER_WAY
-    assert newcomer.wait(INTERRUPTED_AFTER) is Arrival.INTERRUPTED
-    assert newcomer.wait(INTERRUPTED_AFTER + OVERDUE_AFTER) is Arrival.OVERDUE
+    assert newcomer.wait(INTERRUPTED_AFTER - 0.1) is InitialSync.UNDER_WAY
+    assert newcomer.wait(INTERRUPTED_AFTER) is InitialSync.INTERRUPTED
+    assert newcomer.wait(INTERRUPTED_AFTER + OVERDUE_AFTER) is InitialSync.OVERDUE
     newcomer.receive(*todays_state())
-    assert newcomer.snapshots()[-1].arrival is Arrival.COMPLETE
+    assert newcomer.snapshots()[-1].initial_sync is InitialSync.COMPLETE
 
 
 def test_a_peer_that_lacks_documents_lets_nobody_in() -> None:

@@ -16,8 +16,8 @@ from smeg.model.membership.members import Members
 from smeg.model.tracked_map import TrackedMap, changed_keys
 
 
-class Ipv4Numbers:
-    """Immutable. `Ipv4Numbers()` is empty, and `after` makes the others."""
+class HostNumbers:
+    """Immutable. `HostNumbers()` is empty, and `after` makes the others."""
 
     def __init__(self) -> None:
         self._members = Members()
@@ -30,7 +30,7 @@ class Ipv4Numbers:
         self.kept: TrackedMap[NodeKey, int] = TrackedMap()
         """The members with an IPv4 address, and their numbers."""
 
-    def after(self, members: Members, annexes: Annexes) -> Ipv4Numbers:
+    def after(self, members: Members, annexes: Annexes) -> HostNumbers:
         """The numbers of another snapshot."""
         successor = copy(self)
         successor._update(members, annexes)

@@ -9,7 +9,7 @@ import pytest
 from smeg.documents.annexes import Annex
 from smeg.gossip_versions import Since
 from smeg.model.addressing import ipv4, seniority
-from smeg.model.addressing.ipv4_numbers import Ipv4Numbers
+from smeg.model.addressing.host_numbers import HostNumbers
 from smeg.model.membership.annex_table import AnnexTable, authors, labelled
 from smeg.replacing import replace
 from tests.actors.device_bench import members
@@ -18,7 +18,7 @@ from tests.actors.device_bench import members
 @pytest.mark.parametrize("seed", range(5))
 def test_numbers_and_labels_follow_the_changes(seed: int) -> None:
     random, everybody = Random(seed), members(8)
-    present, annexes, earlier = everybody, AnnexTable(), [Ipv4Numbers()]
+    present, annexes, earlier = everybody, AnnexTable(), [HostNumbers()]
     for _ in range(400):
         node, number = random.choice(everybody.ranks.keys), random.randrange(6)
         if random.random() < 0.3:
