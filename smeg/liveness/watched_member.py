@@ -30,7 +30,7 @@ ARRIVAL_PRECISION = 0.05
 
 class WatchedMember:
     __slots__ = (
-        *("host_last_seen", "is_primary", "last_seen", "ping_at", "ping_left_at", "pings", "silent_since", "stall"),
+        *("host_last_seen", "is_primary", "last_seen", "ping_at", "ping_left_at", "pings", "silent_since", "lag"),
         *("is_silent", "timed_out", "timeout", "was_heard"),
     )
 

@@ -208,7 +208,7 @@ def test_a_peer_answers_epochs_for_its_clients_until_they_are_silent() -> None:
     assert peer.pruned == set(peer.clients)
 
 
-@pytest.mark.parametrize(("stall", "pruned"), [(0.0, True), (4.0, False)])
+@pytest.mark.parametrize(("lag", "pruned"), [(0.0, True), (4.0, False)])
 def test_a_member_that_says_that_it_is_late_may_miss_epochs(lag: float, pruned: bool) -> None:
     observer = OneCore(EVERYBODY.rings.observers(LAST)[0], detection=Detection())
     for step in range(30):
@@ -254,7 +254,7 @@ def test_a_client_waits_for_the_answers_of_others_by_how_late_its_peer_is(stalls
     assert (client.pruned, second + 1) == ({silent}, pruned_after)
 
 
-@pytest.mark.parametrize(("delays", "stall"), [([20.0], MAX_SINGLE_DELAY), ([5.0, 6.0], 15.0), ([20.0] * 2, MAX_LAG)])
+@pytest.mark.parametrize(("delays", "lag"), [([20.0], MAX_SINGLE_DELAY), ([5.0, 6.0], 15.0), ([20.0] * 2, MAX_LAG)])
 def test_only_repeated_delays_are_reported_as_a_long_stall(delays, lag) -> None:
     peer = Peer(3)
     for delay in delays:
@@ -366,7 +366,7 @@ def test_one_long_wait_for_the_gossip_actor_is_an_overload_unless_the_machine_wa
 
 
 @pytest.mark.parametrize(
-    ("stall", "expected"), [(0.9, [0]), (2.5, [0, 2, 0]), (4.0, [0]), (5.0, [0, 5, 0]), (6.0, [0]), (8.0, [0, 8, 0])]
+    ("lag", "expected"), [(0.9, [0]), (2.5, [0, 2, 0]), (4.0, [0]), (5.0, [0, 5, 0]), (6.0, [0]), (8.0, [0, 8, 0])]
 )
 def test_a_client_reports_how_late_its_peer_is_but_not_that_its_heartbeats_are_rare(lag, expected) -> None:
     known = members(1, 3)
