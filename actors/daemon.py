@@ -28,7 +28,7 @@ from actors.runtimes.runtime import Runtime
 from actors.runtimes.threads import ThreadedRuntime
 from smeg import __version__
 from smeg.config.configuration import Config
-from smeg.config.variables import misspelt_variables
+from smeg.config.variables import misspelt_variable_warnings
 from smeg.edges.as_root.privilege_separation import NOT_SEPARATED, Separation
 from smeg.edges.disk.configured_token import NoRejoinMarkers
 from smeg.edges.disk.lock import LOCK_FILE, wait_until_unlocked
@@ -205,7 +205,7 @@ def run(
         threading.Thread(target=_end_with_helper, name="root helper", daemon=True).start()
     if split.obstacle is not None:
         log("warning", "the daemon keeps running as root", {"reason": split.obstacle})
-    for remark in misspelt_variables(os.environ):
+    for remark in misspelt_variable_warnings(os.environ):
         log("warning", remark, {})
     if clean_up and not any(config.state_dir.glob("meshes/*/mesh.json")):
         # There is no mesh. If the state folder was removed, `serve` would create a new one.

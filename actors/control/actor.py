@@ -26,8 +26,8 @@ from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.events.change_log import change_fields
 from smeg.answers.events.journal import Event
-from smeg.answers.metrics.families import Queue
-from smeg.answers.queries import OBJECTIONS, QUERIES, Query, is_early, lacks_members
+from smeg.answers.metrics.families import QueueStats
+from smeg.answers.queries import PRECHECKS, QUERIES, Query, lacks_members, must_wait_for_snapshots
 from smeg.answers.shared.mesh_view import SHORT_ID_LENGTH
 from smeg.commands.catalogue import find
 from smeg.commands.checking import checked
@@ -167,7 +167,7 @@ class ControlActor(Actor):
         command, now = find(pending.command.name, pending.command.arguments), schedule.now
         arguments = checked(command, pending.command.arguments)
         query, mesh = Query(self._dashboard, now, self.runtime.wall()), arguments.get("mesh", "")
-        may_wait = len(self._deferred) < MAX_WAITING and is_early(self._dashboard, command, mesh)
+        may_wait = len(self._deferred) < MAX_WAITING and must_wait_for_snapshots(self._dashboard, command, mesh)
         if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):
             self._deferred.append(pending)
         elif lacks_members(self._dashboard, command, mesh):
@@ -179,8 +179,8 @@ class ControlActor(Actor):
         elif command in QUERIES:
             self._reply(pending.client, QUERIES[command](query, arguments))
         else:
-            if command in OBJECTIONS:
-                OBJECTIONS[command](query, arguments)
+            if command in PRECHECKS:
+                PRECHECKS[command](query, arguments)
             schedule.wake_at(now + REQUEST_TIMEOUT)
             request = self._forward(replace(pending, command=Command(command.name, arguments)), now)
             if command is not EXIT_CHECK:
@@ -198,7 +198,7 @@ class ControlActor(Actor):
 
     def _metrics(self, now: float) -> str:
         addresses = self._directory.slots if self._directory is not None else {}
-        queues = {short_name(slot): Queue(address.waiting, address.dropped) for slot, address in addresses.items()}
+        queues = {short_name(slot): QueueStats(address.waiting, address.dropped) for slot, address in addresses.items()}
         return self._dashboard.metrics(now, queues, own_process())
 
     def _naming_admins(self, problem: Problem, command: Command) -> Problem:

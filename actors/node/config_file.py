@@ -8,7 +8,7 @@ from pathlib import Path
 
 from actors.node.overrides import with_switches
 from smeg.config.configuration import Config
-from smeg.config.variables import misspelt_variables
+from smeg.config.variables import misspelt_variable_warnings
 from smeg.edges.as_root.obstacles import refuse_exposed_files
 from smeg.edges.disk.restored_name import read_name
 from smeg.edges.disk.volumes import state_folder
@@ -61,12 +61,12 @@ class ConfigFile:
     def check(self) -> list[str]:
         """Raises `LocalError` for mistakes. Returns remarks on settings that are valid, but may be unintended."""
         # A daemon that runs needs neither.
-        from smeg.config.lint import remarks
+        from smeg.config.lint import lint
         from smeg.edges.serving.known_meshes import known_meshes
 
         found = self.source.read()
         config = self.source.parse(found)
         if os.geteuid() == 0 and belongs_to_daemon(config.state_dir):
             refuse_exposed_files(config, found.path)
-        notes = misspelt_variables(self.environ)
-        return notes + remarks(found.text, found.path, known_meshes(config.control_socket)) if found.path else notes
+        notes = misspelt_variable_warnings(self.environ)
+        return notes + lint(found.text, found.path, known_meshes(config.control_socket)) if found.path else notes

@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from smeg.answers.queries import Query, objects_to
+from smeg.answers.queries import Query, precheck
 from smeg.commands.declaration import A, Command, R
 from smeg.commands.exits import EXIT_OFFER, EXIT_PAUSE, EXIT_USE, AdvertiseExitRequest, PauseExitRequest, UseExitRequest
 from smeg.commands.node import RENAME, Renamed, RenameRequest
@@ -143,10 +143,10 @@ def _with(config: Config, **settings: Any) -> tuple[Config, Changed]:
     return after, {"changed": after != config}
 
 
-@objects_to(RENAME)
+@precheck(RENAME)
 def _refuse_taken_name(query: Query, arguments: RenameRequest) -> None:
-    name, own = _label(arguments["name"]), query.board.node
-    for view in query.board.meshes.values():
+    name, own = _label(arguments["name"]), query.dashboard.node
+    for view in query.dashboard.meshes.values():
         if own in view.table and view.table[own].record.name == name:
             continue
         view.facts.settings.given_names.check_is_free(name, view.name)

@@ -21,7 +21,7 @@ from scenarios.script.model import LARGEST, LASTS, REST, SETTINGS, SMALLEST, Eve
 from scenarios.script.tables import ABOUT_EVENT, ABOUT_EVENTUALLY, DURATION, SIZE, TEXT, TOP, Spec, specs
 from scenarios.script.values import LABEL, Kind, Seconds, Sides, nearest_name
 from smeg.config.yaml_nodes import line_of, shape, shown_key
-from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_as_meant
+from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_with_diagnostics
 from smeg.errors import LocalError
 from smeg.replacing import replace
 from smeg.text_decoding import decode
@@ -312,7 +312,7 @@ def parse(text: str, source: str) -> Script:
     Raises `LocalError` (`bad-script`). Its message has one line for each mistake: `FILE:LINE: what; expected …`.
     """
     name = nearest_name(Path(source).stem)
-    reading = read_as_meant(text, lambda text: ScriptReader(text, name, source))
+    reading = read_with_diagnostics(text, lambda text: ScriptReader(text, name, source))
     if reading.mistakes or reading.script is None:
         message = "\n".join(f"{source}:{line}: {words}" for line, words in sorted(set(reading.mistakes)))
         raise LocalError("bad-script", message, "correct these lines; `smeg-cli manual scenarios` lists every word")

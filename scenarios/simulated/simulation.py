@@ -23,7 +23,7 @@ from scenarios.simulated.stand_ins import Console, LiteralUnderlay, MemoryDisk, 
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.config.configuration import Config
-from smeg.config.legacy_arguments import with_former_orders
+from smeg.config.legacy_arguments import accepts_legacy_arguments
 from smeg.core import Message
 from smeg.documents.keys import NodeKey, new_secret, node_key, x25519_public
 from smeg.documents.verifier import Verifier
@@ -37,7 +37,7 @@ from smeg.model.tunnels.interface import Backend, InterfaceSpec
 _OF_ENVIRONMENT = ("handshake_interval", "fast_detection", "protocol")
 
 
-@with_former_orders
+@accepts_legacy_arguments
 @dataclass(frozen=True, slots=True)
 class SimulatedConfig(Config):
     """A configuration whose routes are given directly, not by keys."""

@@ -14,22 +14,22 @@ from smeg import __version__
 from smeg import messages as m
 from smeg.answers.access.rules import RulesReport
 from smeg.answers.events.journal import MAX_EVENTS, Event, Journal
-from smeg.answers.members.rows import member_rows, mesh_row, own_offers, static_client_rows
-from smeg.answers.metrics.families import EventCounters, Process, Queue, Readings, metrics_page
+from smeg.answers.members.rows import device_rows, member_rows, mesh_row, own_offers
+from smeg.answers.metrics.families import EventCounters, ProcessUsage, QueueStats, Readings, metrics_page
 from smeg.answers.names.dns_names import DnsNames
-from smeg.answers.names.dns_records import NamesReport, Services
-from smeg.answers.names.short_names import clashes_of_others, long_names, short_name_notes, unserved_short_names
-from smeg.answers.paths.isolation import cut_off, with_dialled_endpoints
+from smeg.answers.names.dns_records import NameServices, NamesReport
+from smeg.answers.names.short_names import clashes_of_others, fqdn_only_names, short_name_notes, unserved_short_names
+from smeg.answers.paths.isolation import isolation_problems, with_dialled_endpoints
 from smeg.answers.paths.path_reports import affects_paths
-from smeg.answers.paths.plan_reports import changes, describe
+from smeg.answers.paths.plan_reports import describe_interface, pending_operations
 from smeg.answers.routes.exits import exit_status
 from smeg.answers.routes.forecast import forecast
 from smeg.answers.routes.route_reports import RouteReports
-from smeg.answers.routes.withheld_offers import with_reasons, withheld_notes
+from smeg.answers.routes.withheld_offers import with_withdrawal_reasons, withheld_notes
 from smeg.answers.shared.lookup import Lookup
 from smeg.answers.shared.mesh_view import MeshView, find_memberships, find_mesh
-from smeg.answers.status.notes import all_notes, by_tcp, unreached_members
-from smeg.answers.status.offline_members import absent_members
+from smeg.answers.status.notes import general_notes, tcp_fallback_notes, unreachable_member_notes
+from smeg.answers.status.offline_members import offline_member_notes
 from smeg.answers.status.problems import name_conflicts, path_problems
 from smeg.answers.why.trace import Tracer
 from smeg.commands.members import MemberList, MemberState
@@ -154,9 +154,9 @@ class Dashboard:
                 paths_affected = affects_paths(message, view)
                 view.update(message, self.node, wall, now)
                 if paths_affected:
-                    events += self._journal.compare_paths(view, self.node, wall, now)
+                    events += self._journal.record_path_changes(view, self.node, wall, now)
                 if isinstance(message, m.PeersDialled):
-                    events += self._journal.compare_cut_off(view, self.node, wall)
+                    events += self._journal.record_isolation(view, self.node, wall)
         self._counters.count_problems(events)
         if view is not None and view.id in self.meshes:
             self._counters.count_events(view.id, events)
@@ -193,7 +193,7 @@ class Dashboard:
     def members(self, text: str, states: Collection[MemberState] = (), wall: int = 0, now: float = 0.0) -> MemberList:
         """All members, or those in one of these states. Raises `LocalError`."""
         view, names = self.find(text), self.dns_names()
-        devices = static_client_rows(view, self.node, wall, self.zone, names)
+        devices = device_rows(view, self.node, wall, self.zone, names)
         statics = [row for row in devices if not states or row["state"] in states]
         members = member_rows(view, self.node, states or STATES, now, wall, names=names)
         for row in members:
@@ -211,7 +211,7 @@ class Dashboard:
     def why(self, destination: str, wall: int, now: float = 0.0) -> Trace:
         """The steps by which a packet gets to an address or a member. Raises `LocalError`."""
         lookup = self.lookup(wall)
-        trace = Tracer(self.route_reports(wall), now).why(lookup.without_given_name(destination))
+        trace = Tracer(self.route_reports(wall), now).why(lookup.resolve_record(destination))
         with suppress(LocalError):
             # Other destinations than members and devices have no name.
             if name := self.dns_names().at(lookup.host(trace["destination"]).address):
@@ -250,7 +250,7 @@ class Dashboard:
         routes = view.routes
         if gone:
             routes = forecast(self.node, self._effective_policy(), self.meshes, gone, wall).routes.get(view.id)
-        return describe(view, changes(view, self.node, routes, gone, self._keepalive))
+        return describe_interface(view, pending_operations(view, self.node, routes, gone, self._keepalive))
 
     def _find_other_nodes(self, names: Collection[str]) -> frozenset[NodeKey]:
         """The other members with these names or ids, in any mesh. Raises `LocalError`."""
@@ -262,7 +262,7 @@ class Dashboard:
     def status(self, text: str | None, now: float) -> Status:
         views = self.matching(text or "")
         problems, notes = self._problems_and_notes(views, now)
-        only_long = long_names(clashes_of_others(self._short_names_in_force, self._name))
+        only_long = fqdn_only_names(clashes_of_others(self._short_names_in_force, self._name))
         status: Status = {
             "version": __version__,
             "node": node_id(self.node),
@@ -293,7 +293,7 @@ class Dashboard:
         return status
 
     @property
-    def _name_services(self) -> Services:
+    def _name_services(self) -> NameServices:
         actors = {actor.name for actor in self._supervised.actors} - ({"dns"} if self._avoids_resolved else set())
         return {each: self._names_in_force.get(each) for each in ("hosts", "dns") if each in actors}
 
@@ -307,23 +307,25 @@ class Dashboard:
         reported = self._journal.problems.of([view.id for view in views])
         of_daemon = self._journal.problems.of([])
         of_meshes = ((view, each) for view in views for each in self._journal.problems.of([view.id]))
-        named = {each: view.naming_admins(each) for view, each in of_meshes if each not in of_daemon}
-        found = [with_reasons(named.get(each, each), views, self.node, self.policy) for each in reported]
+        named = {each: view.with_admin_hint(each) for view, each in of_meshes if each not in of_daemon}
+        found = [with_withdrawal_reasons(named.get(each, each), views, self.node, self.policy) for each in reported]
         for view in views:
-            found += map(view.naming_admins, name_conflicts(view, self.node))
+            found += map(view.with_admin_hint, name_conflicts(view, self.node))
             found += self.names(view).notes()
-            found += map(view.naming_admins, path_problems(view, self.node, now, self.policy))
-            found += unreached_members(view, self.node, now)
-            found += by_tcp(view, self.node, now)
-            if not cut_off(view, self.node):
-                found += map(view.naming_admins, absent_members(view, self.node, is_explained(ALONE, reported), now))
-        found += all_notes(views, self.node, self._keys_without_backup, self.policy)
+            found += map(view.with_admin_hint, path_problems(view, self.node, now, self.policy))
+            found += unreachable_member_notes(view, self.node, now)
+            found += tcp_fallback_notes(view, self.node, now)
+            if not isolation_problems(view, self.node):
+                found += map(
+                    view.with_admin_hint, offline_member_notes(view, self.node, is_explained(ALONE, reported), now)
+                )
+        found += general_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)
         found += short_name_notes(self._short_names_in_force, self._name)
         found += unserved_short_names(self._short_names_in_force, self._name_services)
         return problems_and_notes(with_dialled_endpoints(found))
 
-    def metrics(self, now: float, queues: Mapping[str, Queue], process: Process) -> str:
+    def metrics(self, now: float, queues: Mapping[str, QueueStats], process: ProcessUsage) -> str:
         """All metrics, as text for Prometheus."""
         status, views = self.status(None, now), self.meshes.values()
         return metrics_page(Readings(self.node, status, views, self._counters, self._gossip_counters, queues, process))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from ipaddress import IPv4Address
 
 from smeg.answers.dashboard import Dashboard
-from smeg.answers.members.rows import member_rows, static_client_rows
+from smeg.answers.members.rows import device_rows, member_rows
 from smeg.answers.shared.lookup import Host
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.details import Details
@@ -14,16 +14,16 @@ from smeg.documents.addresses import node_id
 from smeg.errors import LocalError
 
 
-def details(board: Dashboard, text: str | None, mesh: str | None, now: float, wall: int) -> Details:
+def details(dashboard: Dashboard, text: str | None, mesh: str | None, now: float, wall: int) -> Details:
     """Without a text, the answer is about this node. Raises `LocalError`."""
-    lookup = board.lookup(wall, mesh or "")
+    lookup = dashboard.lookup(wall, mesh or "")
     if text is None and len(lookup.views) > 1:
         names = ", ".join(sorted(view.name for view in lookup.views.values()))
         raise LocalError("ambiguous-mesh", f"this node is in several meshes: {names}", "choose one with --mesh")
-    text = node_id(board.node) if text is None else text
+    text = node_id(dashboard.node) if text is None else text
     given = lookup.given(text)
     if given is None:
-        return _of_host(board, lookup.host(text), now, wall)
+        return _of_host(dashboard, lookup.host(text), now, wall)
     answer = _empty(given.view)
     try:
         target = lookup.target(given)
@@ -33,20 +33,22 @@ def details(board: Dashboard, text: str | None, mesh: str | None, now: float, wa
         if isinstance(target, IPv4Address):
             answer["ipv4"] = str(target)
         else:
-            answer = _of_host(board, Host(given.view, given.view.table[target].address), now, wall)
-    return {**answer, "given_name": board.names(given.view).row(given.name)}
+            answer = _of_host(dashboard, Host(given.view, given.view.table[target].address), now, wall)
+    return {**answer, "given_name": dashboard.names(given.view).row(given.name)}
 
 
-def _of_host(board: Dashboard, host: Host, now: float, wall: int) -> Details:
+def _of_host(dashboard: Dashboard, host: Host, now: float, wall: int) -> Details:
     view, address = host.view, str(host.address)
     answer: Details = {**_empty(view), "address": address}
     key = view.table.at(host.address)
     if key is None:
-        devices = static_client_rows(view, board.node, wall, board.zone, board.dns_names())
+        devices = device_rows(view, dashboard.node, wall, dashboard.zone, dashboard.dns_names())
         (device,) = (row for row in devices if row["address"] == address)
         return {**answer, "ipv4": device["ipv4"], "device": device}
-    (member,) = member_rows(view, board.node, (view.state_of(key),), now, wall, only=key, names=board.dns_names())
-    report, given = board.names(view), view.facts.settings.given_names.by_key.values()
+    (member,) = member_rows(
+        view, dashboard.node, (view.state_of(key),), now, wall, only=key, names=dashboard.dns_names()
+    )
+    report, given = dashboard.names(view), view.facts.settings.given_names.by_key.values()
     names = [report.row(each)["name"] for each in given if each.target == key and not each.is_forwarded]
     return {**answer, "ipv4": member.get("ipv4"), "member": member, "names": names}
 

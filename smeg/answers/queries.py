@@ -13,9 +13,9 @@ from msgspec import Struct
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.details import details
 from smeg.answers.members.device_files import DeviceFiles
-from smeg.answers.members.rows import static_client_rows
-from smeg.answers.routes.exits import exits as exits_answer
-from smeg.answers.routes.shares import shares_answer
+from smeg.answers.members.rows import device_rows
+from smeg.answers.routes.exits import exit_list as exits_answer
+from smeg.answers.routes.shares import share_list
 from smeg.answers.status.convergence import convergence
 from smeg.commands import devices, exits, members, meshes, names, node, routes, rules, shares
 from smeg.commands.declaration import A, Command, R
@@ -28,7 +28,7 @@ from smeg.rules.parser import INTERNET
 
 
 class Query(Struct, frozen=True):
-    board: Dashboard
+    dashboard: Dashboard
     now: float
     """In monotonic seconds."""
     wall: int
@@ -37,7 +37,7 @@ class Query(Struct, frozen=True):
 
 Function = Callable[[Query, A], R]
 QUERIES: dict[Command[Any, Any], Function[Any, Any]] = {}
-OBJECTIONS: dict[Command[Any, Any], Callable[[Query, Any], None]] = {}
+PRECHECKS: dict[Command[Any, Any], Callable[[Query, Any], None]] = {}
 
 
 def answers(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R]]:
@@ -50,11 +50,11 @@ def answers(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R]
     return register
 
 
-def objects_to(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]], Callable[[Query, A], None]]:
+def precheck(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]], Callable[[Query, A], None]]:
     """Marks a function that may refuse a command before it is passed on. Only the dashboard knows all meshes."""
 
     def register(function: Callable[[Query, A], None]) -> Callable[[Query, A], None]:
-        OBJECTIONS[command] = function
+        PRECHECKS[command] = function
         return function
 
     return register
@@ -62,85 +62,85 @@ def objects_to(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]
 
 @answers(node.STATUS)
 def _status(query: Query, arguments: InAnyMesh) -> node.Status:
-    return query.board.status(arguments.get("mesh"), query.now)
+    return query.dashboard.status(arguments.get("mesh"), query.now)
 
 
 @answers(node.EVENTS)
 def _events(query: Query, arguments: node.EventsRequest) -> node.Events:
-    return query.board.events(
+    return query.dashboard.events(
         arguments.get("mesh"), arguments.get("run"), arguments.get("since"), arguments.get("last")
     )
 
 
 @answers(meshes.LIST_MESHES)
 def _list_meshes(query: Query, arguments: NoArguments) -> meshes.MeshList:
-    return query.board.list_meshes()
+    return query.dashboard.list_meshes()
 
 
 @answers(meshes.CONVERGE)
 def _converge(query: Query, arguments: InMesh) -> meshes.Convergence:
-    return convergence(query.board.find(arguments["mesh"]), query.board.node)
+    return convergence(query.dashboard.find(arguments["mesh"]), query.dashboard.node)
 
 
 @answers(members.MEMBERS)
 def _members(query: Query, arguments: members.MembersRequest) -> members.MemberList:
-    return query.board.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
+    return query.dashboard.members(arguments["mesh"], arguments.get("state", ()), query.wall, query.now)
 
 
 @answers(SHOW)
 def _show(query: Query, arguments: ShowRequest) -> Details:
-    return details(query.board, arguments.get("name"), arguments.get("mesh"), query.now, query.wall)
+    return details(query.dashboard, arguments.get("name"), arguments.get("mesh"), query.now, query.wall)
 
 
 @answers(devices.LIST_DEVICES)
 def _list_devices(query: Query, arguments: InMesh) -> devices.DeviceList:
-    board, view = query.board, query.board.find(arguments["mesh"])
-    rows = static_client_rows(view, board.node, query.wall, board.zone, board.dns_names())
+    dashboard, view = query.dashboard, query.dashboard.find(arguments["mesh"])
+    rows = device_rows(view, dashboard.node, query.wall, dashboard.zone, dashboard.dns_names())
     return {"mesh": view.reference, "devices": rows}
 
 
 @answers(devices.DEVICE_TEMPLATE)
 def _device_template(query: Query, arguments: InMesh) -> devices.FileTemplate:
-    return DeviceFiles(query.board.find(arguments["mesh"]), query.board.node, query.board.zone).template()
+    return DeviceFiles(query.dashboard.find(arguments["mesh"]), query.dashboard.node, query.dashboard.zone).template()
 
 
 @answers(exits.EXITS)
 def _exits(query: Query, arguments: NoArguments) -> exits.ExitList:
-    return exits_answer(query.board.meshes.values(), query.board.node, query.board.policy)
+    return exits_answer(query.dashboard.meshes.values(), query.dashboard.node, query.dashboard.policy)
 
 
 @answers(shares.SHARES)
 def _shares(query: Query, arguments: shares.SharesRequest) -> shares.ShareList:
-    board = query.board
-    return shares_answer(board.meshes.values(), board.node, board.policy, arguments.get("networks", ()))
+    dashboard = query.dashboard
+    return share_list(dashboard.meshes.values(), dashboard.node, dashboard.policy, arguments.get("networks", ()))
 
 
 @answers(names.LIST_NAMES)
 def _list_names(query: Query, arguments: InMesh) -> names.NameList:
-    return query.board.names(query.board.find(arguments["mesh"])).listed()
+    return query.dashboard.names(query.dashboard.find(arguments["mesh"])).listed()
 
 
 @answers(routes.ROUTES)
 def _routes(query: Query, arguments: InAnyMesh) -> routes.RouteList:
     mesh = arguments.get("mesh")
-    return query.board.route_reports(query.wall).routes(query.board.find(mesh) if mesh else None)
+    return query.dashboard.route_reports(query.wall).routes(query.dashboard.find(mesh) if mesh else None)
 
 
 @answers(routes.PLAN)
 def _plan(query: Query, arguments: routes.PlanRequest) -> routes.InterfacePlan:
-    return query.board.plan(arguments["mesh"], arguments.get("without", ()), query.wall)
+    return query.dashboard.plan(arguments["mesh"], arguments.get("without", ()), query.wall)
 
 
 @answers(routes.WHY)
 def _why(query: Query, arguments: routes.TraceRequest) -> routes.Trace:
-    return query.board.why(arguments["destination"], query.wall, query.now)
+    return query.dashboard.why(arguments["destination"], query.wall, query.now)
 
 
 @answers(rules.RULES)
 def _rules(query: Query, arguments: InMesh) -> rules.RulesInForce:
-    view = query.board.find(arguments["mesh"])
+    view = query.dashboard.find(arguments["mesh"])
     view.facts.settings.check_rules_known(view.name)
-    return query.board.rules(view.id, query.wall).show()
+    return query.dashboard.rules(view.id, query.wall).show()
 
 
 @answers(rules.RULES_CHECK)
@@ -150,17 +150,19 @@ def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.Chec
         connection = Incoming.between(client, server, port) if client and server and port else None
     except ValueError as error:
         raise LocalError("bad-argument", str(error), "give `client` and `server` as IP addresses") from None
-    return query.board.rules(arguments["mesh"], query.wall).check(arguments["text"], connection)
+    return query.dashboard.rules(arguments["mesh"], query.wall).check(arguments["text"], connection)
 
 
 @answers(rules.ALLOWED)
 def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     """Whether the rules let one member reach another. The first mesh that knows both names answers. Each address of a
     bridge is judged by its own mesh, also if the source is in another one."""
-    board = query.board
-    source = arguments.get("source") or node_id(board.node)
-    reports = [board.rules(view.id, query.wall) for view in sorted(board.meshes.values(), key=lambda view: view.name)]
-    resolve = board.lookup(query.wall).without_given_name
+    dashboard = query.dashboard
+    source = arguments.get("source") or node_id(dashboard.node)
+    reports = [
+        dashboard.rules(view.id, query.wall) for view in sorted(dashboard.meshes.values(), key=lambda view: view.name)
+    ]
+    resolve = dashboard.lookup(query.wall).resolve_record
     failures = [LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")]
 
     def verdicts(source: str) -> Iterator[rules.Allowed]:
@@ -177,7 +179,7 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
         found += (each | {"from": source} for each in verdicts(address) if each["mesh"] not in answered)
     if not found:
         raise failure
-    for view in board.meshes.values():
+    for view in dashboard.meshes.values():
         if any(each["mesh"] == view.name for each in found):
             view.facts.settings.check_rules_known(view.name)
     first, *others = found
@@ -188,13 +190,13 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
     return first
 
 
-def is_early(board: Dashboard, command: Command[Any, Any], mesh: str) -> bool:
+def must_wait_for_snapshots(dashboard: Dashboard, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command should wait for snapshots that are about to arrive. Raises `LocalError`."""
-    if "interface" in command.needs and any(view.awaits_snapshots for view in board.matching(mesh)):
+    if "interface" in command.needs and any(view.awaits_snapshots for view in dashboard.matching(mesh)):
         return True
-    return lacks_members(board, command, mesh)
+    return lacks_members(dashboard, command, mesh)
 
 
-def lacks_members(board: Dashboard, command: Command[Any, Any], mesh: str) -> bool:
+def lacks_members(dashboard: Dashboard, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command needs members that are still being loaded. Raises `LocalError`."""
-    return "members" in command.needs and any(view.is_loading for view in board.matching(mesh))
+    return "members" in command.needs and any(view.is_loading for view in dashboard.matching(mesh))

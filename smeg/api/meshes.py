@@ -14,7 +14,7 @@ from smeg.commands.values import Value
 from smeg.local.codes.short_codes import is_code, parse_code
 from smeg.steps.joining import join_arguments
 from smeg.steps.new_mesh import create_mesh
-from smeg.steps.removal_impact import losses_of
+from smeg.steps.removal_impact import removal_warnings
 
 router = APIRouter()
 
@@ -46,4 +46,4 @@ def join_mesh(daemon: Daemon, arguments: JoinRequest) -> JoinedMesh:
 @operation(router, Http("GET /meshes/{mesh}/losses"))
 def losses(daemon: Daemon, arguments: LossesRequest) -> Losses:
     """Whether a mesh would lose its last admin or its root key if a member is evicted or leaves."""
-    return {"losses": losses_of(daemon.ask, arguments["mesh"], arguments.get("node"))}
+    return {"losses": removal_warnings(daemon.ask, arguments["mesh"], arguments.get("node"))}

@@ -20,7 +20,7 @@ from smeg.commands.node import METRICS
 from smeg.commands.values import NoArguments, Value
 from smeg.config.writing import commented
 from smeg.edges.serving.known_meshes import known_meshes
-from smeg.steps.configuring import CheckedConfiguration, checked, default_config
+from smeg.steps.configuring import CheckedConfiguration, check_config_text, default_config
 from smeg.steps.converging import CONVERGE_INTERVAL_SECONDS, ConvergenceCheck
 from smeg.steps.doctor import Checkup, checkup
 
@@ -56,7 +56,7 @@ async def convergence(
     check = ConvergenceCheck()
     while True:
         answer = await anyio.to_thread.run_sync(daemon.ask, CONVERGE({"mesh": mesh}))
-        if check.is_stable(answer) or anyio.current_time() >= deadline:
+        if check.record_answer(answer) or anyio.current_time() >= deadline:
             return json(answer)
         await anyio.sleep(CONVERGE_INTERVAL_SECONDS)
 
@@ -75,4 +75,4 @@ class ConfigurationText(TypedDict):
 @operation(router, Http("POST /configuration/check"))
 def check_configuration(daemon: Daemon, arguments: ConfigurationText) -> CheckedConfiguration:
     """The settings in a configuration file, or all its mistakes. A file of the predecessor is translated."""
-    return checked(arguments["text"], "text", known_meshes(daemon.socket))
+    return check_config_text(arguments["text"], "text", known_meshes(daemon.socket))

@@ -32,7 +32,7 @@ from smeg.edges.system.daemon_user import User, as_owner, as_user
 from smeg.edges.system.listeners import listener_at
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError
-from smeg.steps.configuring import configured
+from smeg.steps.configuring import load_config
 from smeg.text_decoding import decode
 
 _MAX_PASSPHRASE_BYTES = 4096
@@ -83,7 +83,7 @@ def restore(
     identity in the backup, so the original machine must no longer run smeg-node.
     """
     sealed = read_encrypted(file, "backup")
-    folder = configured(config_file).state_dir
+    folder = load_config(config_file).state_dir
     # If the daemon runs, say so before the passphrase is asked for.
     as_owner(folder, lambda: _lock(folder).close(), object)
     archive = decrypted(sealed, passphrase_file)
@@ -126,7 +126,7 @@ def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[t
     """The state as an archive, and a function to call when the backup has been written."""
     try:
         if config_file is not None and settings.socket is None:
-            settings.socket = configured(config_file).control_socket
+            settings.socket = load_config(config_file).control_socket
         answer = settings.ask(BACKUP({}))
     except LocalError as error:
         if error.problem.code not in ("daemon-not-running", "down"):
@@ -136,7 +136,7 @@ def state_archive(settings: CliSettings, config_file: Path | None) -> Iterator[t
         archive = as_user(_user_of_daemon(settings), lambda: _read_and_remove(Path(answer["archive"])), bytes)
         yield archive, lambda: settings.ask(BACKUP_WRITTEN({"meshes": answer.get("meshes", [])}))
         return
-    folder = configured(config_file).state_dir
+    folder = load_config(config_file).state_dir
     archive, meshes = as_owner(folder, lambda: _archive_without_daemon(folder), tuple[bytes, frozenset[str]])
     yield archive, lambda: as_owner(folder, lambda: _mark_backed_up(folder, meshes), object)
 

@@ -19,7 +19,13 @@ from smeg.edges.system.daemon_user import belongs_to_daemon, trusted_config_file
 from smeg.edges.system.hook_run import check_trusted
 from smeg.edges.system.user_files import PUBLIC, new_file, read_text
 from smeg.errors import LocalError
-from smeg.steps.configuring import CheckedConfiguration, checked, configured, default_config, default_config_file
+from smeg.steps.configuring import (
+    CheckedConfiguration,
+    check_config_text,
+    default_config,
+    default_config_file,
+    load_config,
+)
 
 
 @click.group()
@@ -61,7 +67,7 @@ def check(settings: CliSettings, file: str | None) -> int:
     status 3.
     """
     name = file or str(default_config_file())
-    result = checked(read_text(name), name, known_meshes(settings.control_socket))
+    result = check_config_text(read_text(name), name, known_meshes(settings.control_socket))
     if result["predecessor"]:
         settings.show({"file": name, **result}, lambda _: _show_translation(result))
         return UNHEALTHY
@@ -83,7 +89,7 @@ def _permission_notes(file: Path) -> list[str]:
 def check_startable(file: Path | None = None) -> None:
     """Check that smeg-node can start with a configuration file, by default the usual one. Raises `LocalError`."""
     path = file or default_config_file()
-    config = configured(file)
+    config = load_config(file)
     if belongs_to_daemon(config.state_dir):
         refuse_exposed_files(config, str(path))
     if config.hooks.any and path.exists():

@@ -78,7 +78,7 @@ def converge(settings: CliSettings, mesh: str, wait: bool) -> int:
     check = ConvergenceCheck()
     for _ in poll_for(timeout, CONVERGE_INTERVAL_SECONDS):
         answer = settings.ask(CONVERGE({"mesh": mesh}))
-        if check.is_stable(answer) or not wait:
+        if check.record_answer(answer) or not wait:
             break
     else:
         names = names_of(answer.get("lacking", [])) or "no member answers"

@@ -35,7 +35,7 @@ from smeg.commands.devices import (
 from smeg.commands.members import DeviceRow
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.model.devices.static_clients import NEVER
-from smeg.steps.device_file_names import MAX_TUNNEL_NAME, SPARE_SUFFIX, is_accepted
+from smeg.steps.device_file_names import MAX_TUNNEL_NAME, SPARE_SUFFIX, is_valid_file_name
 from smeg.steps.devices import NewFiles, new_device, own_device_name, remove_device
 
 _F = TypeVar("_F", bound=Callable[..., None])
@@ -221,7 +221,7 @@ def _show_files(made: NewFiles, as_codes: bool, are_written: bool) -> None:
 def _explain(made: NewFiles, mesh: str, paths: list[Path], shows_codes: bool) -> None:
     for path, heading in zip(paths, _texts(made), strict=False):
         report("note", f"{path} is {heading}" if len(paths) > 1 else f"its file is {path}")
-    if paths and not is_accepted(paths[0].name):
+    if paths and not is_valid_file_name(paths[0].name):
         report(
             "warning",
             f"the apps may refuse the name {paths[0].name} for a tunnel: rename the file to {made['file_name']}",

@@ -33,8 +33,8 @@ from smeg.edges.system.service import NAME, program
 from smeg.edges.system.writable import can_write
 from smeg.errors import LocalError
 from smeg.replacing import replace
-from smeg.steps.configuring import configured
-from smeg.steps.dependents import dependents
+from smeg.steps.configuring import load_config
+from smeg.steps.dependents import dependency_warnings
 
 _CLEAN_UP_SECONDS = 60.0
 _MARKER_TEXT = b"`smeg-cli down` has written this file. smeg-node does not run until `smeg-cli up` removes it.\n"
@@ -63,12 +63,12 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
     if settings.control_socket != SOCKET and os.geteuid() == 0:
         raise click.UsageError(f"this command is only for the smeg-node at {SOCKET}")
     require_root("disconnect this machine")
-    config, was_down = configured(None), is_down()
+    config, was_down = load_config(None), is_down()
     folder = config.state_dir
     meshes = _running_meshes(settings)
     lists = [settings.ask(MEMBERS({"mesh": mesh["id"]})) for mesh in meshes]
     _check_not_ephemeral(lists)
-    warnings = [sentence for listed in lists for sentence in dependents(listed)]
+    warnings = [sentence for listed in lists for sentence in dependency_warnings(listed)]
     for warning in warnings:
         report("warning", warning)
     if not yes and _is_login_through_mesh(lists):
@@ -97,7 +97,7 @@ def end_down() -> None:
     """Let the daemon start again. The block of an exit comes first, so no traffic leaves directly while the daemon
     looks for the exit. Raises `LocalError`, and the machine then stays down."""
     require_root("connect this machine again")
-    _restore_block(configured(None))
+    _restore_block(load_config(None))
     for marker in filter(os.path.lexists, MARKERS):
         with store_errors(f"remove {marker}"):
             marker.unlink()

@@ -20,7 +20,7 @@ from smeg.edges.system.down_marker import is_down
 from smeg.errors import LocalError
 from smeg.model.routes.exit_choice import WHICHEVER, ExitOverride
 from smeg.replacing import replace
-from smeg.steps.configuring import configured
+from smeg.steps.configuring import load_config
 
 
 def warn_if_blocked() -> None:
@@ -35,7 +35,7 @@ def warn_if_blocked() -> None:
 def stop_using_exit(config_file: Path | None) -> bool:
     """Remove the block, and keep the next daemon from using an exit. Returns whether anything has changed. Raises
     `LocalError`."""
-    config = configured(config_file)
+    config = load_config(config_file)
     if os.geteuid() != 0:
         message = "smeg-node is not running, and only root can change this host"
         raise LocalError("needs-root", message, "run this as root")

@@ -14,7 +14,7 @@ from smeg.cli.tables import EVERYDAY_STATES, local_time, show_table
 from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, Advertiser, ExitList
 from smeg.errors import LocalError, Problem
 from smeg.notation import duration_text
-from smeg.steps.exits import CHECK_FOR, UsedExits, offer_exit, pause_exit, use_exit
+from smeg.steps.exits import EXIT_CHECK_SECONDS, UsedExits, offer_exit, pause_exit, use_exit
 
 _STOP_USING = "smeg-cli exit off"
 _STOP_OFFERING = "smeg-cli exit offer --stop"
@@ -76,7 +76,7 @@ def use(settings: CliSettings, node: str | None, or_direct: bool, local_names: b
     The command waits up to 20 seconds (or --timeout) for the exit node. If it does not answer, the exit status is 3,
     and the setting stays.
     """
-    result = use_exit(settings.ask, node, or_direct, local_names, settings.timeout_or(CHECK_FOR))
+    result = use_exit(settings.ask, node, or_direct, local_names, settings.timeout_or(EXIT_CHECK_SECONDS))
     settings.show({**result, "undo": _STOP_USING}, lambda _: _show_used(result))
     return UNHEALTHY if result["works"] is False else 0
 

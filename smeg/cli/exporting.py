@@ -26,7 +26,7 @@ from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError, RemoteError
 from smeg.interface.wg_quick import wg_quick
-from smeg.steps.configuring import configured
+from smeg.steps.configuring import load_config
 from smeg.steps.devices import add_static_client
 
 
@@ -137,7 +137,7 @@ def private_key(plan: InterfacePlan, config_file: Path | None) -> str:
         raise RemoteError(
             "bad-reply", "smeg-node did not say which mesh this is", "use the same release of smeg-cli and smeg-node"
         )
-    path = configured(config_file).state_dir / "meshes" / mesh / "wireguard.key"
+    path = load_config(config_file).state_dir / "meshes" / mesh / "wireguard.key"
     hint = "run this as root, and give the configuration file of smeg-node with --config"
     try:
         key = Secret(as_owner(path, lambda: read_secret(path).reveal(), bytes))

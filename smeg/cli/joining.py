@@ -27,12 +27,12 @@ from smeg.clock_check import TOLERATED_SKEW, how_to_set, skew_text
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MemberRow
 from smeg.commands.meshes import JOIN_MESH, OtherTags
-from smeg.config.foreign_files import foreign_file
+from smeg.config.foreign_files import detect_foreign_file
 from smeg.documents.pasted_tokens import bare_token, token_length
 from smeg.documents.tokens import read_token
 from smeg.errors import LocalError
 from smeg.local.codes.short_codes import Code, is_code, parse_code
-from smeg.steps.granting import typed_name, with_admins
+from smeg.steps.granting import hint_with_admins, name_for_command
 from smeg.steps.joining import MAX_TOKEN
 from smeg.text_decoding import decode
 
@@ -94,13 +94,13 @@ def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
     offered, kept = (f"the tags {', '.join(each)}" if each else "no tags" for each in (tags["token"], tags["member"]))
     report("warning", f"the token has {offered}, but this machine is a member already and still has {kept}")
     changes = {"grant": set(tags["token"]) - set(tags["member"]), "revoke": set(tags["member"]) - set(tags["token"])}
-    name = typed_name(ask, mesh, tags["node"])
+    name = name_for_command(ask, mesh, tags["node"])
     commands = [
         f"`smeg-cli {command} {mesh} {name} --tag {' --tag '.join(sorted(named))}`"
         for command, named in changes.items()
         if named
     ]
-    report("hint", with_admins(ask, mesh, f"an admin can change them: {' and '.join(commands)}"))
+    report("hint", hint_with_admins(ask, mesh, f"an admin can change them: {' and '.join(commands)}"))
 
 
 def report_clock(token: str) -> None:
@@ -148,7 +148,7 @@ def _read_token(source: str | None) -> str:
 
 
 def _refuse_foreign(subject: str, text: str) -> None:
-    if not _CONTAINS_TOKEN.search(text) and (found := foreign_file(text)):
+    if not _CONTAINS_TOKEN.search(text) and (found := detect_foreign_file(text)):
         _, kind = found
         raise LocalError("token-unreadable", f"{subject} is {kind.what}, not a token of smegmesh", kind.advice)
 

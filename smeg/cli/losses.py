@@ -11,7 +11,7 @@ import click
 
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
-from smeg.steps.removal_impact import losses_of
+from smeg.steps.removal_impact import removal_warnings
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -29,7 +29,7 @@ def warn_of_losses(settings: CliSettings, mesh: str, node: str | None, yes: bool
     At a terminal, the user then has `PAUSE` seconds to stop the command. The user is not asked to confirm, because
     scripts that were written for earlier releases would not answer.
     """
-    losses = losses_of(settings.ask, mesh, node)
+    losses = removal_warnings(settings.ask, mesh, node)
     for loss in losses:
         report("warning", str(loss.get("message")))
         report("hint", str(loss.get("hint")))

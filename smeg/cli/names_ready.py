@@ -20,7 +20,7 @@ from smeg.errors import LocalError, SmegError
 from smeg.names.zone_meshes import SHORT
 from smeg.problems.names import NAMES_NEED_DNS, NAMES_NOT_FOUND, RESOLVED_FALLBACK
 from smeg.replacing import replace
-from smeg.steps.configuring import configured
+from smeg.steps.configuring import load_config
 from smeg.steps.polling import poll_for
 
 _LONG_NAMES_TIMEOUT = 5.0
@@ -35,7 +35,7 @@ _GIVEN_NAMES_TIMEOUT = 5.0
 def await_names(settings: AsksDaemon, members: Collection[str], mesh: str) -> list[str]:
     """Wait until this host can resolve the names of these members, if smeg-node is configured to provide that. Returns
     hints about the short names that do not lead to their members."""
-    config = configured(None)
+    config = load_config(None)
     if not config.hosts_file and not _uses_resolved(config):
         return []
     long = {name: f"{name}.{mesh}.{config.dns_zone}" for name in members}
@@ -58,7 +58,7 @@ def await_names(settings: AsksDaemon, members: Collection[str], mesh: str) -> li
 
 def await_own_name(settings: AsksDaemon, mesh: str) -> None:
     """Wait until the daemon has checked that this host resolves the names of a mesh, if it is configured to."""
-    config = configured(None)
+    config = load_config(None)
     if config.hosts_file == HOSTS_FILE or _uses_resolved(config):
         for _ in poll_for(_CHECK_TIMEOUT):
             status = settings.ask(STATUS({"mesh": mesh}))

@@ -23,7 +23,7 @@ from smeg.cli.tables import (
 )
 from smeg.commands.routes import PLAN, ROUTES, WHY, InterfacePlan, PeerRow, RouteList, RouteRow, Trace
 from smeg.commands.rules import ALLOWED, Allowed, Connection
-from smeg.steps.port_probe import TriedPort, try_port
+from smeg.steps.port_probe import PortProbeResult, probe_port
 
 
 @click.command()
@@ -117,7 +117,7 @@ def why(settings: CliSettings, source: str | None, destination: str, port: str |
         settings.show(settings.ask(WHY({"destination": destination})), show_path)
         return
     connection: Connection = {"source": source, "destination": destination, "port": port}
-    settings.show(try_port(settings.ask, connection, settings.ask(ALLOWED(connection))), _show_tried)
+    settings.show(probe_port(settings.ask, connection, settings.ask(ALLOWED(connection))), _show_tried)
 
 
 def show_path_briefly(result: Trace) -> None:
@@ -188,7 +188,7 @@ def show_allowed(result: Allowed) -> None:
         print_labelled("note", note, "cyan")
 
 
-def _show_tried(result: TriedPort) -> None:
+def _show_tried(result: PortProbeResult) -> None:
     """Print the verdict of the rules, and then what has happened to the connections."""
     show_allowed(result)
     for each in result["tried"]:

@@ -10,7 +10,7 @@ from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.edges.system.service import api_service
 from smeg.errors import LocalError
-from smeg.steps.configuring import configured, default_config
+from smeg.steps.configuring import default_config, load_config
 
 
 @click.command()
@@ -25,7 +25,7 @@ def remove(settings: CliSettings) -> None:
         api.remove()
     removed = node_service().remove()
     try:
-        folder = configured(None).state_dir
+        folder = load_config(None).state_dir
     except LocalError:
         # A mistake in the configuration must not keep anybody from removing the service.
         folder = default_config().state_dir

@@ -16,7 +16,7 @@ from smeg.cli.tables import Cell, show_rows
 from smeg.commands.shares import SHARES, UNSHARE, ShareList, ShareRow
 from smeg.errors import Problem
 from smeg.problems.routes import CONTAINERS_BLOCKED
-from smeg.steps.share_warnings import SITE_COMES_LATER
+from smeg.steps.share_warnings import SITE_HAS_LOWER_PRIORITY
 from smeg.steps.sharing import SharedNetwork, share_network
 
 
@@ -57,10 +57,10 @@ def share(
 
 def _warn(may_ask: bool, warnings: Sequence[Problem], is_new: bool) -> None:
     for warning in warnings:
-        report("note" if warning.code == SITE_COMES_LATER else "warning", warning.message)
+        report("note" if warning.code == SITE_HAS_LOWER_PRIORITY else "warning", warning.message)
         if warning.hint:
             report("hint", warning.hint)
-    if may_ask and is_new and any(each.code != SITE_COMES_LATER for each in warnings):
+    if may_ask and is_new and any(each.code != SITE_HAS_LOWER_PRIORITY for each in warnings):
         click.confirm("Share it anyway?", abort=True, err=True)
 
 

@@ -56,9 +56,9 @@ def status(settings: CliSettings, mesh: str | None) -> int:
         raise
     if settings.machine_format is not None and result.get("problems"):
         # Only an unhealthy node needs the catalogue of problems.
-        from smeg.steps.upgrade_status import set_overlooked_apart
+        from smeg.steps.upgrade_status import separate_newly_checked_problems
 
-        result = set_overlooked_apart(result)
+        result = separate_newly_checked_problems(result)
     settings.show(result, show_status)
     return 0 if result.get("healthy") is True else UNHEALTHY
 

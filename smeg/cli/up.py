@@ -47,9 +47,9 @@ from smeg.edges.underlay.addresses import local_addresses
 from smeg.errors import LocalError
 from smeg.problems.interfaces import without_ipv6
 from smeg.public_addresses import is_public
-from smeg.steps.configuring import configured
-from smeg.steps.doctor import active_firewall, closed_ports, confinement_hint
-from smeg.steps.granting import with_admins
+from smeg.steps.configuring import load_config
+from smeg.steps.doctor import active_firewall, commands_to_open_ports, lan_only_hint
+from smeg.steps.granting import hint_with_admins
 from smeg.steps.inviting import may_be_admin, new_code, private_address_note
 from smeg.steps.polling import poll_for
 
@@ -157,7 +157,7 @@ def up(
         **(_without_code(settings) if no_invite else _next_steps(settings, mesh_id)),
         "namesake": _name_conflict(settings),
         "name_hints": name_hints,
-        "confined": confinement_hint(settings.ask, mesh_id, str(membership["mesh"]["name"]), has_joined),
+        "confined": lan_only_hint(settings.ask, mesh_id, str(membership["mesh"]["name"]), has_joined),
         "left": membership.get("left", []),
         "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],
         "viewer": _user_needing_sudo(),
@@ -208,7 +208,7 @@ def _check_ipv6(is_running: bool) -> None:
     state = ipv6_state()
     if state == "on" or any(ipv6_state(interface) == "on" for interface in mesh_interfaces()):
         return
-    config = configured(None)
+    config = load_config(None)
     if config.has_interfaces and (is_running or state == "absent" or not any(config.state_dir.glob("meshes/*"))):
         problem = without_ipv6(is_absent=state == "absent")
         raise LocalError(problem.code, problem.message, problem.hint)
@@ -261,18 +261,18 @@ def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
         code = new_code(settings.ask, {"mesh": mesh}, settings.socket)
     except LocalError as error:
         return _without_code(settings, "" if error.problem.code == "not-an-admin" else str(error))
-    closed = closed_ports(settings.ask, (code.inner or code.endpoint).port)
+    closed = commands_to_open_ports(settings.ask, (code.inner or code.endpoint).port)
     return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": closed}
 
 
 def _without_code(settings: CliSettings, note: str = "") -> dict[str, Any]:
-    return {"next": "", "note": note, "closed": closed_ports(settings.ask) if _has_public_address() else []}
+    return {"next": "", "note": note, "closed": commands_to_open_ports(settings.ask) if _has_public_address() else []}
 
 
 def _has_public_address() -> bool:
     """Whether machines on the internet may be able to connect to this one. Only the first address counts: home networks
     often have public IPv6 addresses behind a router that blocks connections."""
-    return bool(configured(None).public_endpoint) or any(map(is_public, local_addresses()[:1]))
+    return bool(load_config(None).public_endpoint) or any(map(is_public, local_addresses()[:1]))
 
 
 def _other_members(settings: CliSettings, mesh: str) -> dict[str, str]:
@@ -337,4 +337,4 @@ def _show_result(result: Mapping[str, Any], invites: bool, ask: Ask) -> None:
         report("hint", result["note"])
     elif invites and not result["next"]:
         advice = f"To add another machine, run `{with_sudo('smeg-cli invite --code')}` on an admin's machine."
-        print_message(with_admins(ask, str(result["mesh"]["id"]), advice))
+        print_message(hint_with_admins(ask, str(result["mesh"]["id"]), advice))

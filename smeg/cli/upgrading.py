@@ -22,8 +22,8 @@ from smeg.errors import LocalError, SmegError
 from smeg.steps.redaction import problem_fields
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.member_logins import MemberLogins
-from smeg.steps.remote.members import members_called
-from smeg.steps.remote.upgrading import GOES_BACK, Outcome, Upgrader
+from smeg.steps.remote.members import find_members
+from smeg.steps.remote.upgrading import AUTO_ROLLBACK_NOTE, Outcome, Upgrader
 
 
 @click.command()
@@ -69,9 +69,9 @@ def upgrade(
     if not dry_run:
         mesh_id = listed["mesh"]["id"]
         named = [(confirmed_node(settings, mesh_id, name, "Upgrade {}", daemon=own), at) for name, at in named]
-    chosen = others if everybody else members_called(listed["members"], [name for name, _ in named])
+    chosen = others if everybody else find_members(listed["members"], [name for name, _ in named])
     ports = {row["node"]: port for row in chosen if port}
-    ports |= {members_called(listed["members"], [name])[0]["node"]: own_port for name, own_port in named if own_port}
+    ports |= {find_members(listed["members"], [name])[0]["node"]: own_port for name, own_port in named if own_port}
     logins = MemberLogins(own, listed, user, keys, ports)
     with remote.signals_as_interrupts(), closing(Builds(packages, only_sources=from_source)) as builds:
         upgrader = Upgrader(own, builds, listed["mesh"]["id"], logins.log_in, remote.ask_password, dry_run)
@@ -106,7 +106,7 @@ def _without_port(text: str) -> tuple[str, int | None]:
 def _check_not_stale(own: AsksDaemon, listed: MemberList, texts: Sequence[str]) -> None:
     """Raises `LocalError` if a text begins an id, but was the name of a former member. Only the daemon knows those."""
     for text in texts:
-        if members_called(listed["members"], [text])[0]["node"].startswith(text.lower()):
+        if find_members(listed["members"], [text])[0]["node"].startswith(text.lower()):
             try:
                 own.ask(IDENTIFY({"mesh": listed["mesh"]["id"], "node": text}))
             except LocalError as error:
@@ -128,7 +128,7 @@ def _upgrade_in_turn(upgrader: Upgrader, members: Sequence[MemberRow]) -> Iterat
             stopped = None if upgrader.dry_run else Outcome("untouched", f"the upgrade has stopped at {name}")
         except KeyboardInterrupt:
             if not upgrader.dry_run:
-                report("note", GOES_BACK)
+                report("note", AUTO_ROLLBACK_NOTE)
             raise
         else:
             remote.report_about(name, outcome.detail, outcome.state)

@@ -13,7 +13,7 @@ from typing import NamedTuple, TypeVar
 
 from smeg import notation
 from smeg.commands.shares import ShareRequest
-from smeg.config.values import label, normalised_text, truth, whole
+from smeg.config.values import boolean, integer, label, normalised_text
 from smeg.documents.profile import NodeProfile, Service
 from smeg.errors import LocalError
 from smeg.model.routes.local_shares import SharedHere, read_network
@@ -65,8 +65,8 @@ def share_with_options(options: Options) -> ConfiguredShare:
         _required(options, "network", _network),
         _optional(options, "as", lambda value: str(_network(value)), ""),
         _optional(options, "site", label, ""),
-        _optional(options, "translate", truth, True),
-        _optional(options, "bothWays", truth, False),
+        _optional(options, "translate", boolean, True),
+        _optional(options, "bothWays", boolean, False),
     )
     return _shareable(found)
 
@@ -86,7 +86,7 @@ def _shareable(found: ConfiguredShare) -> ConfiguredShare:
     return found
 
 
-def different_networks(shares: list[ConfiguredShare]) -> None:
+def check_distinct_networks(shares: list[ConfiguredShare]) -> None:
     networks = [each.network for each in shares]
     if twice := [each for each in networks if networks.count(each) > 1]:
         raise ValueError(f"has {twice[0]} twice")
@@ -104,13 +104,13 @@ def service_with_options(options: Options) -> Service:
     texts = options.get("text") or []
     return Service(
         _required(options, "name", normalised_text).lower(),
-        _required(options, "port", whole(1, 65535)),
+        _required(options, "port", integer(1, 65535)),
         _optional(options, "protocol", normalised_text, "tcp").lower(),
         (texts,) if isinstance(texts, str) else tuple(texts),
     )
 
 
-def fitting_services(services: list[Service]) -> None:
+def check_services(services: list[Service]) -> None:
     keys = [each.name_and_protocol for each in services]
     if twice := [each for each in keys if keys.count(each) > 1]:
         raise ValueError(f"has {'/'.join(twice[0])} twice")
@@ -122,8 +122,8 @@ def optional_label(value: str | None) -> str:
     return "" if _is_none(value) else label(value)
 
 
-def optional_truth(value: str | None) -> bool | None:
-    return None if _is_none(value) else truth(value)
+def optional_boolean(value: str | None) -> bool | None:
+    return None if _is_none(value) else boolean(value)
 
 
 def _is_none(value: str | None) -> bool:

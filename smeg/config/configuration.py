@@ -16,7 +16,7 @@ from typing import Any
 from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.declaration import Key
 from smeg.config.keys import KEYS, FileConfig
-from smeg.config.legacy_arguments import with_former_orders
+from smeg.config.legacy_arguments import accepts_legacy_arguments
 from smeg.config.reading import read
 from smeg.config.values import PublicEndpoint
 from smeg.default_paths import control_socket, default_folders
@@ -35,7 +35,7 @@ __all__ = ["KEYS", "Config", "PublicEndpoint", "control_socket", "default_text",
 _SHORT_TYPE_CHARACTERS = 40
 
 
-@with_former_orders
+@accepts_legacy_arguments
 @dataclass(frozen=True, slots=True)
 class Config(FileConfig):
     """A node's configuration, complete and checked: the keys of the file, and what commands have set."""

@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from smeg import notation
 from smeg.config import command_keys
-from smeg.config.values import Check, hook, one_of, read_prefix_rule, seconds, truth, whole
+from smeg.config.values import Check, boolean, hook, integer, one_of, read_prefix_rule, seconds
 from smeg.notation import duration_text
 
 
@@ -54,7 +54,7 @@ class Key(Struct, frozen=True):
 
 
 def number_in(low: int, high: int, parse: Callable[[str], float] = notation.whole_number, unit: str = "") -> ValueType:
-    return ValueType(f"a whole number from {low} to {high}", whole(low, high, parse), unit)
+    return ValueType(f"a whole number from {low} to {high}", integer(low, high, parse), unit)
 
 
 def duration_in(low: float, high: float) -> ValueType:
@@ -65,6 +65,6 @@ def choice(*words: str) -> ValueType:
     return ValueType(f"{', '.join(words[:-1])} or {words[-1]}", one_of(*words))
 
 
-BOOLEAN = ValueType("true or false", truth)
+BOOLEAN = ValueType("true or false", boolean)
 COMMANDS = ValueType("a command line that begins with a program's absolute path, or a list of them", hook)
 ROUTE_FILTER = ValueType("an IPv6 or IPv4 prefix, with ! before it to exclude it, or a list of them", read_prefix_rule)

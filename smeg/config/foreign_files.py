@@ -43,7 +43,7 @@ _FILES = (
 )
 
 
-def foreign_file(text: str) -> tuple[int, ForeignFile] | None:
+def detect_foreign_file(text: str) -> tuple[int, ForeignFile] | None:
     """The kind of a text from another VPN, after the number of the line that shows it."""
     for kind in _FILES:
         if found := re.search(kind.pattern, text, re.MULTILINE):

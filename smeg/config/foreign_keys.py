@@ -31,7 +31,7 @@ NO_LONGER_USED: Mapping[str, str] = {
 }
 """Keys of the predecessor, and the replacement of each."""
 
-OF_OTHER_PROGRAMS: Mapping[str, str] = {
+OTHER_VPN_KEYS: Mapping[str, str] = {
     "acceptroutes": "importRoutes",
     "address": "ipv4Address",
     "advertiseexitnode": "exitOffer",

@@ -19,7 +19,7 @@ from typing import Annotated, Literal, get_args
 from smeg import notation
 from smeg.config import command_keys
 from smeg.config.declaration import BOOLEAN, COMMANDS, ROUTE_FILTER, Key, ValueType, choice, duration_in, number_in
-from smeg.config.legacy_arguments import with_former_orders
+from smeg.config.legacy_arguments import accepts_legacy_arguments
 from smeg.config.values import (
     MAX_SOCKET_PATH,
     PublicEndpoint,
@@ -29,6 +29,7 @@ from smeg.config.values import (
     endpoint,
     folder,
     group,
+    integer,
     label,
     listening_endpoint,
     member_ipv4,
@@ -40,7 +41,6 @@ from smeg.config.values import (
     program,
     runtime_folder,
     token_path,
-    whole,
     zone,
 )
 from smeg.dns_labels import LABEL_RULE as NAME_WORDS
@@ -71,7 +71,7 @@ MAX_MESHES = 256
 
 
 # fmt: off
-@with_former_orders
+@accepts_legacy_arguments
 @dataclass(frozen=True, slots=True)
 class FileConfig:
     """One field for each key of the file."""
@@ -167,7 +167,7 @@ class FileConfig:
         "Whether each tunnel in use gets a post-quantum preshared key.",
         restart=True)] = True
     keep_alive_wg: Annotated[int, Key(
-        ValueType("whole seconds from 0 to 65535", whole(0, 65535, notation.seconds), "seconds"),
+        ValueType("whole seconds from 0 to 65535", integer(0, 65535, notation.seconds), "seconds"),
         "The WireGuard keepalive of a client, which keeps its NAT mapping open. 0 means never.",
     )] = 25
 
@@ -242,12 +242,12 @@ class FileConfig:
 
     share: Annotated[tuple[command_keys.ConfiguredShare, ...], Key(
         ValueType("a network, or a mapping of network, as, site, translate and bothWays; or a list of them",
-                  command_keys.share, "", command_keys.share_with_options, command_keys.different_networks),
+                  command_keys.share, "", command_keys.share_with_options, command_keys.check_distinct_networks),
         f"The subnets that this node shares, as with `smeg-cli share`; at most {MAX_SHARES}. The node's token, or "
         "`smeg-cli grant`, must allow them.",
         max_values=MAX_SHARES)] = field(default=(), kw_only=True)
     exit_offer: Annotated[bool | None, Key(
-        ValueType("true or false", command_keys.optional_truth),
+        ValueType("true or false", command_keys.optional_boolean),
         "Whether this node is an exit node, as with `smeg-cli exit offer`. That needs an admin's permission.",
         default="none")] = field(default=None, kw_only=True)
     exit_use: Annotated[str, Key(
@@ -272,7 +272,7 @@ class FileConfig:
     )] = field(default="", kw_only=True)
     services: Annotated[tuple[Service, ...], Key(
         ValueType("NAME:PORT, NAME:PORT/udp, or a mapping of name, port, protocol and text; or a list of them",
-                  command_keys.service, "", command_keys.service_with_options, command_keys.fitting_services),
+                  command_keys.service, "", command_keys.service_with_options, command_keys.check_services),
         f"Services to announce, as with `smeg-cli set-service`; at most {MAX_SERVICES}.",
         max_values=MAX_SERVICES, each_mesh=True)] = field(default=(), kw_only=True)
     dns_address: Annotated[tuple[IPv4Address | IPv6Address, ...], Key(

@@ -56,7 +56,7 @@ def _former_order(values: Sequence[object]) -> list[str] | None:
     return None
 
 
-def with_former_orders(kind: type[T]) -> type[T]:
+def accepts_legacy_arguments(kind: type[T]) -> type[T]:
     """A decorator for the dataclasses of the configuration. The fields of a subclass follow those of `Config`."""
     by_signature = kind.__init__
 

@@ -12,7 +12,7 @@ from smeg.config.reading import read
 from smeg.model.per_mesh_config import without_mesh
 
 
-def remarks(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:
+def lint(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:
     """Returns one line for each remark, with the name of the file and the line number. `meshes` are the names of this
     node's meshes by id, or None if they are not known."""
     parsed = read(text)

@@ -18,7 +18,7 @@ from smeg.config.declaration import Key
 from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.keys import KEYS, MAX_TEXT, MESHES
 from smeg.config.writing import value_text
-from smeg.config.yaml_diagnostics import with_usual_blanks
+from smeg.config.yaml_diagnostics import normalise_whitespace
 from smeg.config.yaml_nodes import compose, line_of, scalar, shape, shown_key
 from smeg.errors import LocalError
 from smeg.notation import short_repr
@@ -149,7 +149,7 @@ def _root(text: str) -> MappingNode | None:
     def report(line: int, what: str, expected: str) -> None:
         mistakes.append(f"line {line}: {what}" + (f"; expected {expected}" if expected else ""))
 
-    node = compose(with_usual_blanks(text), MAX_TEXT, report)
+    node = compose(normalise_whitespace(text), MAX_TEXT, report)
     if mistakes or (node is not None and not isinstance(node, MappingNode)):
         problem = "; ".join(mistakes) or "the file is not a mapping"
         raise LocalError("bad-configuration", problem, "use YAML with one `key: value` per line")

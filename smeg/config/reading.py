@@ -11,11 +11,11 @@ from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
 from smeg.config.command_keys import Options
 from smeg.config.declaration import Key
-from smeg.config.foreign_keys import NO_LONGER_USED, OF_OTHER_PROGRAMS
+from smeg.config.foreign_keys import NO_LONGER_USED, OTHER_VPN_KEYS
 from smeg.config.keys import FOR_ONE_MESH, KEYS, MAX_MESHES, MAX_TEXT, MESHES
 from smeg.config.values import label
 from smeg.config.yaml_nodes import is_empty, line_of, scalar, shown_key
-from smeg.config.yaml_reader import YamlReader, read_as_meant
+from smeg.config.yaml_reader import YamlReader, read_with_diagnostics
 
 _MAX_SUGGESTIONS = 50
 """Unknown keys that get a "did you mean", because the search for a similar key is slow."""
@@ -152,7 +152,7 @@ def _texts(name: str, node: Node) -> str | list[str] | None:
 def _suggestion(name: str, value: Node, allowed: _AllowedKeys) -> str:
     """The key that was probably meant by an unknown one. Empty if it resembles none."""
     bare = re.sub("[-_]", "", name[:64]).lower()
-    equivalent = OF_OTHER_PROGRAMS.get(bare, "")
+    equivalent = OTHER_VPN_KEYS.get(bare, "")
     first_key = re.split("[ ,]", equivalent)[0]
     # `advertise-routes: true` means advertiseRoutes. With a network as its value, it is an option of other programs,
     # which is called advertise here.
@@ -164,4 +164,4 @@ def _suggestion(name: str, value: Node, allowed: _AllowedKeys) -> str:
 
 
 def read(text: str) -> ParsedFile:
-    return read_as_meant(text, ParsedFile)
+    return read_with_diagnostics(text, ParsedFile)

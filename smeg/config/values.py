@@ -339,7 +339,7 @@ def hook(value: str | None) -> Command:
 
 
 def power_of_two(high: int) -> Check:
-    within = whole(1, high)
+    within = integer(1, high)
 
     def check(value: str | None) -> int:
         number = within(value)
@@ -350,11 +350,11 @@ def power_of_two(high: int) -> Check:
     return check
 
 
-def truth(value: str | None) -> bool:
+def boolean(value: str | None) -> bool:
     return notation.read_boolean(normalised_text(value))
 
 
-def whole(low: int, high: int, read: Callable[[str], float] = notation.whole_number) -> Callable[[str | None], int]:
+def integer(low: int, high: int, read: Callable[[str], float] = notation.whole_number) -> Callable[[str | None], int]:
     """A check for a whole number. `read` turns text into a number."""
 
     def check(value: str | None) -> int:

@@ -73,7 +73,7 @@ def given_variables(environ: Mapping[str, str]) -> list[str]:
     ]
 
 
-def misspelt_variables(environ: Mapping[str, str]) -> list[str]:
+def misspelt_variable_warnings(environ: Mapping[str, str]) -> list[str]:
     """A remark for each variable that is not read, but resembles one that is."""
     known = [*_KEYS_BY_VARIABLE, _MESHES_VARIABLE, TOKEN_VARIABLE]
     return [

@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Sequence
 
-BREAK = re.compile(r"\r\n|[\n\r\x85\u2028\u2029]")
+LINE_BREAK = re.compile(r"\r\n|[\n\r\x85\u2028\u2029]")
 """The line breaks of YAML 1.1."""
 _INVISIBLE = "\u200b-\u200f\u202a-\u202e\u2060\ufeff"
 _BLANKS = "\t\xa0\u1680\u2000-\u200a\u202f\u205f\u3000"
@@ -23,11 +23,11 @@ _BRACKETED = r"\[[^\[\]]*\]|\{[^{}]*\}"
 _RESERVED_IN_LIST = r"\[(?:.*,)? *[!&*%@`]"
 _QUOTED = r"\"(?:\\.|[^\"\\])*\"|'(?:''|[^'])*'"
 _WRONG_SEPARATOR = r"(?P<key>[\w-]+)[ ]*(?P<sign>[:=\uff1a])[ ]*(?P<value>[^\s:].*)"
-Cause = tuple[str, str]
+Diagnosis = tuple[str, str]
 """The mistake, and what to write instead."""
 
 
-def with_usual_blanks(text: str) -> str:
+def normalise_whitespace(text: str) -> str:
     """Replace tabs, no-break spaces and the like by spaces, and remove invisible characters. Text in quotes stays as it
     is.
 
@@ -43,16 +43,16 @@ def with_usual_blanks(text: str) -> str:
     return re.sub(_UNUSUAL_BLANK, usual, text)
 
 
-def cause(text: str, first: int, last: int) -> tuple[int, Cause] | None:
+def diagnose(text: str, first: int, last: int) -> tuple[int, Diagnosis] | None:
     """Find the last line from `first` to `last`, counted from 0, that YAML understands differently than people do."""
-    lines = BREAK.split(text)
+    lines = LINE_BREAK.split(text)
     for index in range(min(last, len(lines) - 1), first - 1, -1):
         if found := _cause(lines[index]):
             return index, found
     return None
 
 
-def _cause(line: str) -> Cause | None:
+def _cause(line: str) -> Diagnosis | None:
     found = re.fullmatch(_LINE, line)
     if found is None or not line.strip() or line.lstrip().startswith("#"):
         return None
@@ -65,7 +65,7 @@ def _cause(line: str) -> Cause | None:
     return mistake and (f"{key[:60]}: {mistake[0]}", mistake[1])
 
 
-def _quoting_mistake(before: str, value: str) -> Cause | None:
+def _quoting_mistake(before: str, value: str) -> Diagnosis | None:
     """Explain a value that needs quotes, or has them in the wrong places."""
     if re.match(_QUOTED, value):
         if not re.sub(_QUOTED, "", value, count=1):
@@ -91,7 +91,7 @@ _NEEDS_QUOTES: Sequence[tuple[str, Callable[[str], object]]] = (
 )
 
 
-def _separator_mistake(value: str) -> Cause | None:
+def _separator_mistake(value: str) -> Diagnosis | None:
     """Explain a line that should be `key: value`."""
     if value.startswith("```"):
         return "``` is not YAML", "only the lines between the ones with ```"

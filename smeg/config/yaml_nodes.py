@@ -8,7 +8,7 @@ from collections.abc import Callable
 import yaml
 from yaml.nodes import Node, ScalarNode, SequenceNode
 
-from smeg.config.yaml_diagnostics import BREAK, cause
+from smeg.config.yaml_diagnostics import LINE_BREAK, diagnose
 from smeg.notation import short_repr
 from smeg.text_decoding import UNDECODED, encoding_problem, with_straight_quotes
 
@@ -36,12 +36,12 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
         report(1, f"the file has {len(text)} characters", f"at most {max_length}")
         return None
     if (index := _too_deep(text)) is not None:
-        report(1 + len(BREAK.findall(text[:index])), "the file is nested too deeply", ONE_A_LINE)
+        report(1 + len(LINE_BREAK.findall(text[:index])), "the file is nested too deeply", ONE_A_LINE)
         return None
     try:
         loader = _Loader(text)
     except yaml.reader.ReaderError as error:
-        line = 1 + len(BREAK.findall(text[: error.position]))
+        line = 1 + len(LINE_BREAK.findall(text[: error.position]))
         report(line, f"the line contains the control character U+{ord(text[error.position]):04X}", "text")
         return None
     try:
@@ -74,7 +74,7 @@ def _explain(text: str, error: yaml.MarkedYAMLError, line: int, report: ReportMi
     """Report the line that a person has to change, if it can be found. Otherwise report the parser's own words."""
     last = error.problem_mark.line if error.problem_mark else line
     first = error.context_mark.line if error.context_mark else last
-    found = cause(text, min(first, last), last)
+    found = diagnose(text, min(first, last), last)
     if found is not None:
         index, (what, instead) = found
         report(index + 1, what, instead)
@@ -82,10 +82,10 @@ def _explain(text: str, error: yaml.MarkedYAMLError, line: int, report: ReportMi
         report(last + 1, " ".join(f"{error.context or ''} {error.problem or ''}".split()), "")
 
 
-def no_mapping(text: str, node: Node, expected: str, subject: str = "") -> tuple[int, str, str]:
+def explain_non_mapping(text: str, node: Node, expected: str, subject: str = "") -> tuple[int, str, str]:
     """Explain why a node in `text` is not a mapping, although it should be. Returns the line, what is wrong, and what
     was expected. If possible, this is the line that keeps the node from being a mapping."""
-    found = cause(text, node.start_mark.line, node.end_mark.line) if isinstance(node, ScalarNode) else None
+    found = diagnose(text, node.start_mark.line, node.end_mark.line) if isinstance(node, ScalarNode) else None
     if found is None:
         return line_of(node), f"{subject}is {shape(node)}", expected
     index, (what, instead) = found
@@ -116,7 +116,7 @@ def is_empty(node: Node) -> bool:
 
 def last_line(text: str) -> int:
     """The number of the last line. If the text ends with a line break, YAML counts one more, which is not a line."""
-    return max(1, len(BREAK.split(text)) - (1 if BREAK.search(text[-1:]) else 0))
+    return max(1, len(LINE_BREAK.split(text)) - (1 if LINE_BREAK.search(text[-1:]) else 0))
 
 
 def shown_key(name: str) -> str:

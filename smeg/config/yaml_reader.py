@@ -11,9 +11,18 @@ from typing import TypeVar
 
 from yaml.nodes import MappingNode, Node, ScalarNode
 
-from smeg.config.foreign_files import foreign_file
-from smeg.config.yaml_diagnostics import with_usual_blanks
-from smeg.config.yaml_nodes import ONE_A_LINE, compose, last_line, line_of, no_mapping, scalar, shape, shown_key
+from smeg.config.foreign_files import detect_foreign_file
+from smeg.config.yaml_diagnostics import normalise_whitespace
+from smeg.config.yaml_nodes import (
+    ONE_A_LINE,
+    compose,
+    explain_non_mapping,
+    last_line,
+    line_of,
+    scalar,
+    shape,
+    shown_key,
+)
 
 DID_YOU_MEAN = "did you mean"
 Entries = dict[str, tuple[int, Node]]
@@ -47,7 +56,7 @@ class YamlReader:
         return None
 
     def _no_mapping(self, node: Node, path: str, expected: str) -> None:
-        line, mistake, instead = no_mapping(self._text, node, expected, "" if path else "the file ")
+        line, mistake, instead = explain_non_mapping(self._text, node, expected, "" if path else "the file ")
         self.add_mistake(line, path, mistake, instead)
 
     def _entries(self, node: Node, path: str, expected: str) -> Entries:
@@ -85,13 +94,13 @@ class YamlReader:
 Reader = TypeVar("Reader", bound=YamlReader)
 
 
-def read_as_meant(text: str, read: Callable[[str], Reader]) -> Reader:
+def read_with_diagnostics(text: str, read: Callable[[str], Reader]) -> Reader:
     """Read the text. If there are mistakes, report those that remain when unusual blanks are replaced: people cannot
     see that a no-break space differs from any other. A file of another VPN has only that one mistake."""
     found = read(text)
-    if found.mistakes and (usual := with_usual_blanks(text)) != text:
+    if found.mistakes and (usual := normalise_whitespace(text)) != text:
         found = read(usual)
-    if found.mistakes and (foreign := foreign_file(text)):
+    if found.mistakes and (foreign := detect_foreign_file(text)):
         line, kind = foreign
         found.mistakes[:] = [(line, f"this looks like {kind.what}; {kind.advice}")]
     return found

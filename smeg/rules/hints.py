@@ -6,7 +6,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from smeg.config.yaml_diagnostics import BREAK
+from smeg.config.yaml_diagnostics import LINE_BREAK
 from smeg.text_decoding import character_name
 
 NO_EXCEPTIONS = "rules have no exceptions: list only what is allowed"
@@ -53,5 +53,7 @@ def misleading_characters(text: str) -> Iterator[tuple[int, str]]:
     """A mistake for each line that people read differently than the program does."""
     for number, line in enumerate(re.split(r"\r\n|[\r\n]", text), 1):
         if found := _MISLEADING.search(line):
-            effect = "begins a line that editors do not show" if BREAK.match(found[0]) else "reorders the text after it"
+            effect = (
+                "begins a line that editors do not show" if LINE_BREAK.match(found[0]) else "reorders the text after it"
+            )
             yield number, f"file: holds {character_name(found[0])}, which {effect}; expected the line without it"

@@ -24,9 +24,9 @@ from ipaddress import ip_network
 from msgspec import Struct, field
 from yaml.nodes import MappingNode, Node, ScalarNode, SequenceNode
 
-from smeg.config.yaml_diagnostics import BREAK
+from smeg.config.yaml_diagnostics import LINE_BREAK
 from smeg.config.yaml_nodes import is_empty, line_of, shown_key
-from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_as_meant
+from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_with_diagnostics
 from smeg.dns_labels import label
 from smeg.notation import read_boolean, short_repr
 from smeg.rules.hints import NO_EXCEPTIONS, advice_for_name
@@ -107,7 +107,7 @@ class Reading(YamlReader):
         allow = tuple(rule for node in self._list(entries, "allow") for rule in self._rule(node))
         tests = tuple(test for node in self._list(entries, "tests") for test in self._test(node))
         self._check_nesting(groups)
-        found = (VERSION.fullmatch(line) for line in BREAK.split(self._text))
+        found = (VERSION.fullmatch(line) for line in LINE_BREAK.split(self._text))
         version = next((int(each[1]) for each in found if each is not None), None)
         return Rules(allow, groups, tests, version, self._lines, self._group_lines)
 
@@ -305,4 +305,4 @@ def _valid_name(name: str) -> str:
 
 
 def read(text: str) -> Reading:
-    return read_as_meant(text, Reading)
+    return read_with_diagnostics(text, Reading)

@@ -17,8 +17,8 @@ from functools import cached_property, lru_cache
 import orjson
 from msgspec import Struct, field
 
-from smeg.config.foreign_files import foreign_file
-from smeg.config.yaml_diagnostics import BREAK
+from smeg.config.foreign_files import detect_foreign_file
+from smeg.config.yaml_diagnostics import LINE_BREAK
 from smeg.dns_labels import label_or_text, readable
 from smeg.documents.signed_settings import LONGEST, Setting
 from smeg.errors import LocalError
@@ -55,7 +55,7 @@ class SignedRules(Struct, frozen=True, dict=True):
         another admin's changes. A comment that is there keeps its place, so that all lines keep their numbers."""
         if self.text is None:
             return self
-        comment, lines = f"# version: {version}", BREAK.split(self.text)
+        comment, lines = f"# version: {version}", LINE_BREAK.split(self.text)
         for count, at in enumerate([at for at, line in enumerate(lines) if VERSION.fullmatch(line)]):
             lines[at] = "" if count else comment
         text = "\n".join(lines).rstrip("\n")
@@ -67,7 +67,7 @@ class SignedRules(Struct, frozen=True, dict=True):
     def _without_version(self) -> SignedRules:
         if self.text is None:
             return self
-        lines = (line for line in BREAK.split(self.text) if not VERSION.fullmatch(line))
+        lines = (line for line in LINE_BREAK.split(self.text) if not VERSION.fullmatch(line))
         return replace(self, text="\n".join(lines).rstrip("\n"))
 
     def networks(self) -> dict[Network, str]:
@@ -152,7 +152,7 @@ def check(
     if misleading := list(misleading_characters(text)):
         return Checked(SignedRules(text), misleading)
     reading = read(text)
-    if reading.mistakes and foreign_file(text):
+    if reading.mistakes and detect_foreign_file(text):
         return Checked(SignedRules(text), reading.mistakes)
     names = NameLookup(reading.rules, entities, meshes, present.names, former)
     signed = SignedRules(text, names.ids)

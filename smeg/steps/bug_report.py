@@ -16,7 +16,7 @@ from smeg.commands.node import EVENTS, STATUS
 from smeg.config.keys import KEYS
 from smeg.edges.system.commands import run
 from smeg.errors import SmegError
-from smeg.steps.configuring import configured
+from smeg.steps.configuring import load_config
 from smeg.steps.doctor import checkup
 
 LAST_LINES = 300
@@ -49,7 +49,7 @@ def bug_report(ask: Ask, config_file: Path | None, log_command: Sequence[str]) -
 
 def _configuration(file: Path | None) -> dict[str, object]:
     """The values from the file and the environment. The file's comments are left out: they may contain secrets."""
-    config = configured(file)
+    config = load_config(file)
     values = {key.name: getattr(config, key.field) for key in KEYS if key.field not in _HOOKS}
     meshes = {
         mesh: {field: value for field, value in own.items() if field not in _HOOKS}

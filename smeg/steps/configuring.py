@@ -10,7 +10,7 @@ from typing import NotRequired, TypedDict
 
 from smeg.config.configuration import Config, defaults, parse
 from smeg.config.keys import KEYS
-from smeg.config.lint import remarks
+from smeg.config.lint import lint
 from smeg.config.predecessor import is_predecessor_file, translate
 from smeg.config.variables import with_variables
 from smeg.config.writing import value_text
@@ -41,7 +41,7 @@ class CheckedConfiguration(TypedDict):
     """For a file of the predecessor: the new file."""
 
 
-def checked(text: str, name: str, meshes: Mapping[str, str] | None = None) -> CheckedConfiguration:
+def check_config_text(text: str, name: str, meshes: Mapping[str, str] | None = None) -> CheckedConfiguration:
     """The settings in a configuration, or the translation of each key if it is for the predecessor. Raises
     `LocalError`.
 
@@ -49,7 +49,7 @@ def checked(text: str, name: str, meshes: Mapping[str, str] | None = None) -> Ch
     """
     try:
         changed = _changed_settings(parse(text, name, default_config()))
-        return {"predecessor": False, "set": changed, "notes": remarks(text, name, meshes), "keys": []}
+        return {"predecessor": False, "set": changed, "notes": lint(text, name, meshes), "keys": []}
     except LocalError:
         if not is_predecessor_file(text):
             raise
@@ -64,7 +64,7 @@ def default_config_file() -> Path:
     return next(filter(os.path.exists, (*own, *trusted_config_files(True))), own[0])
 
 
-def configured(file: Path | None) -> Config:
+def load_config(file: Path | None) -> Config:
     """The configuration in the environment and a file. By default this is the usual file, if it exists. Raises
     `LocalError`."""
     path = file or default_config_file()

@@ -16,7 +16,7 @@ class ConvergenceCheck:
         self._equal_answers = 0
         self._digest: str | None = None
 
-    def is_stable(self, answer: Convergence) -> bool:
+    def record_answer(self, answer: Convergence) -> bool:
         """Count the next answer. Returns whether the members have agreed on one digest for `STABLE_ANSWERS`."""
         if answer.get("converged") is not True:
             self._equal_answers = 0

@@ -8,7 +8,7 @@ from smeg.answers.shared.wording import first_few
 from smeg.commands.members import MemberList
 
 
-def dependents(listed: MemberList) -> Iterator[str]:
+def dependency_warnings(listed: MemberList) -> Iterator[str]:
     """A sentence for each way in which the members and devices of one mesh depend on this node."""
     mesh = listed["mesh"]["name"]
     own = next((row for row in listed["members"] if row["self"]), None)

@@ -14,14 +14,14 @@ _ACCEPTED = re.compile(rf"[A-Za-z0-9_=+.-]{{1,{MAX_TUNNEL_NAME}}}\.conf")
 _RESERVED_BY_WINDOWS = re.compile(r"(con|prn|aux|nul|com[1-9]|lpt[1-9])\.", re.IGNORECASE)
 
 
-def is_accepted(file: str) -> bool:
+def is_valid_file_name(file: str) -> bool:
     return _ACCEPTED.fullmatch(file) is not None and _RESERVED_BY_WINDOWS.match(file) is None
 
 
 def file_name(device: str, suffix: str = "") -> str:
     """`device` is a DNS label. A name that has to be changed gets a checksum, so that similar names stay different."""
     name = readable(device)
-    if is_accepted(unchanged := f"{name}{suffix}.conf"):
+    if is_valid_file_name(unchanged := f"{name}{suffix}.conf"):
         return unchanged
     ending = f"-{blake2s(device.encode(), digest_size=2).hexdigest()}{suffix}"
     letters = normalize("NFKD", name).encode("ascii", "ignore").decode().strip("-") or "device"

@@ -40,7 +40,7 @@ from smeg.interface.wg_quick import DeviceFile, static_client
 from smeg.model.devices.files import best_endpoint
 from smeg.model.devices.proofs import device_key, proof
 from smeg.model.routes.load_balancing import part_of
-from smeg.steps.configuring import configured
+from smeg.steps.configuring import load_config
 from smeg.steps.device_file_names import SPARE_SUFFIX, file_name
 from smeg.steps.device_plan import FilePlan, plan_files
 from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
@@ -55,7 +55,7 @@ class NewClient(Changed):
 def _dns_zone() -> str:
     """The DNS zone in the configuration, or the default if this user cannot read that."""
     with suppress(LocalError):
-        return configured(None).dns_zone
+        return load_config(None).dns_zone
     return "smeg"
 
 

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import TypedDict
 
 from smeg.answers.doctor.checks import Finding, State, findings
-from smeg.answers.doctor.findings import DaemonFacts, Facts, MeshTest
-from smeg.answers.doctor.lan_only_meshes import confinement
+from smeg.answers.doctor.findings import DaemonFacts, Facts, MeshPortTest
+from smeg.answers.doctor.lan_only_meshes import lan_only_warning
 from smeg.answers.doctor.port_check import HOW_TO_PERSIST, commands_to_open, own_ports, ports_found_closed
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS, MemberList, MemberRow
@@ -28,7 +28,7 @@ from smeg.edges.wireguard.speed import slow_version
 from smeg.errors import LocalError, Problem, SmegError
 from smeg.ports import DEFAULT_GOSSIP_PORT, peer_ports
 from smeg.replacing import replace
-from smeg.steps.configuring import configured, default_config
+from smeg.steps.configuring import default_config, load_config
 from smeg.steps.inviting import may_be_admin
 
 _MAX_MEMBER_PORTS = 16
@@ -48,7 +48,7 @@ class Checkup(TypedDict):
     checks: list[CheckRow]
 
 
-def closed_ports(ask: Ask, code_port: int = 0) -> list[str]:
+def commands_to_open_ports(ask: Ask, code_port: int = 0) -> list[str]:
     """Commands that open the active firewall for other members. Empty if its rules show that the ports are open.
 
     `code_port` is the TCP port of a short code, if there is one. No member is asked to test the ports, because there
@@ -58,13 +58,13 @@ def closed_ports(ask: Ask, code_port: int = 0) -> list[str]:
     return commands_to_open(_with_firewalls(_gather_facts(ask, config, code_port), config), config)
 
 
-def confinement_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
+def lan_only_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
     """If a mesh works only in one private network: a text that says so, and how to change that. Empty if `others_exist`
     but the daemon does not know them yet."""
     members = ask(MEMBERS({"mesh": mesh})).get("members", [])
     if others_exist and len(members) < 2:
         return ""
-    return "; ".join(confinement(name, members, _configuration(None)[0]) or ())
+    return "; ".join(lan_only_warning(name, members, _configuration(None)[0]) or ())
 
 
 def active_firewall(commands: list[str]) -> tuple[str, str]:
@@ -109,16 +109,16 @@ def _with_firewalls(facts: Facts, config: Config) -> Facts:
     return replace(facts, firewalls=firewalls, firewall_errors=read_errors)
 
 
-def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshTest, ...]:
+def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshPortTest, ...]:
     """Have members of each mesh send packets to this host. Takes five seconds if one of them does not answer."""
 
-    def test(tunnel: tuple[str, int]) -> MeshTest:
+    def test(tunnel: tuple[str, int]) -> MeshPortTest:
         try:
             answer = ask(TEST_PORTS({"mesh": meshes[tunnel[0]]}))
         except SmegError:
             # The daemon is still starting, or is of an older release.
-            return MeshTest(*tunnel)
-        return MeshTest(
+            return MeshPortTest(*tunnel)
+        return MeshPortTest(
             *tunnel, tuple(answer.get("tests", [])), tuple(answer.get("silent", ())), tuple(answer.get("too_old", ()))
         )
 
@@ -133,7 +133,7 @@ def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshTest, ...
 def _configuration(config_file: Path | None) -> tuple[Config, list[tuple[str, str]]]:
     """The configuration. If it has an error, the defaults and the error."""
     try:
-        return configured(config_file), []
+        return load_config(config_file), []
     except LocalError as error:
         return default_config(), [(error.problem.message, error.problem.hint)]
 
@@ -168,8 +168,10 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
         meshes={str(mesh.get("interface")): str(mesh.get("id", "")) for mesh in meshes},
         rights=status.get("rights"),
         wireguard_versions=tuple(str(found) for mesh in meshes if (found := mesh.get("wireguard_version"))),
-        confined=tuple(filter(None, (confinement(str(mesh.get("name")), rows, config) for mesh, rows in by_mesh))),
-        without_codes=frozenset(
+        lan_only_warnings=tuple(
+            filter(None, (lan_only_warning(str(mesh.get("name")), rows, config) for mesh, rows in by_mesh))
+        ),
+        non_admin_interfaces=frozenset(
             str(mesh.get("interface")) for mesh in meshes if not _may_invite(ask, mesh.get("id", ""))
         ),
     )

@@ -12,7 +12,7 @@ from smeg.commands.exits import ExitList, ExitRow, WithheldExit
 from smeg.errors import LocalError
 
 
-def refuse_loop(known: ExitList, own: str, used: Iterable[str], hint: str) -> None:
+def check_no_loop(known: ExitList, own: str, used: Iterable[str], hint: str) -> None:
     """Raises `LocalError` if one of the exits with the ids in `used` passes its traffic on to the node `own`, perhaps
     through others. `known` is the daemon's answer to `exits`."""
     rows: list[ExitRow | WithheldExit] = [*known["exits"], *known.get("withheld", ())]

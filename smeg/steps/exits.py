@@ -19,11 +19,11 @@ from smeg.commands.node import STATUS
 from smeg.commands.values import ID_SHOWN, Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem
 from smeg.model.membership.name_resolution import Named, Naming
-from smeg.steps.exit_loops import refuse_loop
+from smeg.steps.exit_loops import check_no_loop
 from smeg.steps.granting import grant_hint, try_grant
 from smeg.steps.polling import poll_for
 
-CHECK_FOR = 20.0
+EXIT_CHECK_SECONDS = 20.0
 """Seconds that `exit use` waits for the exit to answer."""
 _NOT_IN_TIME = Problem("exit-no-answer", "the test of the exit node timed out", "allow more time with --timeout")
 
@@ -41,12 +41,12 @@ class UsedExits(Changed):
 
 
 def use_exit(
-    ask: Ask, node: str | None, or_direct: bool, local_names: bool = False, seconds: float = CHECK_FOR
+    ask: Ask, node: str | None, or_direct: bool, local_names: bool = False, seconds: float = EXIT_CHECK_SECONDS
 ) -> UsedExits:
     """Use the exit `node`, or all exits, and wait so many `seconds` for that to work. Returns their names, and the
     result of the test. Raises `LocalError`."""
     known = ask(EXITS({}))
-    refuse_withheld(known, node)
+    check_not_withdrawn(known, node)
     chosen = _matching_exits(known, node)
     ipv6_only = " and ".join(str(row["name"]) for row in chosen if not row.get("ipv4"))
     if ipv6_only and not or_direct:
@@ -56,7 +56,7 @@ def use_exit(
         _refuse_older_daemon(known, "--local-names")
     if known.get("offers"):
         hint = "choose an exit node that does not route through this host, or run `smeg-cli exit offer --stop` first"
-        refuse_loop(known, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
+        check_no_loop(known, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
     choice: UseExitRequest = {"use": True, "node": "", "or_direct": or_direct, "local_names": local_names}
     saved = ask(EXIT_USE({**choice, "node": chosen[0]["node"], "name": chosen[0]["name"]} if node else choice))
     test = _wait_until_it_works(ask, seconds)
@@ -138,7 +138,7 @@ def offer_exit(ask: Ask) -> bool:
     if not meshes:
         raise LocalError("no-mesh", "this node is not in a mesh", "join one with `smeg-cli up CODE`")
     node = str(ask(STATUS({}))["node"])
-    refuse_loop(known, node, known.get("uses_exits", ()), "run `smeg-cli exit off` here or on one of these first")
+    check_no_loop(known, node, known.get("uses_exits", ()), "run `smeg-cli exit off` here or on one of these first")
     refused = [
         mesh for mesh in meshes if not mesh["may_offer"] and not try_grant(ask, str(mesh["id"]), node, exit_=True)
     ]
@@ -149,7 +149,7 @@ def offer_exit(ask: Ask) -> bool:
     return ask(EXIT_OFFER({"offer": True})).get("changed", True) or has_granted
 
 
-def refuse_withheld(known: ExitList, node: str | None) -> None:
+def check_not_withdrawn(known: ExitList, node: str | None) -> None:
     """Raises `LocalError` if `node` names only exits that have withdrawn, or if it is None and all have. `known` is the
     daemon's answer to `exits`."""
     meant = _exits_called(known, node or "")

@@ -29,11 +29,11 @@ def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit
 
 def grant_hint(ask: Ask, mesh: str, mesh_name: str, node: str, options: str) -> str:
     """The hint for a command that has failed because `node` lacks a permission."""
-    command = f"smeg-cli grant {mesh_name} {typed_name(ask, mesh, node)} {options}"
-    return with_admins(ask, mesh, f"run `{command}` on an admin's machine, then run this again")
+    command = f"smeg-cli grant {mesh_name} {name_for_command(ask, mesh, node)} {options}"
+    return hint_with_admins(ask, mesh, f"run `{command}` on an admin's machine, then run this again")
 
 
-def typed_name(ask: Ask, mesh: str, node: str) -> str:
+def name_for_command(ask: Ask, mesh: str, node: str) -> str:
     """The name of the member with this id, or its short id if the name is ambiguous or unknown."""
     with suppress(SmegError):
         if (member := ask(SHOW({"mesh": mesh, "name": node}))["member"]) and is_label(member["name"]):
@@ -43,7 +43,7 @@ def typed_name(ask: Ask, mesh: str, node: str) -> str:
     return node[:ID_SHOWN]
 
 
-def with_admins(ask: Ask, mesh: str, hint: str) -> str:
+def hint_with_admins(ask: Ask, mesh: str, hint: str) -> str:
     """The hint with the names of the admins of a mesh, if the daemon gives them."""
     with suppress(SmegError):
         for row in ask(STATUS({"mesh": mesh})).get("meshes", ()):
@@ -55,7 +55,7 @@ def not_an_admin(ask: Ask, mesh: MeshName) -> LocalError:
     """The error of a command that stops before the daemon would refuse it."""
     hint = f"run this on an admin's machine; `smeg-cli admin list {mesh['name']}` lists all admins"
     return LocalError(
-        "not-an-admin", f"this node is not an admin of {mesh['name']}", with_admins(ask, mesh["id"], hint)
+        "not-an-admin", f"this node is not an admin of {mesh['name']}", hint_with_admins(ask, mesh["id"], hint)
     )
 
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from smeg.commands.declaration import Ask
 from smeg.commands.shares import IPV4, SET_IPV4, SHARES, SignedIpv4Network
 from smeg.errors import LocalError
-from smeg.steps.granting import with_admins
+from smeg.steps.granting import hint_with_admins
 
 NO_IPV4 = "none"
 """Stands for the IPv4 network of a mesh that has none."""
@@ -20,7 +20,7 @@ def enable_ipv4(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
     if (signed := sign_ipv4_range(ask, mesh, net))["range"]:
         return signed
     if not any(each["may_ask_for_ipv4"] for each in ask(SHARES({}))["meshes"]):
-        hint = with_admins(ask, mesh, "run `smeg-cli ipv4 on` on an admin's machine")
+        hint = hint_with_admins(ask, mesh, "run `smeg-cli ipv4 on` on an admin's machine")
         raise LocalError("ipv4-not-allowed", "this node may not give all members IPv4 addresses", hint)
     return {"range": "", "changed": ask(IPV4({"on": True})).get("changed", True)}
 

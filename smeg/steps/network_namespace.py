@@ -8,7 +8,7 @@ from smeg.commands.meshes import MeshRow
 from smeg.edges.system.interfaces import ipv6_addresses
 
 
-def is_beside_daemon(meshes: Iterable[MeshRow]) -> bool:
+def shares_namespace_with_daemon(meshes: Iterable[MeshRow]) -> bool:
     """False if the daemon has no interfaces, or if only its socket is here, as that of a daemon in a container."""
     here = {str(each.address) for each in ipv6_addresses() if each.in_mesh}
     return any(mesh.get("address") in here for mesh in meshes)

@@ -12,7 +12,7 @@ from smeg.commands.routes import Trace
 from smeg.commands.rules import ALLOWED
 from smeg.edges.system.commands import c_locale_environment
 from smeg.errors import LocalError, Problem
-from smeg.steps.granting import with_admins
+from smeg.steps.granting import hint_with_admins
 
 _NO_VERDICT = ("unknown-node", "ambiguous-node", "documents-lost", "unknown-command")
 """The errors with which the daemon says that it cannot judge an address by the rules."""
@@ -57,7 +57,7 @@ def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
     message = f"the access rules (ACL) of {mesh} block ping from {source} to {verdict['to']}{others}"
     rule = f"- {{from: {source}, to: {verdict['to']}, ports: icmp}}"
     hint = f"to allow ping, run `smeg-cli rules edit {mesh}` on an admin, and add `{rule}`"
-    return Problem("denied", "; ".join((message, *verdict.get("notes", ()))), with_admins(ask, mesh, hint))
+    return Problem("denied", "; ".join((message, *verdict.get("notes", ()))), hint_with_admins(ask, mesh, hint))
 
 
 def ping_command(path: Trace, count: int) -> list[str]:

@@ -15,7 +15,7 @@ from smeg.commands.rules import Allowed, Connection
 from smeg.edges.underlay.pings import echoes
 from smeg.errors import LocalError
 from smeg.rules.services import read_service
-from smeg.steps.network_namespace import is_beside_daemon
+from smeg.steps.network_namespace import shares_namespace_with_daemon
 
 CONNECT_SECONDS = 5.0
 """TCP sends its request three times in this time, so a tunnel can wake up meanwhile."""
@@ -31,7 +31,7 @@ class Attempt(TypedDict):
     """The kernel's words if the result is `failed`, such as "No route to host"."""
 
 
-class TriedPort(Allowed):
+class PortProbeResult(Allowed):
     tried: list[Attempt]
     """One attempt for each address of the destination. Empty if nothing was sent."""
     problem: str
@@ -39,9 +39,9 @@ class TriedPort(Allowed):
     hint: str
 
 
-def try_port(ask: Ask, connection: Connection, verdict: Allowed) -> TriedPort:
+def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeResult:
     """Adds to the verdict of the rules what happens to a connection, if it is one from this machine."""
-    answer: TriedPort = {**verdict, "tried": [], "problem": "", "hint": ""}
+    answer: PortProbeResult = {**verdict, "tried": [], "problem": "", "hint": ""}
     source, port = connection.get("source"), connection.get("port")
     if not port or (source and not _is_this_node(_trace(ask, source))):
         return answer
@@ -52,7 +52,7 @@ def try_port(ask: Ask, connection: Connection, verdict: Allowed) -> TriedPort:
     notes = [*answer.get("notes", ())]
     if (number := _single_tcp_port(port)) is None:
         notes.append("nothing was sent, because only a single TCP port can be tested")
-    elif not is_beside_daemon(ask(LIST_MESHES({}))["meshes"]):
+    elif not shares_namespace_with_daemon(ask(LIST_MESHES({}))["meshes"]):
         notes.append("nothing was sent, because smeg-cli sees no mesh interface")
     else:
         with ThreadPoolExecutor() as pool:

@@ -8,7 +8,7 @@ from smeg.commands.values import ProblemRow
 from smeg.errors import LocalError
 
 
-def losses_of(ask: Ask, mesh: str, node: str | None) -> list[ProblemRow]:
+def removal_warnings(ask: Ask, mesh: str, node: str | None) -> list[ProblemRow]:
     """The losses of a mesh without `node`, such as its last admin or its root key. None stands for this node.
 
     The list is empty if the daemon is too old to know.

@@ -10,7 +10,7 @@ from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.errors import Problem
 from smeg.model.host_setup.kernel_routing import DEAD_END, ListedRoute, Network
 
-SITE_COMES_LATER = "site-comes-later"
+SITE_HAS_LOWER_PRIORITY = "site-comes-later"
 """The code of the only warning after which the other members lose nothing."""
 
 
@@ -63,7 +63,7 @@ def _same_network(network: Network, site: str, rows: Collection[ShareRow], is_el
         message = f"for the other members of {mesh}, {network} keeps leading to {names}"
         if is_elsewhere:
             message += ", but this machine then loses its route to it"
-        yield Problem(SITE_COMES_LATER, message, hint)
+        yield Problem(SITE_HAS_LOWER_PRIORITY, message, hint)
 
 
 def _part_of_wider(network: Network, rows: Collection[ShareRow]) -> Iterator[Problem]:

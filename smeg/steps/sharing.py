@@ -18,7 +18,7 @@ from smeg.edges.underlay.addresses import source_address
 from smeg.errors import LocalError, Problem
 from smeg.problems.routes import CONTAINERS_BLOCKED
 from smeg.steps.granting import grant_hint, try_grant
-from smeg.steps.network_namespace import is_beside_daemon
+from smeg.steps.network_namespace import shares_namespace_with_daemon
 from smeg.steps.polling import poll_for
 from smeg.steps.share_warnings import share_warnings
 
@@ -89,7 +89,7 @@ def share_network(
             message = f"{also_as} already leads to {row['network']} at {row['site'] or row['name']}"
             raise LocalError("range-taken", message, "choose other addresses with --as")
     present = [row for row in existing["shares"] if any(row["mesh"] == mesh["name"] for mesh in meshes)]
-    routes = routes_to([ip_network(net)]) if is_beside_daemon(status.get("meshes", ())) else []
+    routes = routes_to([ip_network(net)]) if shares_namespace_with_daemon(status.get("meshes", ())) else []
     warnings = share_warnings(networks, site_label, [row for row in present if row["node"] != own], routes)
     sites = [row["site"] or site_label for row in present if (row["node"], row["network"]) == (own, net)]
     warn(warnings, site_label not in sites)

@@ -12,12 +12,12 @@ from smeg.edges.system.installation import own_folder, version_before_upgrade
 from smeg.problems.first_checked import was_overlooked
 
 
-class StatusOnTrial(Status):
+class StatusDuringUpgrade(Status):
     overlooked: list[ProblemRow]
     """The problems that the former version did not look for."""
 
 
-def set_overlooked_apart(status: Status) -> Status:
+def separate_newly_checked_problems(status: Status) -> Status:
     """While an upgrade of this machine waits for its confirmation, the problems that the former version did not look
     for move to `overlooked`. The node stays unhealthy."""
     former_version = version_before_upgrade(own_folder())
@@ -25,5 +25,5 @@ def set_overlooked_apart(status: Status) -> Status:
         return status
     overlooked = [each for each in status["problems"] if was_overlooked(each["code"], former_version)]
     others = [each for each in status["problems"] if each not in overlooked]
-    answer: StatusOnTrial = {**status, "problems": others, "overlooked": overlooked}
+    answer: StatusDuringUpgrade = {**status, "problems": others, "overlooked": overlooked}
     return answer

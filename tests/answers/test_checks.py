@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from smeg import __version__
 from smeg.answers.doctor.checks import CHECKS, OVERHEAD, DaemonFacts, Facts, Finding, State, findings
-from smeg.answers.doctor.findings import Firewall, MeshTest
+from smeg.answers.doctor.findings import Firewall, MeshPortTest
 from smeg.cli.main import main
 from smeg.config.configuration import Config, defaults, parse
 from smeg.edges.host_facts import collect_facts
@@ -29,9 +29,9 @@ TCP, UDP = ("tcp", 51800), ("udp", 51820)
 UFW = Firewall("ufw", True, {TCP: ("ufw allow 51800/tcp",), UDP: ("ufw allow 51820/udp",)})
 
 
-def arrivals(**arrived: bool) -> tuple[MeshTest, ...]:
+def arrivals(**arrived: bool) -> tuple[MeshPortTest, ...]:
     """The test of one mesh with the results of one member."""
-    return (MeshTest("smeg-home", 51820, ({"member": "athens", **arrived},)),)
+    return (MeshPortTest("smeg-home", 51820, ({"member": "athens", **arrived},)),)
 
 
 WELL = Facts(
@@ -204,8 +204,8 @@ def test_a_closed_port_is_named_with_the_command_that_opens_it() -> None:
 @pytest.mark.parametrize("is_admin", [True, False])
 def test_one_fix_opens_all_ports_and_only_an_admin_needs_the_one_for_codes(is_admin: bool) -> None:
     ufw = replace(UFW, ports={**UFW.ports, ("tcp", 51820): ("ufw allow 51820/tcp",)})
-    without_codes = frozenset() if is_admin else frozenset({"smeg-home"})
-    daemon = replace(WELL.daemon, tunnels=(("smeg-home", 51820),), without_codes=without_codes)
+    non_admin_interfaces = frozenset() if is_admin else frozenset({"smeg-home"})
+    daemon = replace(WELL.daemon, tunnels=(("smeg-home", 51820),), non_admin_interfaces=non_admin_interfaces)
     for tests in ((), arrivals(tcp=False, udp=False, ping=True)):
         first, *_ = firewall({"daemon": daemon, "tests": tests, "firewalls": (ufw,)})
         expected = {"51800/tcp", "51820/udp", *["51820/tcp"] * is_admin}
@@ -243,7 +243,7 @@ UNTESTED = {"member": "server", "ping": True}
 
 def behind_nat(*results, text="", addresses=("192.168.1.10", "2600::1"), **daemon) -> State:
     running = DaemonFacts("1.0", 51800, tunnels=(("smeg-home", 51820),), **({"has_public_peers": True} | daemon))
-    tests = (MeshTest("smeg-home", 51820, results),)
+    tests = (MeshPortTest("smeg-home", 51820, results),)
     found = replace(WELL, addresses=addresses, daemon=running, tests=tests, firewalls=(UFW,))
     return states_by_topic(found, text)["firewall"]
 
@@ -268,11 +268,11 @@ def test_a_machine_behind_nat_needs_open_ports_if_others_have_to_connect_to_it()
     ("test", "why"),
     [
         (None, "no other member could test"),
-        (MeshTest("smeg-home", 51820, too_old=("athens",)), "athens cannot test this host's ports until"),
-        (MeshTest("smeg-home", 51820, unanswered=("athens", "rome")), "athens and rome did not report"),
+        (MeshPortTest("smeg-home", 51820, too_old=("athens",)), "athens cannot test this host's ports until"),
+        (MeshPortTest("smeg-home", 51820, unanswered=("athens", "rome")), "athens and rome did not report"),
     ],
 )
-def test_without_a_test_the_active_firewall_and_its_commands_are_named(test: MeshTest | None, why: str) -> None:
+def test_without_a_test_the_active_firewall_and_its_commands_are_named(test: MeshPortTest | None, why: str) -> None:
     (finding,) = firewall({"tests": (test,) if test is not None else (), "firewalls": (UFW,)})
     assert finding.message.startswith("ufw is active, and ")
     assert why in finding.message

@@ -15,7 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg.answers.graph.formats import dot, mermaid
-from smeg.answers.graph.topology import Graph, Kind, Link, graph_of
+from smeg.answers.graph.topology import EdgeKind, Graph, NodeKind, graph_of
 from smeg.errors import LocalError
 from smeg.steps import graphs
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
@@ -47,7 +47,7 @@ def way(prefix: str, path: list[str], bridges: list[str], state: str = "chosen")
 def test_a_device_is_drawn_beside_its_peer() -> None:
     device = {"name": "tablet", "address": "fd00::9", "peer": "one", "presence": "offline"}
     graph = graph_of(MESHES, MEMBERS, [], [device])
-    assert ("device fd00::9", "node one", Link.RELAYED) in graph.edges
+    assert ("device fd00::9", "node one", EdgeKind.RELAYED) in graph.edges
     assert "tablet\\n(offline)" in dot(graph)
     assert "tablet<br/>(offline)" in mermaid(graph)
 
@@ -56,20 +56,20 @@ def drawn(routes: list[dict[str, Any]]) -> Graph:
     return graph_of(MESHES, MEMBERS, routes)
 
 
-def links(graph: Graph, kind: Link) -> set[tuple[str, str]]:
+def links(graph: Graph, kind: EdgeKind) -> set[tuple[str, str]]:
     return {(edge.start, edge.end) for edge in graph.edges.values() if edge.kind is kind}
 
 
 def test_a_member_of_two_meshes_stands_once_between_them() -> None:
     graph = drawn([])
-    assert {end for start, end in links(graph, Link.MEMBER) if start == "mesh aaaa"} >= {"node one", "node bridge"}
-    assert ("mesh bbbb", "node one") in links(graph, Link.MEMBER)
+    assert {end for start, end in links(graph, EdgeKind.MEMBER) if start == "mesh aaaa"} >= {"node one", "node bridge"}
+    assert ("mesh bbbb", "node one") in links(graph, EdgeKind.MEMBER)
     assert graph.nodes["node one"].marks == ("self", "leader", "bridge")
 
 
 def test_a_client_is_drawn_at_its_relay_and_dead_members_are_marked() -> None:
     graph = drawn([])
-    assert links(graph, Link.RELAYED) == {("node phone", "node one")}
+    assert links(graph, EdgeKind.RELAYED) == {("node phone", "node one")}
     assert graph.nodes["node dead"].state == "pruned"
     assert "(offline)" in dot(graph)
     assert "(offline)" in mermaid(graph)
@@ -79,8 +79,8 @@ def test_a_route_is_drawn_from_bridge_to_bridge_to_distant_meshes() -> None:
     graph = drawn([way("fd02::/64", ["paris", "nice", "rome"], ["the-bridge", "far"])])
     chain = [("node bridge", "distant nice"), ("distant nice", "bridge far of distant nice"),
              ("bridge far of distant nice", "distant rome")]  # fmt: skip
-    assert links(graph, Link.BRIDGE) == set(chain)
-    assert graph.nodes["distant rome"].kind is Kind.DISTANT
+    assert links(graph, EdgeKind.BRIDGE) == set(chain)
+    assert graph.nodes["distant rome"].kind is NodeKind.DISTANT
     assert graph.nodes["node bridge"].marks == ("bridge",)
 
 
@@ -88,7 +88,7 @@ def test_exits_and_advertised_prefixes_are_drawn_but_unused_routes_are_not() -> 
     routes = [way("::/0", ["paris"], ["the-bridge"]), way("2001:db8::/48", ["paris"], ["the-bridge"], "standby")]
     graph = drawn([*routes, way("fd09::/64", ["paris", "far"], ["the-bridge"], "longer")])
     assert graph.nodes["node bridge"].marks == ("exit",)
-    assert links(graph, Link.ADVERTISEMENTS) >= {
+    assert links(graph, EdgeKind.ADVERTISEMENTS) >= {
         ("node bridge", "behind ::/0"),
         ("node bridge", "behind 2001:db8::/48"),
     }
@@ -96,7 +96,7 @@ def test_exits_and_advertised_prefixes_are_drawn_but_unused_routes_are_not() -> 
 
 
 def test_services_are_drawn_at_their_member() -> None:
-    assert ("node two", "service web tcp/80 node two") in links(drawn([]), Link.ADVERTISEMENTS)
+    assert ("node two", "service web tcp/80 node two") in links(drawn([]), EdgeKind.ADVERTISEMENTS)
     assert "web tcp/80" in dot(drawn([]))
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from smeg.answers.doctor.lan_only_meshes import confinement
+from smeg.answers.doctor.lan_only_meshes import lan_only_warning
 from smeg.config.values import public_endpoint
 from smeg.replacing import replace
 from smeg.steps.configuring import default_config
@@ -13,14 +13,16 @@ CLIENT = {"role": "client", "endpoints": []}
 
 def test_with_only_private_peers_the_hint_names_all_ports_and_the_option():
     public_client = {"role": "client", "endpoints": ["203.0.113.9:51820"], "last_endpoint": "192.168.1.30:51820"}
-    message, hint = confinement("home", [PI, public_client], replace(default_config(), gossip_port=443))
+    message, hint = lan_only_warning("home", [PI, public_client], replace(default_config(), gossip_port=443))
     assert message.endswith("works only in the network of 192.168.1.10")
     assert "TCP ports 443 and 51821 and UDP port 51821" in hint
     assert "--public-endpoint" in hint
 
 
 def test_a_public_ipv6_address_may_or_may_not_work():
-    message, _ = confinement("home", [{**PI, "endpoints": [*PI["endpoints"], "[2001:db8::1]:1"]}], default_config())
+    message, _ = lan_only_warning(
+        "home", [{**PI, "endpoints": [*PI["endpoints"], "[2001:db8::1]:1"]}], default_config()
+    )
     assert "only over IPv6" in message
 
 
@@ -36,8 +38,11 @@ def test_a_public_ipv6_address_may_or_may_not_work():
     ],
 )
 def test_nothing_is_said_if_a_public_address_is_published_or_in_use(members):
-    assert confinement("home", members, default_config()) is None
+    assert lan_only_warning("home", members, default_config()) is None
 
 
 def test_nothing_is_said_if_the_user_has_chosen_the_address():
-    assert confinement("home", [PI], replace(default_config(), public_endpoint=(public_endpoint("10.0.0.1"),))) is None
+    assert (
+        lan_only_warning("home", [PI], replace(default_config(), public_endpoint=(public_endpoint("10.0.0.1"),)))
+        is None
+    )

@@ -23,7 +23,7 @@ from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
 from smeg.answers.metrics.exposition import Family, Histogram, exposition
-from smeg.answers.metrics.families import DROPPED, FAMILIES, Process, Queue
+from smeg.answers.metrics.families import DROPPED, FAMILIES, ProcessUsage, QueueStats
 from smeg.edges.serving.metrics_server import CONNECTION_TIMEOUT, MAX_CONNECTIONS, MAX_REQUEST_BYTES, MetricsServer
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
@@ -56,7 +56,7 @@ def values(samples: Samples, name: str, **labels: str) -> list[float]:
 
 
 def page_of(dashboard: Dashboard) -> Samples:
-    return read(dashboard.metrics(10.0, {"gossip": Queue(3, 0)}, Process(1000, 1.5)))
+    return read(dashboard.metrics(10.0, {"gossip": QueueStats(3, 0)}, ProcessUsage(1000, 1.5)))
 
 
 # The text format.

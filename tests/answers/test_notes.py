@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from smeg import messages as m
 from smeg.answers.shared.mesh_view import MeshView
-from smeg.answers.status.notes import all_notes, shared_name
+from smeg.answers.status.notes import duplicate_name_notes, general_notes
 from smeg.documents.certificates import Role
 from smeg.documents.keys import node_key
 from smeg.documents.records import OwnRecord, Route
@@ -19,7 +19,7 @@ PLAIN = RoutePolicy()
 
 
 def notes(views: list[MeshView], keys: m.KeysWithoutBackup, policy: RoutePolicy = PLAIN) -> list[Problem]:
-    return all_notes(views, node_key(secret("own")), keys, policy)
+    return general_notes(views, node_key(secret("own")), keys, policy)
 
 
 def test_an_exit_and_its_user_get_a_note_if_it_carries_only_ipv6() -> None:
@@ -59,9 +59,9 @@ def test_a_name_shared_with_a_living_member_gets_a_note() -> None:
     for node, name in ((one, "debian"), (two, "debian"), (three, "web")):
         store.take([*node.certificates, node.record(1, OwnRecord(name)).raw])
     view = MeshView(mesh.id, "home", members=m.MembersChanged(mesh.id, store.members))
-    assert [len(shared_name(view, node.key)) for node in (one, two, three)] == [1, 1, 0]
+    assert [len(duplicate_name_notes(view, node.key)) for node in (one, two, three)] == [1, 1, 0]
     view.liveness = m.LivenessChanged(mesh.id, None, frozenset({two.key}))
-    assert shared_name(view, one.key) == [], "a machine that was installed again may have its old name"
+    assert duplicate_name_notes(view, one.key) == [], "a machine that was installed again may have its old name"
 
 
 def test_a_note_names_the_members_whose_packets_relays_can_read() -> None:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from prometheus_client.parser import text_string_to_metric_families
 
 from smeg import messages as m
-from smeg.answers.metrics.families import Process
+from smeg.answers.metrics.families import ProcessUsage
 from smeg.answers.status.problems import UNREACHABLE_AFTER
 from smeg.documents.endpoints import Endpoint
 from smeg.model.tunnels.interface import Quality
@@ -47,7 +47,7 @@ def test_members_why_status_and_metrics_agree(dead: Nodes, silent: Nodes, moved:
     problems = fed.dashboard.status(None, NOW)["problems"]
     assert [problem["code"] for problem in problems] == (["unreachable"] if unreached else [])
     assert all(name in problems[0]["message"] for name in unreached)
-    families = text_string_to_metric_families(fed.dashboard.metrics(NOW, {}, Process(0, 0.0)))
+    families = text_string_to_metric_families(fed.dashboard.metrics(NOW, {}, ProcessUsage(0, 0.0)))
     counted = {
         sample.labels["path"]: sample.value
         for family in families if family.name == "smegmesh_member_paths" for sample in family.samples

@@ -8,7 +8,7 @@ from smeg import __version__
 from smeg import messages as m
 from smeg.answers.members.rows import member_rows
 from smeg.answers.shared.mesh_view import MeshView
-from smeg.answers.status.notes import all_notes
+from smeg.answers.status.notes import general_notes
 from smeg.documents.records import MAX_RECORD_BYTES, OwnRecord
 from smeg.model.routes.route_policy import RoutePolicy
 from tests.helpers.builders import WALL, MadeMesh, NodeLedger
@@ -29,7 +29,7 @@ def column(view: MeshView, field: str) -> dict[str, object]:
 
 
 def notes(view: MeshView) -> list[str]:
-    found = all_notes([view], OWN.key, m.KeysWithoutBackup(frozenset()), RoutePolicy())
+    found = general_notes([view], OWN.key, m.KeysWithoutBackup(frozenset()), RoutePolicy())
     return [note.message for note in found if note.code == "older-version"]
 
 

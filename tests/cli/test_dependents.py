@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.steps.dependents import dependents
+from smeg.steps.dependents import dependency_warnings
 
 OWN = {"node": "own", "name": "own"}
 OFFICE = "192.168.1.0/24"
@@ -36,4 +36,4 @@ def device(**fields):
 )
 def test_each_dependence_gets_one_sentence(own, others, devices, expected) -> None:
     listed = {"mesh": {"name": "home"}, "members": [member("own", **own), *others], "statics": devices}
-    assert [expected in sentence for sentence in dependents(listed)] == ([] if expected is None else [True])
+    assert [expected in sentence for sentence in dependency_warnings(listed)] == ([] if expected is None else [True])

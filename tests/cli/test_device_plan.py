@@ -6,7 +6,7 @@ from smeg.dns_labels import label
 from smeg.edges.device_host import search_domains
 from smeg.errors import LocalError
 from smeg.model.devices.files import MAX_NETWORKS, FileOptions
-from smeg.steps.device_file_names import SPARE_SUFFIX, file_name, is_accepted
+from smeg.steps.device_file_names import SPARE_SUFFIX, file_name, is_valid_file_name
 from smeg.steps.device_plan import plan_files
 from smeg.steps.device_warnings import endpoint_warnings, notes, other_warnings
 
@@ -138,7 +138,7 @@ def test_files_get_different_names_that_the_apps_accept():
     names = ("phone", "aux", "Jürgens-Handy", "jurgens-handy", "手机", "phone-of-the-family-1", "phone-of-the-family-2")
     files = [file_name(label(name), suffix) for name in names for suffix in ("", SPARE_SUFFIX)]
     assert files[:2] == ["phone.conf", "phone-spare.conf"]
-    assert len(set(filter(is_accepted, files)) - {"aux.conf"}) == len(files)
+    assert len(set(filter(is_valid_file_name, files)) - {"aux.conf"}) == len(files)
 
 
 @pytest.mark.parametrize("endpoint", ["192.168.1.10:51820", "203.0.113.7:51820", "[2001:db8::7]:51820"])

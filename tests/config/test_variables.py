@@ -9,7 +9,7 @@ import pytest
 
 from smeg.config.configuration import Config, parse
 from smeg.config.keys import KEYS
-from smeg.config.variables import TOKEN_VARIABLE, misspelt_variables, with_variables
+from smeg.config.variables import TOKEN_VARIABLE, misspelt_variable_warnings, with_variables
 from smeg.config.writing import value_text
 from smeg.errors import LocalError
 from tests.config.samples import ALL, WRONG
@@ -78,7 +78,7 @@ def test_the_variables_of_hooks_are_not_read() -> None:
     of_hooks = set(re.findall(r"SMEG_[A-Z_]+", (Path(__file__).parents[2] / "docs/guides/firewall.md").read_text()))
     assert of_hooks >= {"SMEG_MESH", "SMEG_NODE"}
     assert not of_hooks & {TOKEN_VARIABLE, *(key.variable for key in KEYS)}
-    assert misspelt_variables(dict.fromkeys(of_hooks, "x")) == []
+    assert misspelt_variable_warnings(dict.fromkeys(of_hooks, "x")) == []
 
 
 @pytest.mark.parametrize("value", ["10.1.0.0/24 10.2.0.0/24", "10.1.0.0/24;10.2.0.0/24"])
@@ -98,5 +98,5 @@ def test_a_list_without_commas_is_refused_with_the_remedy(value: str) -> None:
     ],
 )
 def test_a_misspelt_variable_is_pointed_out(variable: str, value: str, meant: str) -> None:
-    (remark,) = misspelt_variables({variable: value, "SMEG_SERVICE_HOST": "10.96.0.1"})
+    (remark,) = misspelt_variable_warnings({variable: value, "SMEG_SERVICE_HOST": "10.96.0.1"})
     assert remark == f"{variable} is not a variable of smeg-node (did you mean {meant}?)"

@@ -9,7 +9,7 @@ import pytest
 
 from scenarios.real.hosts import World
 from smeg.edges.system.installation import installer_text
-from smeg.steps.remote.machine import Survey
+from smeg.steps.remote.machine import MachineInfo
 from tests.daemons.fresh import fresh
 from tests.daemons.typing_up import cli
 from tests.helpers.nodes import ask_daemon, make_world, wait_for
@@ -150,7 +150,7 @@ def test_without_ipv6_nothing_is_changed_and_the_fix_is_named(world: World, setu
     error = cli(host, "up", status=1)["error"]
     assert (error["code"], fix in error["hint"]) == ("ipv6-disabled", True)
     assert host.run(["test", "-e", "/etc/smegmesh"], check=False).returncode
-    assert Survey.parse(host.run(["sh", "-s", "check"], input=installer_text()).stdout).ipv6 == state
+    assert MachineInfo.parse(host.run(["sh", "-s", "check"], input=installer_text()).stdout).ipv6 == state
 
 
 @pytest.mark.long
@@ -159,4 +159,4 @@ def test_ipv6_for_new_interfaces_is_enough(world: World) -> None:
     two.run(["sysctl", "net.ipv6.conf.all.disable_ipv6=1", "net.ipv6.conf.default.disable_ipv6=0"])
     code = cli(one, "up")["next"].split()[-1].partition("@")[0]
     assert cli(two, "up", f"{code}@{one.address(4)}")["reached"] == ["one"]
-    assert Survey.parse(two.run(["sh", "-s", "check"], input=installer_text()).stdout).ipv6 == "on"
+    assert MachineInfo.parse(two.run(["sh", "-s", "check"], input=installer_text()).stdout).ipv6 == "on"

@@ -12,7 +12,7 @@ from random import Random
 import pytest
 
 from scenarios.real.hosts import Host
-from smeg.answers.access.connection_check import Question
+from smeg.answers.access.connection_check import ConnectionCheck
 from smeg.edges.firewalls.nftables import replacement_script
 from smeg.host.nft_text import contents
 from smeg.host.rules_filter import rules_filter
@@ -153,7 +153,7 @@ def test_the_router_of_a_wide_network_does_what_why_says() -> None:
             access = rules.access(WIDE)
             wanted = targets(access, key("bo"), NETWORKS), 0, "", NETWORKS, senders(access, key("bo"), NETWORKS)
             router.run(LOAD, input=replacement_script("inet", "test", contents(rules_filter("smeg-test", *wanted))))
-            why = Question(rules, WIDE, HOME, MESHES).answer
+            why = ConnectionCheck(rules, WIDE, HOME, MESHES).answer
             for host, pairs in (
                 (mesh, same_family(IN_MESH, (*ROUTER, *OFFICE))),
                 (office, same_family(OFFICE, ROUTER)),

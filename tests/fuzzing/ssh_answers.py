@@ -12,7 +12,7 @@ from smeg.errors import LocalError
 from smeg.steps.redaction import problem_fields
 from smeg.steps.remote import adding
 from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.daemon_reports import silence_error, with_hints
+from smeg.steps.remote.daemon_reports import describe_findings, unreachable_error
 from smeg.steps.remote.machine import RemoteMachine
 from smeg.steps.remote.upgrading import plan
 from tests.fuzzing.target import Target, choose, choosing
@@ -81,7 +81,7 @@ class SshAnswers(Target):
         return False
 
     def _work_on(self, machine):
-        plan(machine.survey, self._builds)
+        plan(machine.info, self._builds)
         machine.become_root(lambda label: None)
         upload = machine.upload(self._package)
         machine.check_sources(upload)
@@ -91,8 +91,8 @@ class SshAnswers(Target):
         machine.cli(adding._Configuration, "config")
         daemon = machine.cli(adding._Daemon, "status")
         assert 0 <= daemon.gossip.port <= MAX_PORT
-        with_hints(daemon.notes)
-        silence_error("it is silent", daemon, daemon.without_symptoms(), [], False)
+        describe_findings(daemon.notes)
+        unreachable_error("it is silent", daemon, daemon.without_symptoms(), [], False)
         machine.status()
 
     def close(self):

@@ -19,7 +19,7 @@ from scenarios.simulated.gossip import SimulatedGossip
 from scenarios.simulated.population import populate
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
-from smeg.answers.metrics.families import Process
+from smeg.answers.metrics.families import ProcessUsage
 from smeg.answers.queries import QUERIES, Query
 from smeg.commands.checking import checked
 from smeg.control_protocol import encode_reply
@@ -154,7 +154,7 @@ class MeshWithLiar(World):
                 # The text of the rules is the file of an admin, and is given out unchanged.
                 result = {**result, "text": ""} if command.name == "rules" else result
                 assert b"\\u001b" not in _encoded(result), f"{command.name} shows a control character"
-        board.metrics(runtime.now(), {}, Process(0, 0.0))
+        board.metrics(runtime.now(), {}, ProcessUsage(0, 0.0))
         for name in self.victim.zone.names():
             self.victim.zone.find(name)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from scenarios.simulated.stage import SimulatedStage
-from smeg.answers.metrics.families import Process
+from smeg.answers.metrics.families import ProcessUsage
 from smeg.model.timeouts import NEWCOMER_GRACE
 from tests.helpers.variations import long_cases
 from tests.paths.random_networks import started_stage
@@ -49,7 +49,7 @@ def test_the_tunnel_to_a_peer_that_was_stopped_is_direct_again_without_a_detour(
 def alive_according_to(stage: SimulatedStage, host: str) -> set[int]:
     """The number of living members in `members`, `status` and the metrics."""
     board = stage.hosts[host].dashboard
-    lines = board.metrics(stage.now, {}, Process()).splitlines()
+    lines = board.metrics(stage.now, {}, ProcessUsage()).splitlines()
     samples = [line for line in lines if line.startswith("smegmesh_members{") and 'state="alive"' in line]
     return {
         len(board.members("demo", ["alive"])["members"]),

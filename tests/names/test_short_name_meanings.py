@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from smeg.answers.names.short_names import long_names, short_name_notes
+from smeg.answers.names.short_names import fqdn_only_names, short_name_notes
 from smeg.edges.disk.short_names_file import read_bindings, write_bindings
 from smeg.edges.dns.short_names import ShortNames
 from smeg.errors import LocalError, Problem
@@ -128,4 +128,4 @@ def test_notes_give_the_long_names_except_that_of_this_node() -> None:
     assert taken.message.startswith("the short name one does not resolve to the member")
     assert taken.hint == "use one.home.smeg"
     assert unsaved.message.endswith("the disk is full")
-    assert long_names(clashes) == ["me.home.smeg", "one.home.smeg"]
+    assert fqdn_only_names(clashes) == ["me.home.smeg", "one.home.smeg"]

@@ -22,7 +22,7 @@ from smeg.edges.ssh.logins import log_in_to_member
 from smeg.edges.system import daemon_user, service
 from smeg.edges.system.installation import Manifest, installer_text
 from smeg.errors import LocalError
-from smeg.steps.remote.machine import Survey
+from smeg.steps.remote.machine import MachineInfo
 from tests.helpers.left_out import need
 from tests.released.installation import ACCEPTED_NAMES, PREFIX, SSH_KEY, SSH_PORT, SSH_USER, UNITS
 from tests.released.kept import RELEASES, since
@@ -39,11 +39,13 @@ def test_the_installer_finds_the_installed_version(recorded: dict[str, Any], wor
     folder = f"/run{recorded['layout'][PREFIX]['target']}"
     restore = f"mkdir -p {folder}/bin; touch {folder}/bin/smeg-cli; cat >{folder}/manifest; ln -s {folder} /run{PREFIX}"
     host.run(["sh", "-ec", restore], input=manifest)
-    survey = Survey.parse(host.run(["sh", "-s", "check", "--prefix", f"/run{PREFIX}"], input=installer_text()).stdout)
+    survey = MachineInfo.parse(
+        host.run(["sh", "-s", "check", "--prefix", f"/run{PREFIX}"], input=installer_text()).stdout
+    )
     if survey.installed == "package":
         pytest.skip("smegmesh is installed as a package on this machine")
     assert (survey.installed, survey.is_pending) == ("folder", False)
-    assert survey.manifest == Manifest.parse(manifest) == Survey.parse(recorded["check"]).manifest
+    assert survey.manifest == Manifest.parse(manifest) == MachineInfo.parse(recorded["check"]).manifest
 
 
 def test_a_manifest_keeps_the_keys_that_the_installer_of_a_release_reads(recorded: dict[str, Any]) -> None:

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from scenarios.real.hosts import Host, World
-from smeg.answers.routes.exits import exits
-from smeg.answers.routes.shares import shares_answer
+from smeg.answers.routes.exits import exit_list
+from smeg.answers.routes.shares import share_list
 from smeg.host.packet_path import TABLE
 from tests.released import office
 from tests.released.folders import put_state
@@ -27,8 +27,8 @@ def settings(host: Reopened) -> dict[str, Any]:
     return {
         "members": board.members("home", wall=wall),
         "rules": board.rules("home", wall).show(),
-        "shares": shares_answer(board.meshes.values(), board.node, board.policy, None),
-        "exits": exits(board.meshes.values(), board.node, board.policy),
+        "shares": share_list(board.meshes.values(), board.node, board.policy, None),
+        "exits": exit_list(board.meshes.values(), board.node, board.policy),
     }
 
 

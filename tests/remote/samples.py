@@ -11,7 +11,7 @@ import pytest
 
 from smeg.edges.system.installation import FROM_SOURCE, MANIFEST, SOURCES, Manifest
 from smeg.replacing import replace
-from smeg.steps.remote.machine import Survey
+from smeg.steps.remote.machine import MachineInfo
 
 NEW = Manifest("1.10.0", 20260202000000, "new", "hash", "x86_64", True, "3")
 OLD = replace(NEW, version="1.9.0", source="old")
@@ -29,9 +29,9 @@ def package(path: Path, manifest: str = NEW.text()) -> Path:
     return _tar_file(path, "smegmesh/manifest", manifest)
 
 
-def survey(manifest: Manifest = OLD, **lines: str) -> Survey:
+def info(manifest: Manifest = OLD, **lines: str) -> MachineInfo:
     lines = {"systemd": "yes", "installed": "folder", "pending": "no", **lines}
-    return Survey.parse(manifest.text() + "".join(f"{key}={value}\n" for key, value in lines.items()))
+    return MachineInfo.parse(manifest.text() + "".join(f"{key}={value}\n" for key, value in lines.items()))
 
 
 def install_here(monkeypatch: pytest.MonkeyPatch, folder: Path, *, self_contained: bool, script: str = "") -> None:

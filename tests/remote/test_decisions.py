@@ -18,10 +18,10 @@ from smeg.errors import LocalError
 from smeg.replacing import replace
 from smeg.steps.remote.adding import address_behind_nat
 from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.machine import Survey
-from smeg.steps.remote.members import address_of, members_called
-from smeg.steps.remote.upgrading import plan, why_not_dialled
-from tests.remote.samples import NEW, OLD, install_here, package, survey
+from smeg.steps.remote.machine import MachineInfo
+from smeg.steps.remote.members import address_of, find_members
+from smeg.steps.remote.upgrading import plan, skip_reason
+from tests.remote.samples import NEW, OLD, info, install_here, package
 
 
 @pytest.fixture
@@ -48,9 +48,9 @@ def test_only_an_address_that_follows_from_the_key_is_dialled() -> None:
 
 def test_a_name_of_two_members_is_refused_and_no_member_is_chosen_twice() -> None:
     rows = [{"node": "a" * 52, "name": "web", "alias": "www"}, {"node": "b" * 52, "name": "web", "alias": ""}]
-    assert members_called(rows, ["bbbb", "www", "aaaa"]) == rows[::-1]
+    assert find_members(rows, ["bbbb", "www", "aaaa"]) == rows[::-1]
     with pytest.raises(LocalError, match="could be any of"):
-        members_called(rows, ["web"])
+        find_members(rows, ["web"])
 
 
 @pytest.mark.parametrize(
@@ -108,26 +108,26 @@ def test_sources_replace_a_self_contained_installation_only_when_asked(
     on_arm = replace(OLD, processor="aarch64")
     with closing(Builds([])) as builds, closing(Builds([], only_sources=True)) as asked:
         with pytest.raises(LocalError, match=r"its own Python.*--from-source.*make release PROCESSOR=aarch64"):
-            plan(survey(on_arm), builds)
-        assert plan(survey(replace(NEW, processor="aarch64")), builds).state == "current"
-        assert "sources" in plan(survey(replace(on_arm, self_contained=False)), builds).detail
-        assert "sources" not in plan(survey(OLD), builds).detail
-        assert all("sources" in plan(survey(old), asked).detail for old in (OLD, on_arm))
+            plan(info(on_arm), builds)
+        assert plan(info(replace(NEW, processor="aarch64")), builds).state == "current"
+        assert "sources" in plan(info(replace(on_arm, self_contained=False)), builds).detail
+        assert "sources" not in plan(info(OLD), builds).detail
+        assert all("sources" in plan(info(old), asked).detail for old in (OLD, on_arm))
 
 
 @pytest.mark.parametrize(
     ("found", "state", "detail"),
     [
-        (survey(), "planned", "from 1.9.0"),
-        (survey(replace(NEW, source="edited")), "planned", "from 1.10.0"),
-        (survey(NEW), "current", "1.10.0"),
-        (survey(replace(NEW, source="later", commit_time=NEW.commit_time + 1)), "skipped", "newer"),
-        (survey(installed="package"), "skipped", "package manager"),
-        (survey(installed="other"), "skipped", "installer"),
-        (survey(systemd="no"), "skipped", "systemd"),
+        (info(), "planned", "from 1.9.0"),
+        (info(replace(NEW, source="edited")), "planned", "from 1.10.0"),
+        (info(NEW), "current", "1.10.0"),
+        (info(replace(NEW, source="later", commit_time=NEW.commit_time + 1)), "skipped", "newer"),
+        (info(installed="package"), "skipped", "package manager"),
+        (info(installed="other"), "skipped", "installer"),
+        (info(systemd="no"), "skipped", "systemd"),
     ],
 )
-def test_the_plan_for_a_machine(builds: Builds, found: Survey, state: str, detail: str) -> None:
+def test_the_plan_for_a_machine(builds: Builds, found: MachineInfo, state: str, detail: str) -> None:
     outcome = plan(found, builds)
     assert outcome.state == state
     assert detail in outcome.detail
@@ -136,20 +136,20 @@ def test_the_plan_for_a_machine(builds: Builds, found: Survey, state: str, detai
 @pytest.mark.parametrize(
     ("found", "reason"),
     [
-        (survey(replace(OLD, state_format="2")), "different state format"),
-        (survey(replace(OLD, processor="aarch64")), "its CPU architecture is aarch64"),
-        (survey(NEW, pending="yes"), "not confirmed"),
-        (survey(missing="glibc is too old"), "glibc is too old"),
+        (info(replace(OLD, state_format="2")), "different state format"),
+        (info(replace(OLD, processor="aarch64")), "its CPU architecture is aarch64"),
+        (info(NEW, pending="yes"), "not confirmed"),
+        (info(missing="glibc is too old"), "glibc is too old"),
     ],
 )
-def test_an_upgrade_is_refused(builds: Builds, found: Survey, reason: str) -> None:
+def test_an_upgrade_is_refused(builds: Builds, found: MachineInfo, reason: str) -> None:
     with pytest.raises(LocalError, match=reason):
         plan(found, builds)
 
 
 def test_a_dead_member_is_not_dialled() -> None:
-    assert why_not_dialled({"self": False, "ephemeral": False, "state": "pruned"}) == "it is offline"
+    assert skip_reason({"self": False, "ephemeral": False, "state": "pruned"}) == "it is offline"
 
 
 def test_members_are_dialled_right_after_this_machine_was_upgraded() -> None:
-    assert why_not_dialled({"self": False, "ephemeral": False, "state": "unknown"}) is None
+    assert skip_reason({"self": False, "ephemeral": False, "state": "unknown"}) is None

@@ -16,7 +16,7 @@ from smeg.steps.remote import delivery
 from smeg.steps.remote.builds import Builds
 from smeg.steps.remote.machine import RemoteMachine
 from smeg.steps.remote.newcomer import Newcomer
-from tests.remote.samples import OLD, install_here, survey
+from tests.remote.samples import OLD, info, install_here
 
 _SSH = '#!/bin/sh\nfor command; do :; done\necho "Welcome ..."\nexec sh -c "$command"\n'
 
@@ -40,7 +40,7 @@ def prepare(connection, monkeypatch, tmp_path):
             script = f'echo "${{0%/sources/*}}" >>"$FOLDER/uploads"; if [ $1 = check ]; then {check}; else {build}; fi'
             install_here(monkeypatch, tmp_path, self_contained=False, script=script)
             machine = RemoteMachine(connection)
-            machine.survey = survey(replace(OLD, processor=processor))
+            machine.info = info(replace(OLD, processor=processor))
             return delivery.Delivery(machine, resources.enter_context(closing(Builds([]))), progress)
 
         yield make
@@ -138,7 +138,7 @@ def test_a_greeting_without_end_is_no_login(connection, tmp_path):
 
 def test_a_machine_without_ipv6_is_refused_even_if_it_has_smegmesh(connection):
     machine = RemoteMachine(connection)
-    machine.survey = survey(ipv6="off")
+    machine.info = info(ipv6="off")
     with closing(Builds([])) as builds, pytest.raises(LocalError, match="IPv6 is turned off") as raised:
         Newcomer(machine, builds, print)
     assert raised.value.problem.hint.startswith("on that machine: run `sysctl ")

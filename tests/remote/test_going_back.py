@@ -15,8 +15,8 @@ from smeg.replacing import replace
 from smeg.steps import polling
 from smeg.steps.remote import upgrading
 from smeg.steps.remote.builds import Builds
-from smeg.steps.remote.machine import RemoteStatus, SourcesSurvey
-from tests.remote.samples import NEW, OLD, install_here, survey
+from smeg.steps.remote.machine import RemoteStatus, SourceBuildCheck
+from tests.remote.samples import NEW, OLD, info, install_here
 
 MESH, NODE, KEY = "a" * 32, "b" * 52, bytes(range(32))
 BEFORE = replace(OLD, self_contained=False)
@@ -35,7 +35,7 @@ class World:
     now: float = 0.0
 
     def __post_init__(self):
-        self.survey = survey(BEFORE)
+        self.info = info(BEFORE)
 
     def monotonic(self):
         return self.now
@@ -66,8 +66,8 @@ class World:
     def status(self):
         return RemoteStatus(NODE, self.now, self._problems_of("there"), [])
 
-    def survey_again(self):
-        return self.survey
+    def refresh_info(self):
+        return self.info
 
     def upload(self, file, paced):
         return "upload"
@@ -77,18 +77,18 @@ class World:
 
     def check_sources(self, upload):
         self._step("check")
-        return SourcesSurvey(compiles=False, missing=self.missing)
+        return SourceBuildCheck(compiles=False, missing=self.missing)
 
     def build(self, upload, minutes, progress):
         self._step("build")
 
     def install(self, upload, command, progress):
         self._step(command)
-        self.survey = survey(NEW, pending="yes")
+        self.info = info(NEW, pending="yes")
 
     def run_installer(self, command):
         self._step(command)
-        self.survey = survey(BEFORE if command == "go-back" else NEW)
+        self.info = info(BEFORE if command == "go-back" else NEW)
 
 
 @pytest.fixture

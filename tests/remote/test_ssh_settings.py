@@ -9,7 +9,7 @@ import pytest
 from smeg.edges.ssh.destinations import Destination, with_default_port
 from smeg.edges.ssh.settings import MeshNames, login_settings, member_settings
 from smeg.errors import LocalError
-from smeg.steps.remote.member_logins import uncontested_names
+from smeg.steps.remote.member_logins import unambiguous_names
 from tests.helpers.ssh import SshUser
 
 NODE, OTHER = "a" * 52, "b" * 52
@@ -116,4 +116,4 @@ def test_a_name_that_could_mean_another_machine_is_not_used(
     members = [{"node": NODE, "name": name, "alias": ""}, {"node": OTHER, "name": "db", "alias": "", **other}]
     listed = {"members": members, "statics": [{"name": each} for each in devices]}
     rows = [{"name": full_name, "node": node} for full_name, node in given.items()]
-    assert uncontested_names(listed, rows, "home.smeg").get(NODE) == (name if is_used else None)
+    assert unambiguous_names(listed, rows, "home.smeg").get(NODE) == (name if is_used else None)

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from smeg import messages as m
-from smeg.answers.routes.exits import exits
+from smeg.answers.routes.exits import exit_list
 from smeg.config.configuration import parse
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import node_key
@@ -145,7 +145,7 @@ def test_exits_that_may_use_any_exit_do_not_use_each_other() -> None:
 def test_the_answer_of_exits_says_who_may_use_whom() -> None:
     world = mesh_of(far=policy(), x=policy(ANY), z=policy("x"), stuck=policy("gone"), me=policy("far"))
     me = world.daemons["me"]
-    answer = exits(views(world, me).values(), me.key, policy("far"))
+    answer = exit_list(views(world, me).values(), me.key, policy("far"))
     assert (answer["uses"], answer["uses_exits"]) == (True, [id_of("far")])
     assert {row["name"]: set(row["uses"]) for row in answer["exits"]} == {
         "far": set(),

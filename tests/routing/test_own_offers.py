@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.answers.dashboard import Dashboard
-from smeg.answers.routes.exits import exits
-from smeg.answers.routes.shares import shares_answer
+from smeg.answers.routes.exits import exit_list
+from smeg.answers.routes.shares import share_list
 from smeg.documents.annexes import seal_annex
 from smeg.documents.records import MAX_COUNTER
 from smeg.model.addressing import ipv4
@@ -181,7 +181,7 @@ def test_the_users_are_told_why() -> None:
     ]
     assert problem["message"].endswith(f"gate has withdrawn: {REASON}")
     known = views(world, user).values()
-    listed, shared = exits(known, user.key, USER), shares_answer(known, user.key, USER, None)
+    listed, shared = exit_list(known, user.key, USER), share_list(known, user.key, USER, None)
     assert (listed["exits"], [row["network"] for row in shared["shares"]]) == ([], [str(LAB)])
     assert [(row["name"], row["reason"]) for row in listed["withheld"]] == [("gate", REASON)]
     assert [(row["network"], row["reason"]) for row in shared["withheld"]] == [(str(OFFICE), REASON)]
@@ -197,7 +197,7 @@ def test_a_member_is_not_told_about_a_network_that_it_declines() -> None:
     picky = world.add("picky", "a", declining)
     world.settle()
     assert "importRoutes" in why(world, "picky", "192.168.1.20", declining)["problem"]
-    listed = shares_answer(views(world, picky).values(), picky.key, declining, None)["shares"]
+    listed = share_list(views(world, picky).values(), picky.key, declining, None)["shares"]
     assert [row["network"] for row in listed if row["declined"]] == [str(OFFICE)]
     check(world, gate, ipv4.mapped(OFFICE))
     assert notes(world, picky, declining) == []

@@ -10,7 +10,7 @@ from random import Random
 
 import pytest
 
-from smeg.answers.access.connection_check import Question
+from smeg.answers.access.connection_check import ConnectionCheck
 from smeg.errors import LocalError
 from smeg.rules.differences import Change, differences
 from smeg.rules.entities import Entity, Kind
@@ -89,7 +89,7 @@ def test_free_addresses_of_the_mesh_are_no_part_of_a_wide_network() -> None:
     found = checked([{"from": "10.77.0.0/24"}], entities=ENTITIES)
     assert any("10.77.0.0/24: no member shares" in message for _, message in found.warnings)
     with pytest.raises(LocalError, match="neither in home nor shared"):
-        Question(found.signed, ENTITIES, HOME, MESHES).answer("10.77.0.99", "web", "")
+        ConnectionCheck(found.signed, ENTITIES, HOME, MESHES).answer("10.77.0.99", "web", "")
 
 
 def test_a_test_about_a_wide_network_is_not_about_the_sites_that_are_mapped_into_it() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from itertools import permutations
 
-from smeg.answers.access.connection_check import Question
+from smeg.answers.access.connection_check import ConnectionCheck
 from smeg.rules.signed_rules import check
 from tests.helpers.pasting import blocks
 from tests.rules.entities import EXIT, member
@@ -19,7 +19,7 @@ def allowed(heading: str, tags: dict[str, list[str]]) -> dict[tuple[str, str], s
     entities = [*(member(name, number, *tags[name]) for number, name in enumerate(tags, 1)), EXIT]
     checked = check(blocks(f"{GUIDE}#{heading}", "yaml")[-1], entities, {})
     assert (checked.mistakes, checked.warnings) == ([], [])
-    question = Question(checked.signed, entities, HOME, MESHES)
+    question = ConnectionCheck(checked.signed, entities, HOME, MESHES)
     pairs = [*permutations(tags, 2), *((name, "internet") for name in tags)]
     found = {pair: {port for port in PORTS if question.answer(*pair, port)["allowed"]} for pair in pairs}
     return {pair: ports for pair, ports in found.items() if ports}

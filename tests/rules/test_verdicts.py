@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from smeg.answers.access.connection_check import Question
+from smeg.answers.access.connection_check import ConnectionCheck
 from smeg.replacing import replace
 from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind
@@ -34,7 +34,7 @@ from tests.rules.random_meshes import (
 
 
 def why(signed: SignedRules, source: str, to: str, port: str = "", entities: Sequence[Entity] = ENTITIES) -> Any:
-    return Question(signed, entities, HOME, MESHES).answer(source, to, port)
+    return ConnectionCheck(signed, entities, HOME, MESHES).answer(source, to, port)
 
 
 def spelt(random: Random, machine: Machine) -> str:
@@ -54,7 +54,7 @@ def test_why_and_the_tests_of_a_file_say_what_the_kernels_do(seed: int) -> None:
     asked = [{"from": spelt(random, one), "to": spelt(random, other), "port": port} for one, other, port in packets]
     tested = checked(allow, *({**each, "reach": True} for each in asked[:40]), entities=entities)
     kernels, untested = Kernels(tested.signed, entities), Kernels(checked(allow, entities=entities).signed, entities)
-    question = Question(tested.signed, entities, HOME, MESHES)
+    question = ConnectionCheck(tested.signed, entities, HOME, MESHES)
     tests = []
     for (one, other, port), names in zip(packets, asked, strict=True):
         passes = kernels.pass_on(one, other, *read_service(port))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from smeg.commands.rules import AccessVerdict
-from smeg.config.yaml_diagnostics import BREAK
+from smeg.config.yaml_diagnostics import LINE_BREAK
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
@@ -19,7 +19,7 @@ from smeg.rules.signed_rules import SignedRules
 from smeg.rules.verdicts import End, Judge
 
 
-class Question:
+class ConnectionCheck:
     """`mesh` is the id of the mesh with these rules. `meshes` maps the ids of this node's meshes to their names."""
 
     def __init__(
@@ -52,7 +52,7 @@ class Question:
         verdict = judge.verdict(one, other, services)
         missing = dict.fromkeys(each.entity.id for each in (one, other) if judge.is_stand_in(each))
         rule = verdict.rule
-        lines = BREAK.split(self._signed.text or "")[rule.line - 1 : rule.last] if rule is not None else []
+        lines = LINE_BREAK.split(self._signed.text or "")[rule.line - 1 : rule.last] if rule is not None else []
         replaced = (
             () if verdict.allowed else filter(None, (self._note_on_predecessor(each.entity) for each in (one, other)))
         )
@@ -97,7 +97,7 @@ class Question:
         if (
             len(found) > 1
             and name not in (ALL, *self._access.groups)
-            and (hosts := hosts_called(self._access.entities, name))
+            and (hosts := find_hosts(self._access.entities, name))
         ):
             # As in DNS, a name means the member that is online.
             found = [each for each in found if not self._is_offline(each.entity)]
@@ -129,7 +129,7 @@ class Question:
             return judge.ends(name, is_source)
         if name == ALL or name in self._access.groups:
             return _whole(judge.ends(name, is_source))
-        if hosts := hosts_called(self._access.entities, name):
+        if hosts := find_hosts(self._access.entities, name):
             return [judge.end(self._access.entities.index(each)) for each in hosts]
         meshes = [each for each, its_name in self._other_meshes.items() if name in (f"mesh:{each}", f"mesh:{its_name}")]
         if meshes and is_source:
@@ -147,7 +147,7 @@ class Question:
         return entity.name
 
 
-def hosts_called(entities: Iterable[Entity], text: str) -> list[Entity]:
+def find_hosts(entities: Iterable[Entity], text: str) -> list[Entity]:
     """The members and phones that a text may mean."""
     return [each for each in naming_of_hosts(entities).meanings(_canonical(text)) if each is not None]
 

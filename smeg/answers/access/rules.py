@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property, reduce
 from operator import or_
 
-from smeg.answers.access.connection_check import Question, hosts_called
+from smeg.answers.access.connection_check import ConnectionCheck, find_hosts
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.versions import is_before
 from smeg.answers.shared.wording import naming_admins
@@ -162,7 +162,7 @@ class RulesReport:
         Raises `LocalError`."""
         signed = rules_of(self._current)
         meshes = {self._view.id: self._view.name, **self._meshes}
-        question = Question(signed, self._entities, self._view.id, meshes, self._view.pruned)
+        question = ConnectionCheck(signed, self._entities, self._view.id, meshes, self._view.pruned)
         version = self._current.version if self._current is not None and signed.text is not None else 0
         judgement = question.answer(source, destination, port, resolve)
         judgement["notes"] = [naming_admins(each, self._view.admin_names) for each in judgement["notes"]]
@@ -170,7 +170,7 @@ class RulesReport:
 
     def address_of(self, name: str) -> str:
         """The address by which other meshes know a member or a phone. Empty if there is no such one."""
-        found = hosts_called(self._entities, name)
+        found = find_hosts(self._entities, name)
         return str(found[0].networks[0].network_address) if len(found) == 1 else ""
 
 

@@ -169,10 +169,10 @@ def _ports(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 def _endpoint(facts: Facts, config: Config) -> Iterable[Finding]:
-    confined = facts.daemon.confined if facts.daemon is not None else ()
-    for message, hint in confined:
+    lan_only_warnings = facts.daemon.lan_only_warnings if facts.daemon is not None else ()
+    for message, hint in lan_only_warnings:
         yield Finding("endpoint", State.WARNING, message, hint)
-    if config.is_client or config.public_endpoint or (confined and facts.addresses):
+    if config.is_client or config.public_endpoint or (lan_only_warnings and facts.addresses):
         return
     if not facts.addresses:
         yield Finding("endpoint", State.WRONG, "this host has no address that other members can reach",

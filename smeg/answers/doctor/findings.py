@@ -61,13 +61,13 @@ class DaemonFacts(Struct, frozen=True):
     """None for release 4 and older."""
     wireguard_versions: tuple[str, ...] = ()
     """The versions of the processes of wireguard-go that run its interfaces."""
-    confined: tuple[tuple[str, str], ...] = ()
+    lan_only_warnings: tuple[tuple[str, str], ...] = ()
     """A message and a hint for each mesh that works only in one private network."""
-    without_codes: frozenset[str] = frozenset()
+    non_admin_interfaces: frozenset[str] = frozenset()
     """The interfaces of the meshes in which it is no admin, and so serves no short codes."""
 
 
-class MeshTest(Struct, frozen=True):
+class MeshPortTest(Struct, frozen=True):
     """The results of a test in which members of one mesh sent packets to this host."""
 
     interface: str
@@ -135,7 +135,7 @@ class Facts(Struct, frozen=True):
     """The addresses at which others may reach this host."""
     links: tuple[str, ...] = ()
     """The interfaces at which packets of other hosts arrive."""
-    tests: tuple[MeshTest, ...] = ()
+    tests: tuple[MeshPortTest, ...] = ()
     firewalls: tuple[Firewall, ...] = ()
     """The active firewalls."""
     rules_removed: bool = False

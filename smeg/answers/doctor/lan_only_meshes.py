@@ -14,7 +14,7 @@ from smeg.documents.endpoints import Endpoint, is_private, may_be_public_ipv4, p
 from smeg.ports import in_words, inviter_ports
 
 
-def confinement(mesh: str, members: Sequence[MemberRow], config: Config) -> tuple[str, str] | None:
+def lan_only_warning(mesh: str, members: Sequence[MemberRow], config: Config) -> tuple[str, str] | None:
     """A message and a hint if no peer of this mesh has a public address. None if the user has chosen this host's
     address with `publicEndpoint`."""
     peers = [row for row in members if row.get("role") == "peer"]

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
-from smeg.answers.doctor.findings import Facts, Finding, Firewall, MeshTest, Port, State
+from smeg.answers.doctor.findings import Facts, Finding, Firewall, MeshPortTest, Port, State
 from smeg.answers.shared.wording import with_and
 from smeg.config.configuration import Config
 from smeg.documents.endpoints import is_private
@@ -44,7 +44,7 @@ def own_ports(facts: Facts, config: Config) -> list[Port]:
     daemon = facts.daemon
     tunnels = {name: port for name, port in daemon.tunnels if port} if daemon is not None else {}
     tunnels = tunnels or {"": config.wireguard_port}
-    codes = [port for name, port in tunnels.items() if daemon is None or name not in daemon.without_codes]
+    codes = [port for name, port in tunnels.items() if daemon is None or name not in daemon.non_admin_interfaces]
     return peer_ports(_gossip_port(facts, config), tunnels.values(), [*codes, facts.code_port])
 
 
@@ -92,7 +92,7 @@ def _only_dials_out(facts: Facts, config: Config) -> bool:
     return bool(ipv4) and all(map(is_private, ipv4)) and (daemon.is_client or daemon.has_public_peers)
 
 
-def _needs_no_port(test: MeshTest, facts: Facts, config: Config) -> bool:
+def _needs_no_port(test: MeshPortTest, facts: Facts, config: Config) -> bool:
     """Whether the closed ports in this test are no fault. If a router forwards one port, it should forward the other.
     And the members in its own network dial a peer."""
     if facts.daemon is None or not _only_dials_out(facts, config):
@@ -105,7 +105,7 @@ def _needs_no_port(test: MeshTest, facts: Facts, config: Config) -> bool:
     return bool(missed) and (facts.daemon.is_client or missed == outside)
 
 
-def _results(test: MeshTest, facts: Facts, config: Config) -> Iterator[_Result]:
+def _results(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[_Result]:
     """The result for each tested port, and for pings through the mesh."""
     needs_ports = not config.is_client and not _needs_no_port(test, facts, config)
     ports = [("tcp", _gossip_port(facts, config)), ("udp", test.port)] if needs_ports else []
@@ -126,7 +126,7 @@ def _gossip_port(facts: Facts, config: Config) -> int:
     return facts.daemon.gossip_port if facts.daemon is not None else config.gossip_port
 
 
-def _test_findings(test: MeshTest, facts: Facts, config: Config) -> Iterator[Finding]:
+def _test_findings(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[Finding]:
     client = config.is_client or (facts.daemon is not None and facts.daemon.is_client)
     if _needs_no_port(test, facts, config):
         yield _NO_PORT_NEEDED

@@ -15,10 +15,10 @@ from msgspec import Struct
 
 from smeg import messages as m
 from smeg.answers.events.device_events import device_changes
-from smeg.answers.paths.isolation import cut_off
+from smeg.answers.paths.isolation import isolation_problems
 from smeg.answers.paths.path_reports import PathReport
 from smeg.answers.shared.mesh_view import MeshView
-from smeg.answers.status.problems import Problems
+from smeg.answers.status.problems import ReportedProblems
 from smeg.commands.node import EventRow, Events
 from smeg.core import Message
 from smeg.documents.addresses import node_id
@@ -67,7 +67,7 @@ class Journal:
         self._events: deque[tuple[int, Event]] = deque(maxlen=MAX_EVENTS)
         """Each event with its time, in seconds since 1970."""
         self._next = 1
-        self.problems = Problems()
+        self.problems = ReportedProblems()
         self._cut_off: dict[str, Problem] = {}
         """By mesh: the problem that was last recorded while this node reaches no member."""
 
@@ -84,7 +84,7 @@ class Journal:
         self._add(events, wall)
         return events
 
-    def compare_paths(self, view: MeshView, own: NodeKey, wall: int, now: float = 0.0) -> list[Event]:
+    def record_path_changes(self, view: MeshView, own: NodeKey, wall: int, now: float = 0.0) -> list[Event]:
         """Record and return an event for each member whose path has changed since the last call. `own` is this node."""
         paths = PathReport(view, own, now, wall)
         changed = sorted(view.history.compare(paths.updated(), wall, now))
@@ -94,13 +94,13 @@ class Journal:
         self._add(events, wall)
         return events
 
-    def compare_cut_off(self, view: MeshView, own: NodeKey, wall: int) -> list[Event]:
+    def record_isolation(self, view: MeshView, own: NodeKey, wall: int) -> list[Event]:
         """Record and return an event if the dialling of peers has a new result, or a member is heard again."""
         events = []
         if not view.hears_nobody and (solved := self._cut_off.pop(view.id, None)):
             events.append(Event("solved", view.name, text=solved.message, code=solved.code))
         if view.hears_nobody and view.dialled:
-            for problem in cut_off(view, own):
+            for problem in isolation_problems(view, own):
                 if problem != self._cut_off.get(view.id):
                     self._cut_off[view.id] = problem
                     events.append(Event("problem", view.name, text=problem.message, code=problem.code))

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from smeg.answers.graph.topology import Graph, Kind, Link, Node
+from smeg.answers.graph.topology import EdgeKind, Graph, Node, NodeKind
 
 MAX_LABEL = 100
 """Characters of a label that are shown."""
@@ -19,44 +19,44 @@ _BY_STATE: Mapping[str, str] = {
     "alive": _GREEN, "daemon-down": _ORANGE, "pruned": _RED, "quarantined": _GREY, "unknown": _GREY,
     "online": _GREEN,
 }  # fmt: skip
-_BY_KIND: Mapping[Kind, str] = {
-    Kind.MESH: _BLUE,
-    Kind.DISTANT: _SKY,
-    Kind.PEER: _GREY,
-    Kind.CLIENT: _GREY,
-    Kind.DEVICE: _GREY,
-    Kind.BEHIND: _GREY,
-    Kind.SERVICE: _GREY,
+_BY_KIND: Mapping[NodeKind, str] = {
+    NodeKind.MESH: _BLUE,
+    NodeKind.DISTANT: _SKY,
+    NodeKind.PEER: _GREY,
+    NodeKind.CLIENT: _GREY,
+    NodeKind.DEVICE: _GREY,
+    NodeKind.BEHIND: _GREY,
+    NodeKind.SERVICE: _GREY,
 }
-_DOT_SHAPES: Mapping[Kind, str] = {
-    Kind.MESH: "doublecircle",
-    Kind.DISTANT: "circle",
-    Kind.PEER: "box",
-    Kind.CLIENT: "ellipse",
-    Kind.DEVICE: "hexagon",
-    Kind.BEHIND: "note",
-    Kind.SERVICE: "component",
+_DOT_SHAPES: Mapping[NodeKind, str] = {
+    NodeKind.MESH: "doublecircle",
+    NodeKind.DISTANT: "circle",
+    NodeKind.PEER: "box",
+    NodeKind.CLIENT: "ellipse",
+    NodeKind.DEVICE: "hexagon",
+    NodeKind.BEHIND: "note",
+    NodeKind.SERVICE: "component",
 }
-_DOT_LINES: Mapping[Link, str] = {
-    Link.MEMBER: "dir=none",
-    Link.RELAYED: 'style=dashed, tooltip="carried by"',
-    Link.BRIDGE: "penwidth=2",
-    Link.ADVERTISEMENTS: "style=dotted",
+_DOT_LINES: Mapping[EdgeKind, str] = {
+    EdgeKind.MEMBER: "dir=none",
+    EdgeKind.RELAYED: 'style=dashed, tooltip="carried by"',
+    EdgeKind.BRIDGE: "penwidth=2",
+    EdgeKind.ADVERTISEMENTS: "style=dotted",
 }
-_MERMAID_SHAPES: Mapping[Kind, tuple[str, str]] = {
-    Kind.MESH: ("(((", ")))"),
-    Kind.DISTANT: ("((", "))"),
-    Kind.PEER: ("[", "]"),
-    Kind.CLIENT: ("([", "])"),
-    Kind.DEVICE: ("(", ")"),
-    Kind.BEHIND: ("[/", "/]"),
-    Kind.SERVICE: ("{{", "}}"),
+_MERMAID_SHAPES: Mapping[NodeKind, tuple[str, str]] = {
+    NodeKind.MESH: ("(((", ")))"),
+    NodeKind.DISTANT: ("((", "))"),
+    NodeKind.PEER: ("[", "]"),
+    NodeKind.CLIENT: ("([", "])"),
+    NodeKind.DEVICE: ("(", ")"),
+    NodeKind.BEHIND: ("[/", "/]"),
+    NodeKind.SERVICE: ("{{", "}}"),
 }
-_MERMAID_LINES: Mapping[Link, str] = {
-    Link.MEMBER: "---",
-    Link.RELAYED: "-.->",
-    Link.BRIDGE: "==>",
-    Link.ADVERTISEMENTS: "-.->",
+_MERMAID_LINES: Mapping[EdgeKind, str] = {
+    EdgeKind.MEMBER: "---",
+    EdgeKind.RELAYED: "-.->",
+    EdgeKind.BRIDGE: "==>",
+    EdgeKind.ADVERTISEMENTS: "-.->",
 }
 
 
@@ -110,7 +110,7 @@ def _colour(node: Node) -> str:
 
 
 def _dot_style(node: Node) -> str:
-    if node.state in ("pruned", "quarantined", "offline", "disabled") or node.kind is Kind.DISTANT:
+    if node.state in ("pruned", "quarantined", "offline", "disabled") or node.kind is NodeKind.DISTANT:
         return "dashed"
     return "bold" if "self" in node.marks else ""
 

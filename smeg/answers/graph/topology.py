@@ -21,7 +21,7 @@ from smeg.commands.values import MeshName
 _DEFAULT = "::/0"
 
 
-class Kind(StrEnum):
+class NodeKind(StrEnum):
     """The kinds of nodes in the graph."""
 
     MESH = "mesh"
@@ -35,7 +35,7 @@ class Kind(StrEnum):
     SERVICE = "service"
 
 
-class Link(StrEnum):
+class EdgeKind(StrEnum):
     """The kinds of edges."""
 
     MEMBER = "member"
@@ -49,7 +49,7 @@ class Link(StrEnum):
 class Node(Struct, frozen=True):
     key: str
     """Unique in the graph."""
-    kind: Kind
+    kind: NodeKind
     label: str
     state: str = ""
     """For members: `alive`, `daemon-down`, `pruned`, `quarantined` or `unknown`. For devices: their `presence`."""
@@ -60,7 +60,7 @@ class Node(Struct, frozen=True):
 class Edge(Struct, frozen=True):
     start: str
     end: str
-    kind: Link
+    kind: EdgeKind
     label: str = ""
 
 
@@ -68,7 +68,7 @@ class Graph(Struct):
     """Nodes by key, and edges. Both are in the order in which they were found."""
 
     nodes: dict[str, Node] = field(default_factory=dict)
-    edges: dict[tuple[str, str, Link], Edge] = field(default_factory=dict)
+    edges: dict[tuple[str, str, EdgeKind], Edge] = field(default_factory=dict)
 
     def add(self, node: Node) -> str:
         """Add a node, and return its key. If there is one with this key, it stays, and gets the marks of both."""
@@ -80,7 +80,7 @@ class Graph(Struct):
         self.nodes[node.key] = node
         return node.key
 
-    def join(self, start: str, end: str, kind: Link, label: str = "") -> None:
+    def join(self, start: str, end: str, kind: EdgeKind, label: str = "") -> None:
         if start != end:
             self.edges.setdefault((start, end, kind), Edge(start, end, kind, label))
 
@@ -102,7 +102,7 @@ def graph_of(
     meshes_of: dict[str, set[str]] = {}
     for mesh in meshes:
         mesh_id, name = str(mesh.get("id", "")), str(mesh.get("name", ""))
-        ids.setdefault(name, graph.add(Node(f"mesh {mesh_id}", Kind.MESH, name)))
+        ids.setdefault(name, graph.add(Node(f"mesh {mesh_id}", NodeKind.MESH, name)))
         for row in members.get(mesh_id, ()):
             key = _member(graph, row, f"mesh {mesh_id}")
             meshes_of.setdefault(key, set()).add(mesh_id)
@@ -110,10 +110,12 @@ def graph_of(
         if len(found) > 1:
             graph.mark(key, "bridge")
     for device in devices:
-        node = Node(f"device {device.get('address')}", Kind.DEVICE, device.get("name", ""), device.get("presence", ""))
+        node = Node(
+            f"device {device.get('address')}", NodeKind.DEVICE, device.get("name", ""), device.get("presence", "")
+        )
         key, peer = graph.add(node), f"node {device.get('peer')}"
         if peer in graph.nodes:
-            graph.join(key, peer, Link.RELAYED)
+            graph.join(key, peer, EdgeKind.RELAYED)
     for route in routes:
         if route.get("state") in ("chosen", "standby") and route.get("node"):
             _route(graph, route, ids)
@@ -122,25 +124,27 @@ def graph_of(
 
 def _member(graph: Graph, row: MemberRow, mesh: str) -> str:
     key = f"node {row.get('node', '')}"
-    kind = Kind.CLIENT if row.get("role") == "client" else Kind.PEER
+    kind = NodeKind.CLIENT if row.get("role") == "client" else NodeKind.PEER
     marks = tuple(mark for mark in ("self", "leader", "exit") if row.get(mark) is True)
     label = str(row.get("name") or row.get("node", ""))
     graph.add(Node(key, kind, label, str(row.get("state", "")), marks))
     via = row.get("via")
     relays = [str(item.get("node", "")) for item in via if isinstance(item, dict)] if isinstance(via, list) else []
-    if kind is Kind.CLIENT and relays:
+    if kind is NodeKind.CLIENT and relays:
         relay = f"node {relays[0]}"
         if relay not in graph.nodes:
-            graph.add(Node(relay, Kind.PEER, str(via[0].get("name", "")) if via else ""))
-        graph.join(key, relay, Link.RELAYED)
+            graph.add(Node(relay, NodeKind.PEER, str(via[0].get("name", "")) if via else ""))
+        graph.join(key, relay, EdgeKind.RELAYED)
     else:
-        graph.join(mesh, key, Link.MEMBER)
+        graph.join(mesh, key, EdgeKind.MEMBER)
     services = row.get("services")
     if isinstance(services, list):
         for service in services:
             if isinstance(service, dict):
                 title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
-                graph.join(key, graph.add(Node(f"service {title} {key}", Kind.SERVICE, title)), Link.ADVERTISEMENTS)
+                graph.join(
+                    key, graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title)), EdgeKind.ADVERTISEMENTS
+                )
     return key
 
 
@@ -155,22 +159,24 @@ def _route(graph: Graph, route: RouteRow, ids: Mapping[str, str]) -> None:
         # Only the first bridge is known by its id. The others are told apart by name and mesh.
         key = f"node {route.get('node')}" if index == 0 else f"bridge {name} of {at}"
         known = key in graph.nodes
-        graph.add(Node(key, Kind.PEER, name, "" if known else "alive", ("bridge",) if index + 1 < len(meshes) else ()))
+        graph.add(
+            Node(key, NodeKind.PEER, name, "" if known else "alive", ("bridge",) if index + 1 < len(meshes) else ())
+        )
         if index > 0 or not known:
-            graph.join(at, key, Link.BRIDGE)
+            graph.join(at, key, EdgeKind.BRIDGE)
         if index + 1 < len(meshes):
             at = _mesh(graph, meshes[index + 1], ids)
-            if (at, key, Link.MEMBER) not in graph.edges:
-                graph.join(key, at, Link.BRIDGE, str(prefix) if index + 1 == len(bridges) else "")
+            if (at, key, EdgeKind.MEMBER) not in graph.edges:
+                graph.join(key, at, EdgeKind.BRIDGE, str(prefix) if index + 1 == len(bridges) else "")
         else:
             if prefix == _DEFAULT:
                 graph.mark(key, "exit")
             label = "everything else" if prefix == _DEFAULT else prefix
-            graph.join(key, graph.add(Node(f"behind {prefix}", Kind.BEHIND, label)), Link.ADVERTISEMENTS)
+            graph.join(key, graph.add(Node(f"behind {prefix}", NodeKind.BEHIND, label)), EdgeKind.ADVERTISEMENTS)
 
 
 def _mesh(graph: Graph, name: str, ids: Mapping[str, str]) -> str:
-    return ids[name] if name in ids else graph.add(Node(f"distant {name}", Kind.DISTANT, name))
+    return ids[name] if name in ids else graph.add(Node(f"distant {name}", NodeKind.DISTANT, name))
 
 
 def _texts(value: Any) -> list[str]:

@@ -130,9 +130,7 @@ def member_rows(
     return [row(member, state) for member, state in listed if state in states]
 
 
-def static_client_rows(
-    view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNames = NO_NAMES
-) -> list[DeviceRow]:
+def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNames = NO_NAMES) -> list[DeviceRow]:
     """The static clients, which run no daemon."""
     facts = view.facts.at(wall)
     if not facts.devices:

@@ -53,7 +53,7 @@ _CHANNELS = tuple(channel.name.lower() for channel in m.Channel)
 _MESH = ("mesh",)
 
 
-class Process(Struct, frozen=True):
+class ProcessUsage(Struct, frozen=True):
     """The resources that the process of the daemon uses, as reported by the operating system."""
 
     memory: int = 0
@@ -62,7 +62,7 @@ class Process(Struct, frozen=True):
     """Seconds of CPU time."""
 
 
-class Queue(Struct, frozen=True):
+class QueueStats(Struct, frozen=True):
     """The inbox of an actor."""
 
     waiting: int
@@ -135,9 +135,9 @@ class Readings(Struct, frozen=True):
     counters: EventCounters
     gossip: Mapping[str, int]
     """The counters of the transport."""
-    queues: Mapping[str, Queue]
+    queues: Mapping[str, QueueStats]
     """The inboxes, by the names of their actors."""
-    process: Process
+    process: ProcessUsage
 
     def by_mesh(self, read: Callable[[MeshView], Samples]) -> Samples:
         """The label of a mesh ends with the beginning of its id, because two meshes may have the same name."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from ipaddress import IPv6Address
 
-from smeg.answers.names.dns_records import Services
+from smeg.answers.names.dns_records import NameServices
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.commands.values import DnsName
 from smeg.documents.keys import NodeKey
@@ -19,7 +19,7 @@ from smeg.messages import CheckResult
 class DnsNames:
     """`zone` is this host's `dnsZone`."""
 
-    def __init__(self, views: Collection[MeshView], zone: str, services: Services) -> None:
+    def __init__(self, views: Collection[MeshView], zone: str, services: NameServices) -> None:
         names = [view.name for view in views]
         # A name that two meshes have leads to neither.
         zones = {f"{view.name}.{zone}": view for view in views if names.count(view.name) == 1}
@@ -41,7 +41,7 @@ class DnsNames:
 NO_NAMES = DnsNames((), "", {})
 
 
-def _is_resolved(zone: str, services: Services) -> bool:
+def _is_resolved(zone: str, services: NameServices) -> bool:
     checks = (report.checks for report in services.values() if report is not None and report.checks)
     return any(each.get(closest(zone, each) or "") is CheckResult.FOUND for each in checks)
 

@@ -29,7 +29,7 @@ from smeg.problems.names import (
     UPSTREAM_UNKNOWN,
 )
 
-Services = Mapping[str, DnsRecordsApplied | None]
+NameServices = Mapping[str, DnsRecordsApplied | None]
 """The actors that make names known on this host, `hosts` and `dns`, each with its last report."""
 _FAILURES = {
     CheckResult.WITHOUT_FILES: ("the line `hosts` in /etc/nsswitch.conf lacks `files`", "files"),
@@ -50,7 +50,7 @@ class NamesReport:
         view: MeshView,
         outside: OutsideNames,
         zone: str,
-        services: Services,
+        services: NameServices,
         is_applied: bool,
         *,
         lacks_upstream: bool = False,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 
-from smeg.answers.names.dns_records import Services
+from smeg.answers.names.dns_records import NameServices
 from smeg.answers.shared.wording import first_few
 from smeg.errors import Problem
 from smeg.messages import CheckResult, ShortNameClash, ShortNameOwner, ShortNamesDecided
@@ -26,7 +26,7 @@ def clashes_of_others(decided: ShortNamesDecided | None, own_name: str) -> list[
     return [clash for clash in decided.clashes if clash.label != own_name] if decided is not None else []
 
 
-def long_names(clashes: Iterable[ShortNameClash]) -> list[str]:
+def fqdn_only_names(clashes: Iterable[ShortNameClash]) -> list[str]:
     """The long names of the members to which no short name leads."""
     return sorted(clash.long for clash in clashes if clash.owner is not ShortNameOwner.MEMBER)
 
@@ -41,7 +41,7 @@ def short_name_notes(decided: ShortNamesDecided | None, own_name: str) -> list[P
     return notes
 
 
-def unserved_short_names(decided: ShortNamesDecided | None, services: Services) -> Iterator[Problem]:
+def unserved_short_names(decided: ShortNamesDecided | None, services: NameServices) -> Iterator[Problem]:
     """A note if the host's resolver asks the daemon, but no actor gives short names."""
     dns = services.get("dns")
     finds_long_names = dns is not None and CheckResult.FOUND in (dns.checks or {}).values()

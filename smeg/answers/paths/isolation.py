@@ -40,7 +40,7 @@ _NOT_FROM_A_PORTAL = (DialResult.SILENT, DialResult.OTHER_NETWORK, DialResult.NO
 """Logging in to a captive portal does not change these results."""
 
 
-def cut_off(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> list[Problem]:
+def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> list[Problem]:
     """A problem if this node reaches no member, and the members cannot come to it."""
     table = view.members.with_hidden if view.members is not None else view.table
     member = table.get(own)
@@ -72,7 +72,7 @@ def cut_off(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> 
     return [replace(NO_PEER.problem(message), hint=hint)]
 
 
-def alone(view: MeshView) -> Problem:
+def isolation_note(view: MeshView) -> Problem:
     """The note of a peer that hears nobody, although the members could come to it."""
     message = f"no other member of {view.name} answers"
     expected = (each for each in view.dialled if each.peer in view.table and view.table[each.peer].record.diallable)
@@ -112,11 +112,11 @@ def _most_telling(dialled: DialledEndpoint) -> int:
 
 def _what_was_tried(view: MeshView, dialled: Sequence[DialledEndpoint]) -> str:
     peers = list(dict.fromkeys(each.peer for each in dialled))
-    texts = [f"{view.display_name(peer)} {places_and_results(dialled, peer)}" for peer in peers[:MAX_NAMED]]
+    texts = [f"{view.display_name(peer)} {describe_dial_results(dialled, peer)}" for peer in peers[:MAX_NAMED]]
     return ", ".join(texts) + (", and others" if len(peers) > MAX_NAMED else "")
 
 
-def places_and_results(dialled: Sequence[DialledEndpoint], peer: NodeKey) -> str:
+def describe_dial_results(dialled: Sequence[DialledEndpoint], peer: NodeKey) -> str:
     """For example `at 203.0.113.7:51800 (refused) and at [2001:db8::7]:51800 (no route)`. Empty if the peer was not
     dialled."""
     return " and ".join(_place_and_result(each) for each in dialled if each.peer == peer)

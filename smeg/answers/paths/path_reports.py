@@ -10,8 +10,8 @@ from collections import Counter
 from collections.abc import Mapping
 
 from smeg import messages as m
-from smeg.answers.paths.isolation import places_and_results
-from smeg.answers.paths.silent_tunnels import UNDIAGNOSED_SECONDS, finding
+from smeg.answers.paths.isolation import describe_dial_results
+from smeg.answers.paths.silent_tunnels import UNDIAGNOSED_SECONDS, cause_clause
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.path_history import Path
 from smeg.commands.members import Condition, PathFields, PathKind
@@ -28,7 +28,7 @@ KINDS: tuple[PathKind, ...] = ("direct", "relay", "tcp", "none")
 _KIND_OF: Mapping[Way, PathKind] = {
     Way.PUBLISHED: "direct", Way.THROUGH_NAT: "direct", Way.RELAY: "relay", Way.THIRD_PEER: "relay", Way.TCP: "tcp",
 }  # fmt: skip
-STARTING_FOR = 10
+STARTUP_GRACE_SECONDS = 10
 """Seconds after a start in which a missing handshake is no sign of a fault. Other hosts may be booting, too."""
 
 
@@ -100,16 +100,16 @@ class PathReport:
             case Reason.MEMBER_IS_CLIENT:
                 return f"it is a client{self._failed_attempt(member)}"
             case Reason.NO_DIRECT_ANSWER:
-                return f"WireGuard gets no direct answer from it{finding(view, member)}"
+                return f"WireGuard gets no direct answer from it{cause_clause(view, member)}"
             case Reason.UDP_TOO_NARROW:
                 return "the path MTU for UDP is too small"
             case Reason.NO_ANSWER_BY_UDP:
-                return f"UDP packets got no answer{finding(view, member)}"
+                return f"UDP packets got no answer{cause_clause(view, member)}"
             case Reason.NEXT_HOP_SILENT:
                 return self._why_silent(next_hop)
             case Reason.SILENT_THROUGH_RELAY:
                 name, relay = view.display_name(member), view.display_name(next_hop)
-                return f"WireGuard gets no answer from {name} through its relay {relay}{finding(view, member)}"
+                return f"WireGuard gets no answer from {name} through its relay {relay}{cause_clause(view, member)}"
             case Reason.DEAD:
                 return pruned_reason(view, member)
             case Reason.NO_RELAY:
@@ -186,7 +186,11 @@ class PathReport:
             return f"neither smeg-node on {name} nor its tunnel answers"
         if state == "unknown":
             return f"{name} has not answered since this node started, nor has any other member"
-        if view.loaded_at is not None and 0 <= self._wall - view.loaded_at < STARTING_FOR and not self._endpoint(key):
+        if (
+            view.loaded_at is not None
+            and 0 <= self._wall - view.loaded_at < STARTUP_GRACE_SECONDS
+            and not self._endpoint(key)
+        ):
             return f"this node has just started, and waits for the first handshake with {name}"
         return _silence_reason(view, key, self._now)
 
@@ -234,7 +238,7 @@ def _reached_endpoints(handshakes: Mapping[bytes, PeerStats]) -> dict[bytes, End
 
 
 def pruned_reason(view: MeshView, key: NodeKey) -> str:
-    if tried := places_and_results(view.dialled, key):
+    if tried := describe_dial_results(view.dialled, key):
         return f"{view.display_name(key)} does not answer {tried}"
     return f"{view.display_name(key)} does not answer: is smeg-node running there, and the host connected?"
 
@@ -242,7 +246,7 @@ def pruned_reason(view: MeshView, key: NodeKey) -> str:
 def _silence_reason(view: MeshView, key: NodeKey, now: float) -> str:
     name = view.display_name(key)
     if not gossip_failed_too(view, key):
-        return f"WireGuard gets no answer from {name}{finding(view, key)}"
+        return f"WireGuard gets no answer from {name}{cause_clause(view, key)}"
     seen = f"neither WireGuard nor gossip got an answer from {name}"
     # Otherwise the member may be gone and not yet pruned, or this host may be offline.
     is_alive = not view.hears_nobody and view.history.seconds_unchanged(key, now) >= UNDIAGNOSED_SECONDS

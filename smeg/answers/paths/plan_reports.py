@@ -30,7 +30,7 @@ from smeg.paths.view import View
 from smeg.replacing import replace
 
 
-def describe(view: MeshView, operations: list[OperationRow]) -> InterfacePlan:
+def describe_interface(view: MeshView, operations: list[OperationRow]) -> InterfacePlan:
     """The interface as `wg showconf` shows it, with the names of the members. Raises `LocalError`."""
     plan, names, routes = applied_plan(view), _names(view), view.routes
     described: InterfacePlan = {
@@ -59,7 +59,7 @@ def describe(view: MeshView, operations: list[OperationRow]) -> InterfacePlan:
     return described
 
 
-def changes(
+def pending_operations(
     view: MeshView, own: NodeKey, routes: m.RoutesChanged | None, without: frozenset[NodeKey], keepalive: int
 ) -> list[OperationRow]:
     """The operations that these routes would cause on the interface, if the nodes in `without` were gone. Raises

@@ -62,7 +62,7 @@ def is_silent_by_gossip(view: MeshView, member: NodeKey) -> bool:
     return _diagnosis(view, member) == Diagnosis(Cause.NO_REPORT)
 
 
-def finding(view: MeshView, member: NodeKey) -> str:
+def cause_clause(view: MeshView, member: NodeKey) -> str:
     """What is known about the cause, as a clause to append. Empty until the tunnel has been tested."""
     name, diagnosis = view.display_name(member), _diagnosis(view, member)
     if diagnosis is not None:
@@ -73,12 +73,12 @@ def finding(view: MeshView, member: NodeKey) -> str:
     return ""
 
 
-def with_finding(kind: ProblemKind, message: str, view: MeshView, member: NodeKey) -> Problem:
+def diagnosed_problem(kind: ProblemKind, message: str, view: MeshView, member: NodeKey) -> Problem:
     """A problem or a note about a member's tunnel, with the cause and the remedy for that cause."""
     diagnosis = _diagnosis(view, member)
     remedy = USUAL if diagnosis is None else _FINDINGS[diagnosis.cause][1]
     facts = {"name": view.display_name(member), "port": _port(view, member)}
-    return kind.problem(message + finding(view, member), remedy, **facts)
+    return kind.problem(message + cause_clause(view, member), remedy, **facts)
 
 
 def best_diagnosed(view: MeshView, members: list[NodeKey]) -> NodeKey:

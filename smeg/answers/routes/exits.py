@@ -1,4 +1,4 @@
-"""The answer of `exits`: the members that offer to be an exit, and what this node does with them."""
+"""The answer of `exit_list`: the members that offer to be an exit, and what this node does with them."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from smeg.routing.advertisement_labels import advertised
 Chains = Mapping[NodeKey, ExitChain]
 
 
-def exits(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> ExitList:
+def exit_list(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> ExitList:
     chains = {view.id: _chains(view) for view in views}
     return {
         "uses": policy.uses_exit,

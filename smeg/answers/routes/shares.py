@@ -19,7 +19,7 @@ from smeg.model.routes.shares import may_ask_for_ipv4
 from smeg.routing.advertisement_labels import networks_behind
 
 
-def shares_answer(
+def share_list(
     views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, networks: Collection[str] | None
 ) -> ShareList:
     """Raises `LocalError` if one of `networks` is invalid."""

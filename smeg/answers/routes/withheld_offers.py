@@ -63,7 +63,9 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
     return notes[:MAX_NOTES]
 
 
-def with_reasons(problem: Problem, views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> Problem:
+def with_withdrawal_reasons(
+    problem: Problem, views: Collection[MeshView], own: NodeKey, policy: RoutePolicy
+) -> Problem:
     """If the problem is that there is no exit, add the reasons of the exits that have withdrawn."""
     if problem.code != EXIT_GONE.code:
         return problem

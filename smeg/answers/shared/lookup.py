@@ -32,7 +32,7 @@ class Host(Struct, frozen=True):
     address: IPv6Address
 
 
-class Given(Struct, frozen=True):
+class RecordMatch(Struct, frozen=True):
     view: MeshView
     name: DnsRecord
 
@@ -44,7 +44,7 @@ class Lookup(Struct, frozen=True):
     wall: int
     """In seconds since 1970."""
 
-    def given(self, text: str) -> Given | None:
+    def given(self, text: str) -> RecordMatch | None:
         """The given name that a text means. None if it means something else, or nothing. Raises `LocalError`."""
         matches = [each for each in self._matches(text) if not self._is_overridden(each, text)]
         accepted = [each for each in matches if self._is_accepted(each)]
@@ -53,7 +53,7 @@ class Lookup(Struct, frozen=True):
             raise LocalError("ambiguous-node", f"{text!r} could be {names}", "type the whole name")
         return next(iter(accepted or matches), None)
 
-    def without_given_name(self, text: str) -> str:
+    def resolve_record(self, text: str) -> str:
         """For a given name, the address or the full name of its target. Otherwise the text. Raises `LocalError`."""
         given = self.given(text)
         if given is None:
@@ -63,7 +63,7 @@ class Lookup(Struct, frozen=True):
             return str(target)
         return f"{node_id(target)}.{given.view.name}.{self.zone}"
 
-    def target(self, given: Given) -> NodeKey | IPv4Address:
+    def target(self, given: RecordMatch) -> NodeKey | IPv4Address:
         """The member, or the address at which this host reaches the machine. Raises `LocalError` if there is none."""
         view, target, name = given.view, given.name.target, self._full_name(given)
         if given.name.is_forwarded:
@@ -99,17 +99,17 @@ class Lookup(Struct, frozen=True):
         hint = f"`smeg-cli why {address}` shows where its packets go"
         raise LocalError("unknown-node", f"no member or device has the address {address}", hint)
 
-    def _matches(self, text: str) -> Iterator[Given]:
+    def _matches(self, text: str) -> Iterator[RecordMatch]:
         for view in self.views.values():
             with suppress(ValueError):
                 key = key_of(text, (view.name, view.id), self.zone)
                 if (name := view.facts.settings.given_names.covering(key)) is not None:
-                    yield Given(view, name)
+                    yield RecordMatch(view, name)
 
-    def _is_accepted(self, given: Given) -> bool:
+    def _is_accepted(self, given: RecordMatch) -> bool:
         return not given.name.is_outside or self.outside.mesh_of(given.name.base) == given.view.id
 
-    def _is_overridden(self, given: Given, text: str) -> bool:
+    def _is_overridden(self, given: RecordMatch, text: str) -> bool:
         """Whether the text means a member or a device instead. The admins of one mesh cannot take a name away from the
         members of another mesh."""
         key = given.name.key
@@ -125,7 +125,7 @@ class Lookup(Struct, frozen=True):
         # A short text may be the beginning of an id by chance.
         return member is None or not node_id(member).startswith(text)
 
-    def _full_name(self, given: Given) -> str:
+    def _full_name(self, given: RecordMatch) -> str:
         return full_name(given.name.key, f"{given.view.name}.{self.zone}")
 
 

@@ -13,7 +13,7 @@ from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.answers.shared.path_history import PathHistory
-from smeg.answers.shared.wording import naming_admins
+from smeg.answers.shared.wording import with_admin_hint
 from smeg.commands.exits import Advertiser
 from smeg.commands.members import MemberState
 from smeg.commands.values import MeshName, NodeName
@@ -319,11 +319,11 @@ class MeshView(Struct):
                 keys.update(founders)
         return sorted(map(self.display_name, keys - self.pruned - self.down or keys))
 
-    def naming_admins(self, problem: Problem) -> Problem:
+    def with_admin_hint(self, problem: Problem) -> Problem:
         """A problem in this mesh, with a hint that says which admin it means."""
         if "an admin" not in problem.hint:
             return problem
-        return replace(problem, hint=naming_admins(problem.hint, self.admin_names))
+        return replace(problem, hint=with_admin_hint(problem.hint, self.admin_names))
 
     def display_name(self, key: NodeKey) -> str:
         """The name of a member. For other nodes, the beginning of the id."""

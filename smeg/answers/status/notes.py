@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from smeg import __version__
 from smeg.answers.paths.path_reports import PathReport
-from smeg.answers.paths.silent_tunnels import best_diagnosed, is_confirmed, is_silent_by_gossip, with_finding
+from smeg.answers.paths.silent_tunnels import best_diagnosed, diagnosed_problem, is_confirmed, is_silent_by_gossip
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.versions import is_older
 from smeg.answers.shared.wording import first_few, with_and
@@ -28,7 +28,7 @@ from smeg.problems.names import NAME_SHARED
 from smeg.problems.tunnels import NO_ML_KEM, NOT_REACHED, RELAYS_CAN_READ, SMALL_PACKETS, UDP_BLOCKED
 
 
-def all_notes(
+def general_notes(
     views: Collection[MeshView], node: NodeKey, keys: KeysWithoutBackup, policy: RoutePolicy
 ) -> list[Problem]:
     """`keys` are the keys that exist in no backup."""
@@ -40,14 +40,14 @@ def all_notes(
     for view in views:
         notes += _relays_can_read(view)
         notes += _port_busy(view)
-        notes += shared_name(view, node)
+        notes += duplicate_name_notes(view, node)
         notes += _rules_on_trial(view)
         notes += _past_is_kept(view)
         notes += _older_versions(view)
     return notes
 
 
-def unreached_members(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
+def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
     """A note about living members that packets do not reach: clients, and peers behind relays. A peer whose own tunnel
     is silent is a problem instead (`path_problems`)."""
     silent = view.silent_tunnels.keys()
@@ -66,10 +66,10 @@ def unreached_members(view: MeshView, node: NodeKey, now: float) -> list[Problem
         return []
     alive = "they are alive" if len(unreached) > 1 else "it is alive"
     message = f"packets do not reach {_names(view, unreached)} in {view.name}, although {alive}"
-    return [with_finding(NOT_REACHED, message, view, best_diagnosed(view, unreached))]
+    return [diagnosed_problem(NOT_REACHED, message, view, best_diagnosed(view, unreached))]
 
 
-def by_tcp(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
+def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
     """Notes if packets go over TCP because UDP is blocked, or lets only small packets through."""
     paths = PathReport(view, node)
     reasons = {
@@ -93,7 +93,7 @@ def by_tcp(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
         names = _names(view, blocked)
         message = f"UDP packets got no answer between this host and {names}; using TCP, which is slower"
         if begun := [key for key in blocked if view.path_states[key].own_tcp]:
-            found.append(with_finding(UDP_BLOCKED, message, view, best_diagnosed(view, begun)))
+            found.append(diagnosed_problem(UDP_BLOCKED, message, view, best_diagnosed(view, begun)))
         else:
             found.append(UDP_BLOCKED.problem(message, "served", name=min(map(view.display_name, blocked))))
     return found
@@ -149,7 +149,7 @@ def _ipv4_direct(view: MeshView) -> Problem:
     return EXIT_IPV6_ONLY.problem(message)
 
 
-def shared_name(view: MeshView, node: NodeKey) -> list[Problem]:
+def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
     """A note if another living member has the same name as this node."""
     own, table = view.table.get(node), view.table.table
     name = own.record.name if own is not None else None

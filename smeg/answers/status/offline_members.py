@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from smeg.answers.paths.isolation import alone
+from smeg.answers.paths.isolation import isolation_note
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.wording import first_few, with_and
 from smeg.commands.values import ID_SHOWN
@@ -28,7 +28,7 @@ CATCHING_UP_SECONDS = 5.0
 """After a sleep or a move, this node needs so long to learn which members have returned meanwhile."""
 
 
-def absent_members(view: MeshView, own: NodeKey, is_own_fault: bool, now: float) -> list[Problem]:
+def offline_member_notes(view: MeshView, own: NodeKey, is_own_fault: bool, now: float) -> list[Problem]:
     """`is_own_fault`: a fault of this host is known that would keep all other members from answering."""
     others = [member for key, member in view.table.items() if key != own]
     if own not in view.table or not others or view.history.seconds_online(now) < CATCHING_UP_SECONDS:
@@ -37,7 +37,7 @@ def absent_members(view: MeshView, own: NodeKey, is_own_fault: bool, now: float)
     # A node that hears nobody cannot know which members are absent.
     if view.hears_nobody or (absent == others and not view.down):
         is_missed = is_own_fault or any(_is_expected(view, view.table[own], member) for member in others)
-        return [alone(view)] if is_missed else []
+        return [isolation_note(view)] if is_missed else []
     notes = list(_needed_members(view, absent)) if absent else []
     if quarantined := first_few(member.record.name for member in view.quarantined):
         message = f"no traffic for {quarantined} in {view.name}: their token was used too often"

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from smeg import messages as m
-from smeg.answers.paths.isolation import cut_off
+from smeg.answers.paths.isolation import isolation_problems
 from smeg.answers.paths.path_reports import PathReport, gossip_failed_too
-from smeg.answers.paths.silent_tunnels import best_diagnosed, is_confirmed, with_finding
+from smeg.answers.paths.silent_tunnels import best_diagnosed, diagnosed_problem, is_confirmed
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.wording import first_few
 from smeg.documents.keys import NodeKey
@@ -25,7 +25,7 @@ UNREACHABLE_AFTER = 10.0
 """Seconds without an answer after which a member is a problem. Until then, another endpoint or a relay may work."""
 
 
-class Problems:
+class ReportedProblems:
     def __init__(self) -> None:
         self._reported: dict[tuple[str, str], Sequence[Problem]] = {}
         """The problems by mesh id and kind of actor. The mesh is empty for problems of the daemon."""
@@ -74,7 +74,7 @@ def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
 
 
 def path_problems(view: MeshView, own: NodeKey, now: float, policy: RoutePolicy | None = None) -> list[Problem]:
-    return cut_off(view, own, policy) or _unreachable_peers(view, own, now)
+    return isolation_problems(view, own, policy) or _unreachable_peers(view, own, now)
 
 
 def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
@@ -96,4 +96,4 @@ def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem
         message = f"neither WireGuard nor gossip has reached {names} for {seconds:.0f} s"
         return [UNREACHABLE.problem(message, "no_gossip")]
     message = f"WireGuard has had no answer from {names} for {seconds:.0f} s"
-    return [with_finding(UNREACHABLE, message, view, best_diagnosed(view, peers))]
+    return [diagnosed_problem(UNREACHABLE, message, view, best_diagnosed(view, peers))]

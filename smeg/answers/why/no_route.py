@@ -8,7 +8,7 @@ from smeg.answers.paths.path_reports import pruned_reason
 from smeg.answers.routes.route_reports import RouteReports
 from smeg.answers.routes.withheld_offers import why_withheld
 from smeg.answers.shared.wording import MAX_NAMED
-from smeg.answers.why.subnet_routers import Sharer, sharers_of
+from smeg.answers.why.subnet_routers import SubnetRouter, subnet_routers_for
 from smeg.host.layout import NOT_INTERNET
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.host_setup.kernel_routing import Address
@@ -25,7 +25,7 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
     views = routes.views.values()
     if reason := why_withheld(views, mapped(IPv4Network(to)).network_address if isinstance(to, IPv4Address) else to):
         return reason
-    if sharers := sharers_of(views, to):
+    if sharers := subnet_routers_for(views, to):
         return f"{sharers[0].name} {sharers[0].offer(to)}, but {_why_unused(routes, sharers[0], to)}"
     if reason := _why_no_exit(routes, to):
         return reason
@@ -38,7 +38,7 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
     return f"no member of this node's meshes advertises a prefix that contains {to}"
 
 
-def _why_unused(routes: RouteReports, sharer: Sharer, to: Address) -> str:
+def _why_unused(routes: RouteReports, sharer: SubnetRouter, to: Address) -> str:
     view = sharer.view
     if sharer.is_dead:
         return pruned_reason(view, sharer.node)

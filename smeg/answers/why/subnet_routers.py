@@ -12,7 +12,7 @@ from smeg.documents.keys import NodeKey
 from smeg.model.host_setup.kernel_routing import Address, Network
 
 
-class Sharer(Struct, frozen=True):
+class SubnetRouter(Struct, frozen=True):
     view: MeshView
     node: NodeKey
     network: Network
@@ -41,13 +41,13 @@ class Sharer(Struct, frozen=True):
         )
 
 
-def sharers_of(views: Iterable[MeshView], address: Address) -> list[Sharer]:
+def subnet_routers_for(views: Iterable[MeshView], address: Address) -> list[SubnetRouter]:
     """The members with this address in a network or in its range, in the order in which their sites get its packets."""
     found = (each for view in views for each in _sharers(view, address.version) if address in each.prefix_with(address))
     return sorted(found, key=lambda each: (-each.prefix_with(address).prefixlen, each.site, each.is_dead))
 
 
-def range_notes(sharers: Iterable[Sharer], address: Address) -> list[str]:
+def mapped_subnet_notes(sharers: Iterable[SubnetRouter], address: Address) -> list[str]:
     """For each site with this address, the address in its range."""
     notes: dict[Network, str] = {}
     for each in sharers:
@@ -60,13 +60,13 @@ def range_notes(sharers: Iterable[Sharer], address: Address) -> list[str]:
     return list(notes.values())
 
 
-def _sharers(view: MeshView, family: int) -> Iterator[Sharer]:
+def _sharers(view: MeshView, family: int) -> Iterator[SubnetRouter]:
     if family == 6:
         nodes = sorted(view.facts.annexes.keys() & view.table.keys())
-        yield from (Sharer(view, node, network) for node in nodes for network in ipv6_shares(view, node))
+        yield from (SubnetRouter(view, node, network) for node in nodes for network in ipv6_shares(view, node))
         return
     for node, shares in view.facts.shares.items():
-        yield from (Sharer(view, node, each.network, each.site, view.facts.ranges.get(each)) for each in shares)
+        yield from (SubnetRouter(view, node, each.network, each.site, view.facts.ranges.get(each)) for each in shares)
 
 
 def _moved(address: Address, network: Network) -> Address:

@@ -17,7 +17,7 @@ from smeg.answers.routes.withheld_offers import MAX_NOTES
 from smeg.answers.shared.lookup import find_host
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.why.no_route import is_on_internet, why_unrouted
-from smeg.answers.why.subnet_routers import range_notes, sharers_of
+from smeg.answers.why.subnet_routers import mapped_subnet_notes, subnet_routers_for
 from smeg.commands.routes import Step, Trace
 from smeg.documents.addresses import host_prefix, overlay_prefix
 from smeg.documents.certificates import Role
@@ -105,7 +105,7 @@ class Tracer:
         view = self._views[mesh]
         member = view.table[via].address
         found = self._why_ipv6(member, self._name_at(member))
-        sharer = next((each for each in sharers_of([view], to) if each.node == via), None)
+        sharer = next((each for each in subnet_routers_for([view], to) if each.node == via), None)
         if sharer is not None and sharer.prefix_with(to) == network:
             offer = sharer.offer(to)
         elif not network.prefixlen:
@@ -117,15 +117,15 @@ class Tracer:
         return found
 
     def _with_ranges(self, answer: Trace, to: IPv4Address) -> Trace:
-        others = (each for each in sharers_of(self._views.values(), to) if each.node != self._own)
+        others = (each for each in subnet_routers_for(self._views.values(), to) if each.node != self._own)
         is_in_mesh = any(to in view.facts.network for view in self._views.values())
-        notes = [] if is_in_mesh else range_notes(others, to)[:MAX_NOTES]
+        notes = [] if is_in_mesh else mapped_subnet_notes(others, to)[:MAX_NOTES]
         return {**answer, "destination": str(to), "addresses": [str(to)], "notes": notes}
 
     def _steps_to_own_share(self, to: Address, routed: Iterable[Network]) -> list[Step]:
         """One step if this node shares a network with this address, and none of the `routed` networks is narrower."""
         longest = max((each.prefixlen for each in routed), default=0)
-        for each in sharers_of(self._views.values(), to):
+        for each in subnet_routers_for(self._views.values(), to):
             if each.node == self._own and each.prefix_with(to).prefixlen >= longest:
                 return [_step("", "here", str(to), f"this node {each.offer(to)}")]
         return []

@@ -17,7 +17,7 @@ from pathlib import Path
 from smeg import __version__
 from smeg.edges.disk.mesh_description import FORMAT
 from smeg.edges.disk.schema import MIGRATIONS
-from smeg.edges.packaging.running import run, sources
+from smeg.edges.packaging.running import run, run_sources_script
 from smeg.edges.system.installation import MANIFEST, SOURCES, Manifest, installer_text
 
 _WRAPPER = """#!/bin/sh
@@ -63,7 +63,7 @@ def compile_modules(python: Path, folder: Path, *parts: Path) -> None:
     run(python, "-IB", "-m", "compileall", *options, "-s", folder, *parts)
 
 
-def complete(folder: Path, processor: str, *, self_contained: bool) -> None:
+def finalise(folder: Path, processor: str, *, self_contained: bool) -> None:
     for name in _INSTALLATION_RECORDS:
         for record in site_packages(folder).glob(f"*.dist-info/{name}"):
             record.unlink()
@@ -77,8 +77,8 @@ def complete(folder: Path, processor: str, *, self_contained: bool) -> None:
     _write_script(folder / "install", installer_text())
     manifest = Manifest(
         version=__version__,
-        commit_time=int(sources("time")),
-        source=sources("hash"),
+        commit_time=int(run_sources_script("time")),
+        source=run_sources_script("hash"),
         hash=_hash(folder),
         processor=processor,
         self_contained=self_contained,
@@ -86,11 +86,11 @@ def complete(folder: Path, processor: str, *, self_contained: bool) -> None:
     )
     (folder / MANIFEST).write_text(manifest.text())
     # This file comes after the hash, because a commit that changes no source must not make a new version.
-    sources("pack", folder / SOURCES)
-    open_to_all(folder)
+    run_sources_script("pack", folder / SOURCES)
+    make_world_readable(folder)
 
 
-def open_to_all(folder: Path) -> None:
+def make_world_readable(folder: Path) -> None:
     """Let all users read and run the files, whatever the modes of the sources and of the build folder are."""
     run("chmod", "-R", "a-s,u=rwX,go=rX", folder)
 
@@ -113,7 +113,7 @@ def _write_script(file: Path, text: str) -> None:
 
 def _hash(folder: Path) -> str:
     """The .pyc files follow from the other files, but are not always the same bytes. So they do not count."""
-    digest = hashlib.sha256(sources("hash").encode())
+    digest = hashlib.sha256(run_sources_script("hash").encode())
     for file in sorted(folder.rglob("*")):
         if file.is_symlink() or (file.is_file() and file.suffix != ".pyc"):
             content = bytes(file.readlink()) if file.is_symlink() else file.read_bytes()
@@ -128,7 +128,7 @@ def _complete_own_environment() -> None:
     (folder / "bin/python3").symlink_to(python)
     (folder / "pyvenv.cfg").write_text(f"home = {python.parent}\ninclude-system-site-packages = false\n")
     compile_modules(python, folder, site_packages(folder))
-    complete(folder, platform.machine(), self_contained=False)
+    finalise(folder, platform.machine(), self_contained=False)
 
 
 if __name__ == "__main__":

@@ -10,12 +10,12 @@ from tempfile import TemporaryDirectory
 from smeg.edges.packaging.running import LOCKS
 from smeg.edges.packaging.runtime import WIREGUARD
 from smeg.edges.packaging.tools import (
-    BUILDER,
-    PROCESSORS,
+    ARCHITECTURES,
+    BUILD_HOST,
     PYTHON,
     REQUIREMENTS,
     TOOLS_LOCK,
-    Processor,
+    Architecture,
     Tools,
     conda_create,
 )
@@ -32,8 +32,8 @@ _WITHOUT_ICU = "pinned_packages: [icu<0]"
 
 
 def renew_locks(cache: Path) -> None:
-    _lock_conda(TOOLS_LOCK, BUILDER, "go-nocgo", "llvm-tools", "setuptools", "uv")
-    for processor in PROCESSORS.values():
+    _lock_conda(TOOLS_LOCK, BUILD_HOST, "go-nocgo", "llvm-tools", "setuptools", "uv")
+    for processor in ARCHITECTURES.values():
         _lock_conda(processor.lock, processor, "libgcc", "libstdcxx")
     tools = Tools(cache)
     _lock_python_packages(tools, REQUIREMENTS, required_packages())
@@ -49,7 +49,7 @@ def required_packages() -> list[str]:
     return [line for text in lists for line in text.splitlines() if line]
 
 
-def _lock_conda(lock: Path, processor: Processor, *packages: str) -> None:
+def _lock_conda(lock: Path, processor: Architecture, *packages: str) -> None:
     with TemporaryDirectory() as work:
         (settings := Path(work, "settings.yaml")).write_text(_WITHOUT_ICU)
         arguments = ["--dry-run", "--json", f"python={PYTHON}", *packages]

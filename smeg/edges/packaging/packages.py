@@ -18,12 +18,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Literal
 
-from smeg.edges.packaging.folder import open_to_all
+from smeg.edges.packaging.folder import make_world_readable
 from smeg.edges.packaging.running import PACKAGING, run
-from smeg.edges.packaging.tools import PROCESSORS, Tools
+from smeg.edges.packaging.tools import ARCHITECTURES, Tools
 from smeg.edges.system.installation import MANIFEST, read_manifest
 
-HOME = "usr/lib/smegmesh"
+INSTALL_DIR = "usr/lib/smegmesh"
 """The place of the folder in a package."""
 _UNITS = Path("smeg/edges/system/units")
 _SCRIPTS = PACKAGING / "scripts"
@@ -63,7 +63,7 @@ def pack_with_nfpm(tools: Tools, folder: Path, kind: Kind, output: Path, key: Pa
             "name": "smegmesh",
             "version": manifest.full_version,
             "version_schema": "none",
-            "arch": PROCESSORS[manifest.processor].go,
+            "arch": ARCHITECTURES[manifest.processor].go,
             "description": _DESCRIPTION,
             "license": "MIT",
             "depends": ["libc6 (>= 2.28)", "passwd"] if kind == "deb" else ["glibc >= 2.28", "/usr/sbin/useradd"],
@@ -115,7 +115,7 @@ def _pack_own_environment(output: Path) -> Path:
         (control / "control").write_text("".join(f"{key.title()}: {value}\n" for key, value in fields.items()))
         sums = (f"{hashlib.md5(file.read_bytes()).hexdigest()}  {file.relative_to(root)}\n" for file in files)
         (control / "md5sums").write_text("".join(sums))
-        open_to_all(control)
+        make_world_readable(control)
         run("dpkg-deb", "--root-owner-group", "-Zzstd", "--build", root, package)
     return package
 
@@ -125,13 +125,13 @@ def _package_tree(folder: Path, kind: Kind) -> Iterator[Path]:
     """The files of a package in their places. The folder stays complete, so that it can be copied to other machines."""
     with TemporaryDirectory(dir=folder.parent) as work:
         root = Path(work, "root")
-        shutil.copytree(folder, root / HOME, symlinks=True)
+        shutil.copytree(folder, root / INSTALL_DIR, symlinks=True)
         (root / "usr/bin").mkdir()
         for program in folder.glob("bin/smeg-*"):
             (root / "usr/bin" / program.name).symlink_to(f"../lib/smegmesh/bin/{program.name}")
         _add_documentation(folder, root / "usr/share", kind)
         _add_units(root / "usr/lib/systemd/system")
-        open_to_all(root)
+        make_world_readable(root)
         yield root
 
 
@@ -139,7 +139,7 @@ def _add_documentation(folder: Path, share: Path, kind: Kind) -> None:
     shutil.copytree(folder / "share", share, ignore=shutil.ignore_patterns("*.service"))
     if kind == "deb":
         (share / "zsh/site-functions").rename(share / "zsh/vendor-completions")
-    others = f"\nFor the software of others in this package, see /{HOME}/licences.\n"
+    others = f"\nFor the software of others in this package, see /{INSTALL_DIR}/licences.\n"
     licence = Path("LICENSE").read_text() + (others if (folder / "licences").exists() else "")
     (share / "doc/smegmesh/copyright").write_text(licence)
     shutil.copy("CHANGELOG.md", share / "doc/smegmesh/changelog")

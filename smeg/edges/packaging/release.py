@@ -10,11 +10,11 @@ from tempfile import TemporaryDirectory
 import click
 
 from smeg.edges.packaging import locking, signing
-from smeg.edges.packaging.folder import compile_modules, complete, site_packages
+from smeg.edges.packaging.folder import compile_modules, finalise, site_packages
 from smeg.edges.packaging.packages import pack_tar, pack_with_nfpm
-from smeg.edges.packaging.running import sources
+from smeg.edges.packaging.running import run_sources_script
 from smeg.edges.packaging.runtime import runtime
-from smeg.edges.packaging.tools import BUILDER, PROCESSORS, Processor, Tools
+from smeg.edges.packaging.tools import ARCHITECTURES, BUILD_HOST, Architecture, Tools
 
 _MAX_MEGABYTES = 50
 _FOLDER = click.Path(file_okay=False, resolve_path=True, path_type=Path)
@@ -38,7 +38,9 @@ def renew_locks(cache: Path) -> None:
 
 @main.command()
 @click.argument("output", type=_FOLDER)
-@click.option("--processor", "processors", type=click.Choice(list(PROCESSORS)), multiple=True, default=list(PROCESSORS))
+@click.option(
+    "--processor", "processors", type=click.Choice(list(ARCHITECTURES)), multiple=True, default=list(ARCHITECTURES)
+)
 @click.option("--key", type=_FILE, help="A secret OpenPGP key that signs the release.")
 @click.option("--tar-only", is_flag=True, help="Build no .deb and no .rpm.")
 @click.option("--quick", is_flag=True, help="Build only tar files, with light compression.")
@@ -55,7 +57,7 @@ def build(
     for name in processors:
         click.echo(f"Building for {name} ...")
         folder = _empty_folder(output / "folders" / name) / "smegmesh"
-        _build_folder(tools, PROCESSORS[name], folder)
+        _build_folder(tools, ARCHITECTURES[name], folder)
         pack_tar(folder, release, compression=1 if quick else 9)
         if not (quick or tar_only):
             click.echo(f"Packing the .deb and the .rpm for {name} ...")
@@ -78,19 +80,19 @@ def _empty_folder(folder: Path) -> Path:
     return folder
 
 
-def _build_folder(tools: Tools, processor: Processor, folder: Path) -> None:
+def _build_folder(tools: Tools, processor: Architecture, folder: Path) -> None:
     shutil.copytree(runtime(tools, processor), folder, symlinks=True)
     of_others = set(site_packages(folder).iterdir())
     # setup.py runs smeg-cli to write the manual page, and so needs the packages for the processor of this machine.
-    needed = str(site_packages(runtime(tools, BUILDER)))
+    needed = str(site_packages(runtime(tools, BUILD_HOST)))
     with TemporaryDirectory() as copy:
-        sources("copy", copy)
+        run_sources_script("copy", copy)
         options = ["--no-deps", "--no-build-isolation", "--no-cache", "--offline"]
         tools.pip("install", *options, "--prefix", folder, copy, PYTHONPATH=needed)
     (folder / ".lock").unlink(missing_ok=True)
     compile_modules(tools.python, folder, *(set(site_packages(folder).iterdir()) - of_others))
     shutil.copy("LICENSE", folder)
-    complete(folder, processor.name, self_contained=True)
+    finalise(folder, processor.name, self_contained=True)
 
 
 if __name__ == "__main__":

@@ -26,6 +26,6 @@ def run(*command: str | Path, cwd: Path | None = None, **environment: str) -> st
     return done.stdout
 
 
-def sources(*arguments: str | Path) -> str:
-    """Run a command of `sources.sh`."""
+def run_sources_script(*arguments: str | Path) -> str:
+    """Run a command of `run_sources_script.sh`."""
     return run("sh", PACKAGING / "sources.sh", *arguments).strip()

@@ -10,9 +10,9 @@ from tempfile import TemporaryDirectory
 
 from smeg.edges.packaging import licences
 from smeg.edges.packaging.folder import compile_modules
-from smeg.edges.packaging.packages import HOME
+from smeg.edges.packaging.packages import INSTALL_DIR
 from smeg.edges.packaging.running import LOCKS, PACKAGING
-from smeg.edges.packaging.tools import PYTHON, REQUIREMENTS, Processor, Tools, conda_create
+from smeg.edges.packaging.tools import PYTHON, REQUIREMENTS, Architecture, Tools, conda_create
 
 WIREGUARD = "golang.zx2c4.com/wireguard"
 _LIBRARY = f"lib/python{PYTHON}"
@@ -23,23 +23,23 @@ _UNUSED = shutil.ignore_patterns(
 """The parts of Python's standard library that a release leaves out."""
 
 
-def runtime(tools: Tools, processor: Processor) -> Path:
+def runtime(tools: Tools, processor: Architecture) -> Path:
     code = [PACKAGING / f"{name}.py" for name in ("runtime", "licences", "folder", "tools")]
     ingredients = [*sorted(LOCKS.iterdir()), *code]
     return tools.cached(f"runtime-{processor.name}", ingredients, partial(_build, tools, processor))
 
 
-def wheels_for(processor: Processor) -> list[str]:
+def wheels_for(processor: Architecture) -> list[str]:
     """The options with which uv takes only wheels that run with glibc 2.28."""
     return ["--only-binary=:all:", f"--python-platform={processor.name}-manylinux_2_28"]
 
 
-def _build(tools: Tools, processor: Processor, folder: Path) -> None:
+def _build(tools: Tools, processor: Architecture, folder: Path) -> None:
     with TemporaryDirectory(dir=folder.parent) as work:
         conda = Path(work, "conda")
         # conda writes a path into the binaries, below which OpenSSL looks for its configuration and its modules. On
         # every machine, only root may be able to write to that path.
-        conda_create(conda, processor, "--no-deps", "--file", processor.lock, f"--relocate-prefix=/{HOME}")
+        conda_create(conda, processor, "--no-deps", "--file", processor.lock, f"--relocate-prefix=/{INSTALL_DIR}")
         shutil.copytree(conda / _LIBRARY, folder / _LIBRARY, ignore=_UNUSED)
         (folder / "bin").mkdir()
         python = folder / "bin/python3"

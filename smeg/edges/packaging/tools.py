@@ -23,7 +23,7 @@ _NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3"
 
 
 @dataclass(frozen=True)
-class Processor:
+class Architecture:
     """The names of a processor for Linux, for conda, and for Go and Debian."""
 
     name: str
@@ -35,9 +35,9 @@ class Processor:
         return LOCKS / f"python-{self.name}.txt"
 
 
-BUILDER = Processor("x86_64", "linux-64", "amd64")
+BUILD_HOST = Architecture("x86_64", "linux-64", "amd64")
 """The processor on which releases are built."""
-PROCESSORS = {each.name: each for each in (BUILDER, Processor("aarch64", "linux-aarch64", "arm64"))}
+ARCHITECTURES = {each.name: each for each in (BUILD_HOST, Architecture("aarch64", "linux-aarch64", "arm64"))}
 
 
 def find_micromamba() -> str:
@@ -51,7 +51,7 @@ def find_micromamba() -> str:
     )
 
 
-def conda_create(folder: Path, processor: Processor, *arguments: str | Path, **environment: str) -> str:
+def conda_create(folder: Path, processor: Architecture, *arguments: str | Path, **environment: str) -> str:
     options = ["--yes", "--quiet", "--no-pyc", "--override-channels", "--channel=conda-forge"]
     options += [f"--platform={processor.conda}", f"--prefix={folder}"]
     return run(find_micromamba(), "create", *options, *arguments, cwd=None, **environment)
@@ -61,11 +61,11 @@ class Tools:
     """`cache` keeps the tools, and whatever else takes long to build."""
 
     def __init__(self, cache: Path) -> None:
-        if platform.machine() != BUILDER.name:
-            raise ClickException(f"the releases for all processors are built on {BUILDER.name}")
+        if platform.machine() != BUILD_HOST.name:
+            raise ClickException(f"the releases for all processors are built on {BUILD_HOST.name}")
         self._cache = cache.resolve()
         self.folder = self.cached(
-            "tools", [TOOLS_LOCK], lambda folder: conda_create(folder, BUILDER, "--no-deps", "--file", TOOLS_LOCK)
+            "tools", [TOOLS_LOCK], lambda folder: conda_create(folder, BUILD_HOST, "--no-deps", "--file", TOOLS_LOCK)
         )
         self.python = self.folder / "bin/python3"
 
@@ -87,7 +87,7 @@ class Tools:
         """LLVM's programs read the binaries of all processors."""
         return run(self.folder / f"bin/llvm-{program}", *arguments)
 
-    def go(self, *arguments: str | Path, processor: Processor = BUILDER, **environment: str) -> str:
+    def go(self, *arguments: str | Path, processor: Architecture = BUILD_HOST, **environment: str) -> str:
         settings = {"CGO_ENABLED": "0", "GOTOOLCHAIN": "local", "GOROOT": "", "GOWORK": "off", "GOARCH": processor.go}
         return run(self.folder / "bin/go", *arguments, cwd=LOCKS, **settings, **environment)
 

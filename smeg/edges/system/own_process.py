@@ -9,7 +9,7 @@ import pwd
 import resource
 from pathlib import Path
 
-from smeg.answers.metrics.families import Process
+from smeg.answers.metrics.families import ProcessUsage
 from smeg.commands.node import DaemonPrivileges
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 
@@ -17,14 +17,14 @@ OPEN_FILES = 65536
 """Enough for all connections that gossip allows, and for as many again that may arrive before the first are closed."""
 
 
-def own_process() -> Process:
+def own_process() -> ProcessUsage:
     """The current memory and the CPU time since the start."""
     used = resource.getrusage(resource.RUSAGE_SELF)
     try:
         pages = int(Path("/proc/self/statm").read_text().split()[1])
     except (OSError, ValueError, IndexError):
         pages = 0
-    return Process(pages * resource.getpagesize(), used.ru_utime + used.ru_stime)
+    return ProcessUsage(pages * resource.getpagesize(), used.ru_utime + used.ru_stime)
 
 
 def raise_open_file_limit() -> int:

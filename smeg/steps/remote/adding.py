@@ -31,11 +31,11 @@ from smeg.edges.ssh.logins import read_login, remember_login
 from smeg.edges.underlay.addresses import connect, may_be_overlay
 from smeg.errors import LocalError, SmegError
 from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
-from smeg.steps.configuring import configured
-from smeg.steps.granting import not_an_admin, typed_name
+from smeg.steps.configuring import load_config
+from smeg.steps.granting import name_for_command, not_an_admin
 from smeg.steps.polling import poll_for
-from smeg.steps.remote.daemon_reports import Reported, silence_error, with_hints
-from smeg.steps.remote.members import address_of, find_member, why_silent
+from smeg.steps.remote.daemon_reports import DaemonReport, describe_findings, unreachable_error
+from smeg.steps.remote.members import address_of, find_member, why_unreachable
 from smeg.steps.remote.newcomer import Newcomer
 from smeg.steps.remote.own_node import OwnNode
 
@@ -52,7 +52,7 @@ _DIAL_SECONDS = 3.0
 _POLL_SECONDS = 0.5
 
 
-class Added(TypedDict):
+class AddResult(TypedDict):
     name: str
     node: str
     address: str
@@ -75,7 +75,7 @@ class _Gossip(Struct):
     port: Annotated[int, Meta(ge=0, le=MAX_PORT)]
 
 
-class _Daemon(Reported, frozen=True, kw_only=True):
+class _Daemon(DaemonReport, frozen=True, kw_only=True):
     """The same for `smeg-cli status`."""
 
     node: str
@@ -141,7 +141,7 @@ class Addition:
         self._interrupted.set()
         self._machine.connection.interrupt()
 
-    def run(self) -> Added:
+    def run(self) -> AddResult:
         """Raises `SmegError`. After a success the ssh connection is closed."""
         was_installed = self._newcomer.install()
         up = self._start_as_member() if self._is_member() else self._join()
@@ -158,13 +158,13 @@ class Addition:
             self._notes.append(f"the login is not remembered for `smeg-cli upgrade`: {error}")
         # If the first answer came after the status, the test has refuted the symptoms in that status.
         found = daemon if has_answered else daemon.without_symptoms()
-        return Added(
+        return AddResult(
             name=member["name"],
             node=member["node"],
             address=member["address"],
             changed=up.changed or was_installed or has_moved,
-            problems=with_hints(found.problems),
-            notes=[*with_hints(found.notes), *self._notes, *self._remarks(member, up)],
+            problems=describe_findings(found.problems),
+            notes=[*describe_findings(found.notes), *self._notes, *self._remarks(member, up)],
         )
 
     def _is_member(self) -> bool:
@@ -218,7 +218,7 @@ class Addition:
         host = "127.0.0.1"
         # The usual `*` is no address. A user who cannot read the configuration gets the usual case, too.
         with suppress(LocalError, ValueError):
-            address = ip_address(configured(None).gossip_address)
+            address = ip_address(load_config(None).gossip_address)
             host = host if address.is_unspecified else str(address)
         return Endpoint(host, int(self._own.ask(STATUS({}))["gossip"]["port"]))
 
@@ -265,7 +265,7 @@ class Addition:
         for _ in poll_for(_FIRST_ANSWER_SECONDS, _POLL_SECONDS):
             if self._interrupted.is_set():
                 break
-            if why_silent(self._own, self._mesh, node) is None:
+            if why_unreachable(self._own, self._mesh, node) is None:
                 return True
         return False
 
@@ -290,14 +290,14 @@ class Addition:
         for _ in poll_for(_ANSWER_SECONDS + needed, _POLL_SECONDS):
             if self._interrupted.is_set():
                 break
-            if silence := why_silent(self._own, self._mesh, daemon.node):
+            if silence := why_unreachable(self._own, self._mesh, daemon.node):
                 last_failure, reason = time.monotonic(), silence
             elif time.monotonic() >= last_failure + needed and (row := find_member(self._own, self._mesh, daemon.node)):
                 self._notes += [refusal] if refusal else []
                 return row
         seen = f"it has joined, but {reason}" + (f"; {refusal}" if refusal else "")
-        here = convert(self._own.ask(STATUS({"mesh": self._mesh})), Reported)
-        raise silence_error(seen, daemon, here, self._port_advice(daemon, up), refusal is not None)
+        here = convert(self._own.ask(STATUS({"mesh": self._mesh})), DaemonReport)
+        raise unreachable_error(seen, daemon, here, self._port_advice(daemon, up), refusal is not None)
 
     def _port_advice(self, daemon: _Daemon, up: _Up) -> list[str]:
         if self._request.is_for_clients:
@@ -317,7 +317,7 @@ class Addition:
             yield "smeg-node will not start at boot there: run `smeg-cli up` on that machine after every boot"
         if up.already and (lacking := _lacking_options(self._request.rights, member)):
             mesh = self._request.mesh
-            name = typed_name(self._request.own.ask, mesh["id"], member["node"])
+            name = name_for_command(self._request.own.ask, mesh["id"], member["node"])
             grant = f"smeg-cli grant {mesh['name']} {name} {' '.join(lacking)}"
             yield f"a member keeps its tags and permissions; to change them, run `{grant}`"
         if self._request.rights.get("ephemeral") and not member["ephemeral"]:

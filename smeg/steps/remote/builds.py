@@ -11,7 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Lock
 
-from smeg.edges.packaging.tools import PROCESSORS
+from smeg.edges.packaging.tools import ARCHITECTURES
 from smeg.edges.system.installation import Manifest, own_folder, own_manifest, own_sources
 from smeg.errors import LocalError
 
@@ -53,22 +53,22 @@ class Builds:
         self._packing = Lock()
         self._packed: Path | None = None
 
-    def for_processor(self, processor: str, unfit_for_release: Sequence[str] = ()) -> Build:
-        """`unfit_for_release` are the reasons why the machine runs no self-contained build. Raises `LocalError`
+    def for_processor(self, processor: str, release_blockers: Sequence[str] = ()) -> Build:
+        """`release_blockers` are the reasons why the machine runs no self-contained build. Raises `LocalError`
         (`package-needed`)."""
-        if processor in self._by_processor and not unfit_for_release and not self.only_sources:
+        if processor in self._by_processor and not release_blockers and not self.only_sources:
             return self._by_processor[processor]
         if self._sources is not None:
             return self._sources
         message = "this machine has no sources to send, because smegmesh was not installed by its installer"
-        if unfit_for_release:
-            message = f"{'; '.join(unfit_for_release)}; {message}"
+        if release_blockers:
+            message = f"{'; '.join(release_blockers)}; {message}"
         elif self._by_processor and not self.only_sources:
             message = (
                 f"its CPU architecture is {processor}, and smegmesh here is for {' and '.join(self._by_processor)}"
             )
         hint = (
-            f"run `sudo make install` in the repository on this machine; {release_advice(processor, unfit_for_release)}"
+            f"run `sudo make install` in the repository on this machine; {release_advice(processor, release_blockers)}"
         )
         raise LocalError("package-needed", message, hint)
 
@@ -92,12 +92,12 @@ class Builds:
         self._temporary.cleanup()
 
 
-def release_advice(processor: str, unfit_for_release: Sequence[str]) -> str:
+def release_advice(processor: str, release_blockers: Sequence[str]) -> str:
     """Says how a machine gets a build that needs neither its Python nor its package index, or why it cannot."""
-    if processor not in PROCESSORS:
-        return f"`make release` cannot help, because it builds only for {' and '.join(PROCESSORS)}"
-    if unfit_for_release:
-        return f"`make release` cannot help: {'; '.join(unfit_for_release)}"
+    if processor not in ARCHITECTURES:
+        return f"`make release` cannot help, because it builds only for {' and '.join(ARCHITECTURES)}"
+    if release_blockers:
+        return f"`make release` cannot help: {'; '.join(release_blockers)}"
     return f"or build a tar file with `make release PROCESSOR={processor}`, and give that file with --package"
 
 

@@ -33,18 +33,18 @@ class Finding(Struct, frozen=True):
         return self.code in _SYMPTOMS
 
 
-class Reported(Struct, frozen=True):
+class DaemonReport(Struct, frozen=True):
     """The findings of one daemon."""
 
     problems: tuple[Finding, ...] = ()
     notes: tuple[Finding, ...] = ()
 
-    def without_symptoms(self) -> Reported:
+    def without_symptoms(self) -> DaemonReport:
         problems, notes = ([each for each in found if not each.is_symptom] for found in (self.problems, self.notes))
-        return Reported(tuple(problems), tuple(notes))
+        return DaemonReport(tuple(problems), tuple(notes))
 
 
-def with_hints(found: Sequence[Finding]) -> list[str]:
+def describe_findings(found: Sequence[Finding]) -> list[str]:
     """One line for each of the newcomer's findings."""
     lines = [
         "; ".join([*_messages("it reports", [each]), *_hints("on that machine", [each])])
@@ -53,8 +53,8 @@ def with_hints(found: Sequence[Finding]) -> list[str]:
     return [*lines, *_rest("it reports", found)]
 
 
-def silence_error(
-    seen: str, there: Reported, here: Reported, port_advice: Sequence[str], is_port_closed: bool
+def unreachable_error(
+    seen: str, there: DaemonReport, here: DaemonReport, port_advice: Sequence[str], is_port_closed: bool
 ) -> LocalError:
     """The error for a newcomer that has joined and does not answer.
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from smeg.errors import LocalError
 from smeg.steps.remote.builds import Builds, release_advice
-from smeg.steps.remote.machine import Progress, RemoteMachine, SourcesSurvey
+from smeg.steps.remote.machine import Progress, RemoteMachine, SourceBuildCheck
 
 _BUILD_MINUTES = 30
 """This includes ten minutes of waiting for apt."""
@@ -24,11 +24,11 @@ class Delivery:
         self._builds = builds
         self._progress = progress
         self._paced = paced
-        machine.survey.check_installable()
-        self._build = builds.for_processor(machine.survey.processor, machine.survey.unfit_for_release)
+        machine.info.check_installable()
+        self._build = builds.for_processor(machine.info.processor, machine.info.release_blockers)
         self._compiles = self._build.is_sources and self._check_sources().compiles
 
-    def _check_sources(self) -> SourcesSurvey:
+    def _check_sources(self) -> SourceBuildCheck:
         self._progress("checking its Python and its package index")
         upload = self._upload()
         try:
@@ -36,9 +36,9 @@ class Delivery:
         finally:
             self.withdraw(upload)
         if found.missing:
-            survey = self._machine.survey
+            info = self._machine.info
             message = f"smegmesh cannot be built from its sources there: {'; '.join(found.missing)}"
-            advice = release_advice(survey.processor, survey.unfit_for_release)
+            advice = release_advice(info.processor, info.release_blockers)
             raise LocalError("machine-unfit", message, f"correct that on the machine; {advice}")
         return found
 

@@ -54,7 +54,7 @@ _MALFORMED = (msgspec.DecodeError, RecursionError)
 _T = TypeVar("_T")
 
 
-class Survey(Struct, frozen=True):
+class MachineInfo(Struct, frozen=True):
     """The result of the installer's `check` on one machine."""
 
     processor: str
@@ -69,13 +69,13 @@ class Survey(Struct, frozen=True):
     """Whether an upgrade waits for its confirmation."""
     missing: tuple[str, ...]
     """The reasons why a build cannot be installed."""
-    unfit_for_release: tuple[str, ...] = ()
+    release_blockers: tuple[str, ...] = ()
     """The further reasons why a self-contained build cannot run."""
     ipv6: str = "on"
     """`on`, `off` or `absent`, for the interface of a mesh."""
 
     @classmethod
-    def parse(cls, text: str) -> Survey:
+    def parse(cls, text: str) -> MachineInfo:
         """Raises `ValueError`."""
         lines = _values_by_key(text)
         first = defaultdict(str, {key: values[0] for key, values in lines.items()})
@@ -90,7 +90,7 @@ class Survey(Struct, frozen=True):
             manifest=Manifest.parse(text) if first["installed"] == "folder" else None,
             is_pending=first["pending"] == "yes",
             missing=tuple(lines["missing"]),
-            unfit_for_release=tuple(lines["unfit_for_release"]),
+            release_blockers=tuple(lines["unfit_for_release"]),
             ipv6=first["ipv6"] or "on",
         )
 
@@ -105,7 +105,7 @@ class Survey(Struct, frozen=True):
             raise LocalError(problem.code, problem.message, _on_that_machine(problem.hint))
 
 
-class SourcesSurvey(Struct, frozen=True):
+class SourceBuildCheck(Struct, frozen=True):
     """The result of `from-source.sh check` on one machine."""
 
     compiles: bool
@@ -140,19 +140,19 @@ class RemoteMachine:
         self.connection = connection
         self._sudo: list[str] = []
         self._password_line = b""
-        self.survey = self._check()
+        self.info = self._check()
 
-    def _check(self) -> Survey:
+    def _check(self) -> MachineInfo:
         output = self._run(["sh", "-s", "check"], installer_text().encode())
         try:
-            return Survey.parse(output.text)
+            return MachineInfo.parse(output.text)
         except ValueError as error:
             reason = output.reason if output.status else error
             raise LocalError("remote-failed", f"the installer cannot check that machine: {reason}") from None
 
-    def survey_again(self) -> Survey:
-        self.survey = self._check()
-        return self.survey
+    def refresh_info(self) -> MachineInfo:
+        self.info = self._check()
+        return self.info
 
     def become_root(self, ask_password: AskPassword) -> None:
         """Find out how to run commands as root. All later commands but the upload run that way."""
@@ -220,7 +220,7 @@ class RemoteMachine:
         if (output := self._run(["rm", "-rf", upload])).status:
             raise LocalError("remote-failed", f"cannot delete {upload}: {output.reason}")
 
-    def check_sources(self, upload: str) -> SourcesSurvey:
+    def check_sources(self, upload: str) -> SourceBuildCheck:
         """Find out whether the uploaded sources can be built. This changes nothing."""
         output = self._run(["sh", f"{upload}/{FROM_SOURCE}", "check"], seconds=_CHECK_SOURCES_SECONDS)
         if output.status:
@@ -229,7 +229,7 @@ class RemoteMachine:
             lines = _values_by_key(output.text)
         except ValueError as error:
             raise LocalError("remote-failed", f"cannot check whether smegmesh can be built there: {error}") from None
-        return SourcesSurvey(lines["compiles"] == ["yes"], tuple(lines["missing"]))
+        return SourceBuildCheck(lines["compiles"] == ["yes"], tuple(lines["missing"]))
 
     def build(self, upload: str, minutes: int, progress: Progress) -> None:
         """Turn uploaded sources into a build for `install`. After a failure the upload is deleted."""
@@ -248,16 +248,16 @@ class RemoteMachine:
 
     def run_installer(self, command: str) -> None:
         """Run the installer that is part of the installation."""
-        self._after_installer(self._run(["sh", f"{self.survey.prefix}/install", command], seconds=_INSTALL_SECONDS))
+        self._after_installer(self._run(["sh", f"{self.info.prefix}/install", command], seconds=_INSTALL_SECONDS))
 
     def _after_installer(self, output: Output) -> None:
         if output.status:
             raise _script_error("install-failed", "the installer has failed", output)
-        self.survey_again()
+        self.refresh_info()
 
     def cli(self, answer: type[_T], *arguments: str, stdin: str = "", seconds: float = COMMAND_SECONDS) -> _T:
         """Run `smeg-cli`, and return its answer. An error of the command keeps its code."""
-        output = self._run([self.survey.cli, "--json", *arguments], stdin.encode(), seconds)
+        output = self._run([self.info.cli, "--json", *arguments], stdin.encode(), seconds)
         with suppress(*_MALFORMED):
             problem = msgspec.json.decode(output.text, type=_Failure).error
             code, message, hint = (

@@ -18,7 +18,7 @@ from smeg.edges.ssh.logins import log_in_to_member
 from smeg.edges.ssh.settings import MeshNames, Setting
 from smeg.errors import LocalError, SmegError
 from smeg.model.membership.name_resolution import Named, Naming
-from smeg.steps.configuring import configured, default_config
+from smeg.steps.configuring import default_config, load_config
 from smeg.steps.remote.members import address_of
 from smeg.steps.remote.own_node import OwnNode
 
@@ -38,7 +38,7 @@ class MemberLogins:
         self._names: Mapping[str, str] = {}
         # A daemon of release 4 cannot list the given names. Then no name is known to be safe.
         with suppress(SmegError):
-            self._names = uncontested_names(listed, own.ask(LIST_NAMES({"mesh": self._mesh}))["names"], self.zone)
+            self._names = unambiguous_names(listed, own.ask(LIST_NAMES({"mesh": self._mesh}))["names"], self.zone)
 
     def log_in(self, member: MemberRow) -> Connection:
         """Raises `LocalError`."""
@@ -48,7 +48,7 @@ class MemberLogins:
         return log_in_to_member(self._accounts, node, address_of(self._mesh, member), self._user, given, names)
 
 
-def uncontested_names(listed: MemberList, given: Sequence[NameRow], zone: str) -> dict[str, str]:
+def unambiguous_names(listed: MemberList, given: Sequence[NameRow], zone: str) -> dict[str, str]:
     """The names of members by their ids, without the names that also fit another member, a device or a given name."""
     rows = listed["members"]
     naming = Naming([
@@ -65,7 +65,7 @@ def _zone_of(own: OwnNode, listed: MemberList) -> str:
     mesh = listed["mesh"]
     namesakes = [each for each in own.ask(STATUS({}))["meshes"] if each["name"] == mesh["name"]]
     try:
-        top = configured(None).dns_zone
+        top = load_config(None).dns_zone
     except LocalError:
         # An ordinary user may be unable to read the configuration.
         top = default_config().dns_zone

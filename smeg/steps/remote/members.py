@@ -15,7 +15,7 @@ from smeg.model.membership.name_resolution import Named, Naming, ambiguous, unkn
 from smeg.steps.remote.own_node import OwnNode
 
 
-def members_called(rows: Sequence[MemberRow], texts: Sequence[str]) -> list[MemberRow]:
+def find_members(rows: Sequence[MemberRow], texts: Sequence[str]) -> list[MemberRow]:
     """The members with these names, aliases or ids, each of them once. Raises `LocalError`."""
     naming = Naming(Named(row, row["node"], (row["name"], row["alias"])) for row in rows)
     chosen = {}
@@ -44,7 +44,7 @@ def address_of(mesh: str, member: MemberRow) -> IPv6Address:
     raise LocalError("bad-reply", f"smeg-node reports an address for {member['name']} that does not match its key")
 
 
-def why_silent(own: OwnNode, mesh: str, node: str) -> str | None:
+def why_unreachable(own: OwnNode, mesh: str, node: str) -> str | None:
     """None if a member answers a ping and its daemon is alive. Otherwise what is wrong."""
     member = find_member(own, mesh, node)
     if member is None:

@@ -12,10 +12,10 @@ class Newcomer:
     root."""
 
     def __init__(self, machine: RemoteMachine, builds: Builds, progress: Progress) -> None:
-        machine.survey.check_ipv6()
+        machine.info.check_ipv6()
         self.machine = machine
         self.progress = progress
-        self._delivery = Delivery(machine, builds, progress) if machine.survey.installed == "no" else None
+        self._delivery = Delivery(machine, builds, progress) if machine.info.installed == "no" else None
 
     def install(self) -> bool:
         """Install smegmesh if the machine lacks it. Returns whether that was necessary."""

@@ -23,11 +23,11 @@ from smeg.errors import LocalError, Problem, SmegError
 from smeg.steps.polling import poll_for
 from smeg.steps.remote.builds import Builds, release_advice
 from smeg.steps.remote.delivery import Delivery
-from smeg.steps.remote.machine import AskPassword, Progress, RemoteMachine, RemoteStatus, Survey
-from smeg.steps.remote.members import why_silent
+from smeg.steps.remote.machine import AskPassword, MachineInfo, Progress, RemoteMachine, RemoteStatus
+from smeg.steps.remote.members import why_unreachable
 from smeg.steps.remote.own_node import OwnNode
 
-GOES_BACK = "a member whose upgrade is not confirmed rolls back automatically within two minutes"
+AUTO_ROLLBACK_NOTE = "a member whose upgrade is not confirmed rolls back automatically within two minutes"
 _STEADY_SECONDS = 5.0
 """How long the new version has to work. The other members notice a silent daemon within this time."""
 _CHECK_SECONDS = 45.0
@@ -40,7 +40,7 @@ class Outcome(NamedTuple):
     detail: str
 
 
-def why_not_dialled(member: MemberRow) -> str | None:
+def skip_reason(member: MemberRow) -> str | None:
     """The reason to skip a member that follows from the list of members."""
     if member["self"]:
         return "it is this machine"
@@ -52,32 +52,34 @@ def why_not_dialled(member: MemberRow) -> str | None:
     return None
 
 
-def plan(survey: Survey, builds: Builds) -> Outcome:
+def plan(info: MachineInfo, builds: Builds) -> Outcome:
     """The plan for the upgrade of one machine. Raises `LocalError` if the upgrade must be refused."""
-    old = survey.manifest
+    old = info.manifest
     if old is None:
-        by_package = survey.installed == "package"
+        by_package = info.installed == "package"
         reason = "was installed by a package manager" if by_package else "was not installed by smegmesh's installer"
         return Outcome("skipped", f"it {reason}")
-    if survey.is_pending:
-        raise LocalError("upgrade-pending", "an earlier upgrade is not confirmed", f"try again later: {GOES_BACK}")
-    build = builds.for_processor(survey.processor, survey.unfit_for_release)
+    if info.is_pending:
+        raise LocalError(
+            "upgrade-pending", "an earlier upgrade is not confirmed", f"try again later: {AUTO_ROLLBACK_NOTE}"
+        )
+    build = builds.for_processor(info.processor, info.release_blockers)
     new = build.manifest
     if old.source == new.source:
         return Outcome("current", f"it has {old.full_version}")
     if old.order > new.order:
         return Outcome("skipped", f"its version {old.full_version} is newer than {new.full_version}")
-    if not survey.has_systemd:
+    if not info.has_systemd:
         return Outcome("skipped", "it has no systemd, so it could not roll back automatically")
     if old.state_format != new.state_format:
         message = f"{new.full_version} has a different state format than {old.full_version}, so it could not roll back"
         raise LocalError("other-state-format", message, "make a backup on that machine, and run the installer there")
     if build.is_sources and old.self_contained and not builds.only_sources:
         message = "its installation has its own Python, and this machine has no such build for it"
-        advice = release_advice(survey.processor, survey.unfit_for_release)
+        advice = release_advice(info.processor, info.release_blockers)
         hint = f"give --from-source to build smegmesh there, with the Python of that system; {advice}"
         raise LocalError("package-needed", message, hint)
-    survey.check_installable()
+    info.check_installable()
     way = ", built from the sources" if build.is_sources else ""
     return Outcome("planned", f"from {old.full_version} to {new.full_version}{way}")
 
@@ -94,7 +96,7 @@ class Upgrader:
 
     def upgrade(self, member: MemberRow, progress: Progress) -> Outcome:
         """Raises `SmegError` for a problem after which no further member may be upgraded."""
-        if reason := why_not_dialled(member):
+        if reason := skip_reason(member):
             return Outcome("skipped", reason)
         node = member["node"]
         try:
@@ -108,15 +110,15 @@ class Upgrader:
 
     def upgrade_machine(self, machine: RemoteMachine, node: str, progress: Progress) -> Outcome:
         """The part of `upgrade` that follows the login."""
-        survey = machine.survey
-        outcome = plan(survey, self.builds)
+        info = machine.info
+        outcome = plan(info, self.builds)
         if outcome.state != "planned":
             return outcome
         # Only root can check whether sources can be built. A dry run needs no password for other builds.
-        if self.dry_run and not self.builds.for_processor(survey.processor, survey.unfit_for_release).is_sources:
+        if self.dry_run and not self.builds.for_processor(info.processor, info.release_blockers).is_sources:
             return outcome
         machine.become_root(self.ask_password)
-        old, status = survey.manifest, machine.status()
+        old, status = info.manifest, machine.status()
         assert old is not None
         if status.node != node:
             message = f"ssh has reached a different node, {status.node}"
@@ -133,7 +135,7 @@ class Upgrader:
 
     def _switch(self, machine: RemoteMachine, node: str, delivery: Delivery, progress: Progress) -> list[Problem]:
         """Returns the problems that the former version has overlooked."""
-        old = machine.survey.manifest
+        old = machine.info.manifest
         assert old is not None
         upload = delivery.deliver()
         try:
@@ -150,7 +152,7 @@ class Upgrader:
             machine.run_installer("confirm")
         except SmegError as error:
             problem = error.problem
-            result = GOES_BACK if problem.code == "ssh-lost" else _go_back(machine, old)
+            result = AUTO_ROLLBACK_NOTE if problem.code == "ssh-lost" else _go_back(machine, old)
             raise LocalError(problem.code, f"{problem.message}\n{result}", problem.hint) from None
         return [each for each in steady.overlooked if ("there", each.code) not in known_problems]
 
@@ -159,7 +161,7 @@ class Upgrader:
     ) -> RemoteStatus:
         last_failure, reason = time.monotonic(), "its smeg-node keeps restarting"
         for _ in poll_for(_CHECK_SECONDS, _POLL_SECONDS):
-            if silence := why_silent(self.own, self.mesh, node):
+            if silence := why_unreachable(self.own, self.mesh, node):
                 last_failure, reason = time.monotonic(), silence
                 continue
             try:
@@ -184,11 +186,11 @@ class Upgrader:
 def _go_back(machine: RemoteMachine, old: Manifest) -> str:
     """Put the former version back without waiting for the timer. Returns a sentence about the result."""
     try:
-        if machine.survey_again().is_pending:
+        if machine.refresh_info().is_pending:
             machine.run_installer("go-back")
         machine.status()
     except LocalError as error:
-        return f"its state is not known ({error.problem.message}); {GOES_BACK}"
-    if machine.survey.manifest != old:
+        return f"its state is not known ({error.problem.message}); {AUTO_ROLLBACK_NOTE}"
+    if machine.info.manifest != old:
         return f"it has not rolled back to {old.full_version}"
     return f"it runs its previous version, {old.full_version}"
