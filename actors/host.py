@@ -3,7 +3,7 @@ routes, routing rules, forwarding, and the openings in other firewalls.
 
 1. `HostMeshes` collects the settings, and the routes that the routing table has chosen.
 2. `_check` reads the host's own networks, makes a plan (`smeg/host/plan.py`), and has `HostReconciler` apply it.
-3. `Outcome` judges the result. The problems go to `status`, and `Replies` answers the command that waits.
+3. `Outcome` judges the result. The problems go to `status`, and `PendingCommands` answers the command that waits.
    `AdvertisementsChecked` tells the routing table which shares and exits it may advertise.
 4. `_check` runs again when an input changes, when `HostWatch` sees a change of the host, and when `CheckTimes` says so.
 5. A plan that was applied may still not work beside other programs. So `RouteCheck` asks the kernel where packets go,
@@ -33,14 +33,14 @@ from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.errors import Problem
 from smeg.host.check_times import RETRY_AFTER, CheckTimes, interval_after
-from smeg.host.diversions import Overtaking
-from smeg.host.expected_routes import networks_that_matter
+from smeg.host.expected_routes import monitored_networks
 from smeg.host.layout import Layout
 from smeg.host.meshes import HostMeshes
 from smeg.host.misrouting import TunnelPackets
 from smeg.host.outcome import Outcome
 from smeg.host.plan import plan_host
-from smeg.host.replies import ROUTE_TIMEOUT, Replies
+from smeg.host.replies import ROUTE_TIMEOUT, PendingCommands
+from smeg.host.rule_conflicts import RulePreemption
 from smeg.model.host_setup.host_plan import HostFacts, HostSettings
 from smeg.model.settings.enforced_rules import Instead
 from smeg.replacing import replace
@@ -68,7 +68,7 @@ class HostActor(Actor):
         self._keeper = HostReconciler(folder, self._log_setting)
         self._counters = CounterCheck()
         self._direct_access = DirectAccessCheck()
-        self._overtaking = {4: Overtaking(), 6: Overtaking()}
+        self._overtaking = {4: RulePreemption(), 6: RulePreemption()}
         self._inherited = mesh_interfaces()
         """The interfaces that an earlier daemon has left, until the first check."""
         self._startup_ends = runtime.now() + STARTUP
@@ -84,7 +84,7 @@ class HostActor(Actor):
         """The interfaces that are gone, and whose table for the rules was removed."""
         self._problems: dict[str, Problem] = {}
         """By code."""
-        self._replies = Replies(self._meshes)
+        self._replies = PendingCommands(self._meshes)
         self._is_released = False
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
@@ -225,7 +225,7 @@ class HostActor(Actor):
     def _read_facts(self) -> HostFacts:
         self._tunnels = self._meshes.tunnel_packets()
         endpoints = (ip_network(packet.destination) for packets in self._tunnels.values() for packet in packets)
-        networks = [*networks_that_matter(self._meshes.on_host()), *endpoints]
+        networks = [*monitored_networks(self._meshes.on_host()), *endpoints]
         facts, overtaken = self._keeper.read(networks), {}
         self._route_changes.follow([*networks, *map(ip_network, facts.resolvers)])
         for family, rules in facts.other_rules.items():

@@ -18,7 +18,7 @@ from smeg.core import Message
 from smeg.edges.netlink.host_routes import reaches
 from smeg.edges.underlay.tcp_probe import TcpProbe
 from smeg.errors import Problem
-from smeg.routing.probing import EVERY, TIMEOUT, OfferedNetworks, Probing
+from smeg.routing.probing import PROBE_INTERVAL, TIMEOUT, HealthCheck, OfferedNetworks
 from smeg.routing.problems import NO_TARGET_ANSWERS, networks_lost
 from smeg.schedule import Schedule
 
@@ -40,7 +40,7 @@ class ProberActor(Actor):
     ) -> None:
         super().__init__(runtime)
         self._targets = targets
-        self._probing = Probing()
+        self._probing = HealthCheck()
         self._probe: TcpProbe | None = None
         self._probe_at = 0.0 if targets else None
         self._timeout_at = 0.0
@@ -72,7 +72,7 @@ class ProberActor(Actor):
             schedule.wake_at(now + POLL_EVERY)
         elif schedule.is_due(self._probe_at):
             self._probe = TcpProbe(self._targets)
-            self._probe_at = now + EVERY
+            self._probe_at = now + PROBE_INTERVAL
             self._timeout_at = now + TIMEOUT
         return out
 
@@ -82,7 +82,7 @@ class ProberActor(Actor):
         changed = self._offered.record(reaches(self._networks), now)
         # A single slow reading says nothing about the next reading, because the host may have stood still during it.
         cost = self.runtime.now() - now
-        self._check_at, self._last_cost = now + max(EVERY, PAUSE_FACTOR * min(cost, self._last_cost)), cost
+        self._check_at, self._last_cost = now + max(PROBE_INTERVAL, PAUSE_FACTOR * min(cost, self._last_cost)), cost
         if not changed:
             return []
         lost = self._offered.lost

@@ -92,7 +92,7 @@ class Since:
     forgotten stay in the lists on which liveness agrees: `smeg/liveness/core.py`, `smeg/liveness/member_states.py`."""
     DEVICE_NUMBERS: Final = 7
     """Older members know neither the IPv4 addresses nor the tags of devices. A device's peer translates its packets to
-    them: all of `smeg/routing/older_destinations.py`, and `smeg/host/meshes.py`, `smeg/host/packet_path.py`."""
+    them: all of `smeg/routing/legacy_destinations.py`, and `smeg/host/meshes.py`, `smeg/host/packet_path.py`."""
     EXIT_DNS: Final = 7
     """Older exits pass DNS queries on without their daemon, and need no stand-in: `smeg/routing/faulty_exits.py`."""
     SPARES: Final = 7

@@ -8,7 +8,7 @@ from smeg.host.ipv6_rules import OWN_RULE
 from smeg.host.outcome import Outcome
 
 CHECK_EVERY = 30.0
-PLAIN_CHECK_SECONDS = 120.0
+MINIMAL_CHECK_SECONDS = 120.0
 """Instead of `CHECK_EVERY` on a host that has only its tunnels: no IPv4, shares, exits or rules."""
 RETRY_AFTER = 5.0
 """Seconds until the next check, if something could not be set up."""
@@ -51,4 +51,4 @@ def interval_after(outcome: Outcome, has_rules: bool) -> float:
     plan = outcome.plan
     routing_rules = [rule for rule in plan.rules if rule.priority != OWN_RULE]
     is_plain = not (plan.has_kill_switch or plan.routes or routing_rules or plan.sysctls or plan.openings or has_rules)
-    return PLAIN_CHECK_SECONDS if is_plain else CHECK_EVERY
+    return MINIMAL_CHECK_SECONDS if is_plain else CHECK_EVERY

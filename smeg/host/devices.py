@@ -46,7 +46,7 @@ def with_devices(mesh: MeshOnHost, clients: Collection[StaticClient]) -> MeshOnH
     )
 
 
-def may_lend_exit(layout: Layout, mesh: MeshOnHost) -> bool:
+def may_use_other_mesh_exit(layout: Layout, mesh: MeshOnHost) -> bool:
     """Whether the `foreign_devices` of this mesh may take an exit that this host uses in another one."""
     return layout.is_exit and DEFAULT not in mesh.forbidden
 
@@ -73,7 +73,11 @@ def blocked_problem(layout: Layout) -> Problem | None:
 def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
     """The reason, and the name of its remedy."""
     way = for_devices(layout, mesh)
-    if mesh.foreign_devices and way.exit_interface not in ("", mesh.interface) and not may_lend_exit(layout, mesh):
+    if (
+        mesh.foreign_devices
+        and way.exit_interface not in ("", mesh.interface)
+        and not may_use_other_mesh_exit(layout, mesh)
+    ):
         return "this host is only their spare peer, and uses an exit node in another mesh", "spare"
     if way.is_direct or way.exit_interface:
         return None
@@ -84,6 +88,6 @@ def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
     return "this host neither is an exit node nor uses one", USUAL
 
 
-def no_names(table_error: str) -> Problem:
+def device_dns_problem(table_error: str) -> Problem:
     message = f"this peer cannot answer the DNS queries of devices, because nftables rejected a table: {table_error}"
     return DEVICE_DNS_UNUSABLE.problem(message, nft_remedy(table_error))

@@ -69,7 +69,7 @@ def counting_chains(hook: str) -> Chains:
         yield f"count_{hook}_{point}", f"filter hook {hook} priority {priority}", [*_NOT_COUNTED[hook], *rules]
 
 
-class DropWatch:
+class DropMonitor:
     """Times are monotonic seconds."""
 
     def __init__(self) -> None:

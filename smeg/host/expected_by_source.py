@@ -13,7 +13,7 @@ from itertools import islice, product
 
 from msgspec import Struct
 
-from smeg.host.expected_routes import USUAL_PORT, Expected, Goal, sample_of
+from smeg.host.expected_routes import SAMPLE_PORT, ExpectedRoute, Goal, sample_of
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import NOT_INTERNET, Layout
 from smeg.model.host_setup.host_plan import HostFacts
@@ -30,7 +30,7 @@ class _Sender(Struct, frozen=True):
     interface: str
 
 
-def expected_by_source(layout: Layout, working: Collection[Expected]) -> Iterator[Expected]:
+def expected_by_source(layout: Layout, working: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
     """`working` are the expected routes that this host's own packets do take."""
     into_meshes = [each for each in working if each.goal is not Goal.THIS_HOST]
     yield from _from_mesh_addresses(layout, into_meshes)
@@ -46,7 +46,7 @@ def expected_by_source(layout: Layout, working: Collection[Expected]) -> Iterato
             )
 
 
-def _from_mesh_addresses(layout: Layout, into_meshes: Collection[Expected]) -> Iterator[Expected]:
+def _from_mesh_addresses(layout: Layout, into_meshes: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
     for mesh, expected in product(layout.meshes, into_meshes):
         networks: list[Network] = [mesh.overlay] if mesh.address is None else [mesh.overlay, mesh.address.network]
         if expected.network in (*networks, *mesh.bridged, *mesh.shared):
@@ -55,14 +55,14 @@ def _from_mesh_addresses(layout: Layout, into_meshes: Collection[Expected]) -> I
                 yield replace(expected, packet=replace(expected.packet, source=address))
 
 
-def _from_members(layout: Layout) -> Iterator[Expected]:
+def _from_members(layout: Layout) -> Iterator[ExpectedRoute]:
     """The requests of members to the offered networks that this host is in."""
     for mesh, network in product(layout.meshes, layout.offered):
         members = mesh.overlay if network.version == 6 else mesh.address and mesh.address.network
         if members and network not in mesh.forbidden and link_at(sample_of(network), layout.facts):
             mark = DIRECT_MARK if network.version in layout.exit_families else 0
-            packet = Packet(sample_of(network), USUAL_PORT, mark, sample_of(members), mesh.interface)
-            yield Expected(f"the shared subnet {network}", packet, Goal.OWN_NETWORK, network)
+            packet = Packet(sample_of(network), SAMPLE_PORT, mark, sample_of(members), mesh.interface)
+            yield ExpectedRoute(f"the shared subnet {network}", packet, Goal.OWN_NETWORK, network)
 
 
 def _senders(layout: Layout) -> Iterator[_Sender]:
@@ -88,7 +88,7 @@ def _interface_towards(address: Address, facts: HostFacts) -> str:
     return route.interface if route is not None and not route.is_own else ""
 
 
-def _may_send(sender: _Sender, expected: Expected, layout: Layout, routed_for: Collection[str]) -> bool:
+def _may_send(sender: _Sender, expected: ExpectedRoute, layout: Layout, routed_for: Collection[str]) -> bool:
     """Whether such a packet would get into a mesh if no other program had routing rules. `routed_for` are the
     interfaces with machines for which this host is the router."""
     address, is_routed_for = sender.address, sender.interface in routed_for

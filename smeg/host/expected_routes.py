@@ -25,8 +25,8 @@ MAX_SAMPLES = 8
 _INTERNET = (ip_address("198.51.100.254"), ip_address("2001:db8:ffff::1"))
 """Documentation addresses (RFC 5737, RFC 3849), which stand for any host on the internet. Nothing is sent to them."""
 _LOOPBACK = ip_address("127.0.0.1")
-ALWAYS_ASKED = tuple(map(ip_network, (*_INTERNET, _LOOPBACK)))
-_DNS_PORT, USUAL_PORT = 53, 443
+ALWAYS_CHECKED = tuple(map(ip_network, (*_INTERNET, _LOOPBACK)))
+_DNS_PORT, SAMPLE_PORT = 53, 443
 
 
 class Goal(Enum):
@@ -40,7 +40,7 @@ class Goal(Enum):
     """The interface at a network that this host offers to members."""
 
 
-class Expected(Struct, frozen=True):
+class ExpectedRoute(Struct, frozen=True):
     subject: str
     """The destination, in words for a message."""
     packet: Packet
@@ -54,9 +54,9 @@ class Expected(Struct, frozen=True):
         return EXIT_MARK if self.goal is Goal.EXIT else 0
 
 
-def networks_that_matter(meshes: Iterable[MeshOnHost]) -> Iterator[Network]:
+def monitored_networks(meshes: Iterable[MeshOnHost]) -> Iterator[Network]:
     """The networks whose routes the plan and its check depend on."""
-    yield from ALWAYS_ASKED
+    yield from ALWAYS_CHECKED
     for mesh in meshes:
         yield from (*_of_members(mesh), *mesh.shared[:MAX_NETWORKS])
 
@@ -66,25 +66,25 @@ def _of_members(mesh: MeshOnHost) -> list[Network]:
     return [mesh.overlay, *ipv4, *mesh.bridged[:MAX_NETWORKS]]
 
 
-def expected_routes(layout: Layout) -> Iterator[Expected]:
+def expected_routes(layout: Layout) -> Iterator[ExpectedRoute]:
     facts = layout.facts
     for own in (_LOOPBACK, *facts.mesh_addresses):
-        yield Expected(f"this host's own address {own}", Packet(own, _DNS_PORT), Goal.THIS_HOST)
+        yield ExpectedRoute(f"this host's own address {own}", Packet(own, _DNS_PORT), Goal.THIS_HOST)
     for mesh in layout.meshes:
         for network in _of_members(mesh):
             for address in _samples(network, facts):
-                yield Expected(f"members, such as {address},", Packet(address, USUAL_PORT), Goal.MESH, network)
+                yield ExpectedRoute(f"members, such as {address},", Packet(address, SAMPLE_PORT), Goal.MESH, network)
         for network in mesh.shared[:MAX_NETWORKS]:
             for address in (each for each in _samples(network, facts) if each not in facts.servers):
-                yield Expected(f"the shared subnet {network}", Packet(address, USUAL_PORT), Goal.SHARE, network)
+                yield ExpectedRoute(f"the shared subnet {network}", Packet(address, SAMPLE_PORT), Goal.SHARE, network)
     for address in _INTERNET:
         if address.version in layout.exit_families and not any(address in each for each in layout.near):
-            yield Expected(f"the internet over IPv{address.version}", Packet(address, USUAL_PORT), Goal.EXIT)
+            yield ExpectedRoute(f"the internet over IPv{address.version}", Packet(address, SAMPLE_PORT), Goal.EXIT)
     if layout.sends_dns_to_exit and not layout.settings.exit.or_direct:
         for server in facts.resolvers:
             is_on_link_only = server.version == 6 and server.is_link_local
             if not (is_on_link_only or server.is_loopback or any(server in each for each in layout.direct_dns)):
-                yield Expected(f"the DNS server {server}", Packet(server, _DNS_PORT), Goal.EXIT)
+                yield ExpectedRoute(f"the DNS server {server}", Packet(server, _DNS_PORT), Goal.EXIT)
 
 
 def _samples(network: Network, facts: HostFacts) -> Iterator[Address]:

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from smeg.host.layout import WHOLE_HOST, Layout
+from smeg.host.layout import GLOBAL_FORWARDING, Layout
 from smeg.model.host_setup.firewall_openings import Opening
 from smeg.model.host_setup.forwarding import Mode, Setting
 from smeg.model.host_setup.host_plan import HostLink, MeshOnHost, Sysctls
@@ -27,15 +27,15 @@ _LOOSE = "2"
 _ALSO_AS_ROUTER = "2"
 
 
-def forwarding_of(interface: str, family: int) -> str:
+def forwarding_sysctl(interface: str, family: int) -> str:
     """The name of the setting."""
     return f"ipv4/conf/{interface}/forwarding" if family == 4 else f"ipv6/conf/{interface}/force_forwarding"
 
 
 def forwards(sysctls: Sysctls, interface: str, family: int) -> bool:
     """Whether packets that arrive by this interface are forwarded."""
-    by_whole_host = family == 6 and sysctls.get(WHOLE_HOST[6]) == _ON
-    return by_whole_host or sysctls.get(forwarding_of(interface, family)) == _ON
+    by_whole_host = family == 6 and sysctls.get(GLOBAL_FORWARDING[6]) == _ON
+    return by_whole_host or sysctls.get(forwarding_sysctl(interface, family)) == _ON
 
 
 class ForwardingPlan(Struct, frozen=True):
@@ -95,7 +95,9 @@ class ForwardingPlan(Struct, frozen=True):
     def _opens(self, family: int) -> bool:
         if family == 6 and (self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router):
             return False
-        return (self._by_command(family) or self._for_devices(family)) and self._owners.get(WHOLE_HOST[family]) != _ON
+        return (self._by_command(family) or self._for_devices(family)) and self._owners.get(
+            GLOBAL_FORWARDING[family]
+        ) != _ON
 
     def _for_devices(self, family: int) -> bool:
         """Whether devices from `device add` need the switch for the whole host."""
@@ -103,7 +105,7 @@ class ForwardingPlan(Struct, frozen=True):
 
     @property
     def _ipv6_setting(self) -> Setting:
-        return Setting.INTERFACE if forwarding_of("all", 6) in self._owners else Setting.HOST
+        return Setting.INTERFACE if forwarding_sysctl("all", 6) in self._owners else Setting.HOST
 
     @property
     def _is_ipv6_router(self) -> bool:
@@ -123,7 +125,7 @@ class ForwardingPlan(Struct, frozen=True):
 
     def _forwarding(self, family: int) -> Iterator[tuple[str, str]]:
         if family == 6:
-            if self._owners.get(WHOLE_HOST[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
+            if self._owners.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
                 return
             if self._is_ipv6_router or (self._opens(6) and self._ipv6_setting is Setting.HOST):
                 yield from self._whole_host_ipv6()
@@ -132,13 +134,13 @@ class ForwardingPlan(Struct, frozen=True):
             mesh for mesh in self.layout.meshes if self.between_members(mesh, family) or self.beyond(mesh, family)
         )
         for interface in (*(mesh.interface for mesh in meshes), *self.opened(family)):
-            yield forwarding_of(interface, family), _ON
+            yield forwarding_sysctl(interface, family), _ON
 
     def _whole_host_ipv6(self) -> Iterator[tuple[str, str]]:
         """A host that forwards ignores router advertisements by default, and would lose a default route from one."""
         accepting = (name for name, value in self._owners.items() if name.endswith("/accept_ra") and value == _ON)
         yield from ((name, _ALSO_AS_ROUTER) for name in accepting)
-        yield WHOLE_HOST[6], _ON
+        yield GLOBAL_FORWARDING[6], _ON
 
     def _reverse_path(self) -> Iterator[tuple[str, str]]:
         """A strict `rp_filter` drops a packet unless the route to its sender leads back by the same interface."""

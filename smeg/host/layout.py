@@ -21,7 +21,7 @@ _NOT_INTERNET = ("10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16",
                  "224.0.0.0/4", "255.255.255.255", "::1", "fc00::/7", "fe80::/10", "ff00::/8")  # fmt: skip
 NOT_INTERNET = tuple(map(ip_network, _NOT_INTERNET))
 """RFC 1918, RFC 3927, RFC 6598, RFC 4193, RFC 4291."""
-WHOLE_HOST = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding"}
+GLOBAL_FORWARDING = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding"}
 """The settings that turn on forwarding for all interfaces."""
 
 
@@ -57,7 +57,7 @@ class Layout(Struct, frozen=True, dict=True):
         """The destinations that do not take an exit. A network with public addresses counts only if it is behind this
         host. Otherwise a hostile router could declare any part of the internet to be local."""
         containers = _networks(link for link in self.facts.links if link.is_for_containers)
-        is_router = self.facts.sysctls.get(WHOLE_HOST[6]) == "1"
+        is_router = self.facts.sysctls.get(GLOBAL_FORWARDING[6]) == "1"
         lans = _networks(link for link in self.facts.links if is_router and self.is_behind(link))
         return [*self.private, *containers, *(each for each in lans if each.version == 6 and each.prefixlen >= 64)]
 

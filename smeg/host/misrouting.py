@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from smeg.errors import Problem
 from smeg.host.expected_by_source import expected_by_source, link_at
-from smeg.host.expected_routes import USUAL_PORT, Expected, Goal, expected_routes
+from smeg.host.expected_routes import SAMPLE_PORT, ExpectedRoute, Goal, expected_routes
 from smeg.host.layout import Layout
 from smeg.model.host_setup.host_plan import HostFacts
 from smeg.model.host_setup.kernel_routing import (
@@ -65,10 +65,10 @@ def routing_problems(layout: Layout, tunnels: TunnelPackets, look_up: LookUp) ->
     return sorted(by_remedy.values(), key=lambda problem: problem.code not in first)[:MAX_PROBLEMS]
 
 
-def way_of(destination: Address, look_up: LookUp) -> tuple[Packet, RouteLookup]:
+def resolve_route(destination: Address, look_up: LookUp) -> tuple[Packet, RouteLookup]:
     """A packet of a connection from this host, and where it goes. The kernel routes again once it has chosen the source
     address."""
-    packet = Packet(destination, USUAL_PORT)
+    packet = Packet(destination, SAMPLE_PORT)
     routed = look_up(packet)
     if routed.kind == "unicast" and routed.source is not None:
         packet = replace(packet, source=routed.source)
@@ -76,7 +76,7 @@ def way_of(destination: Address, look_up: LookUp) -> tuple[Packet, RouteLookup]:
     return packet, routed
 
 
-def explain_way(packet: Packet, routed: RouteLookup, facts: HostFacts) -> Problem:
+def explain_route(packet: Packet, routed: RouteLookup, facts: HostFacts) -> Problem:
     """Why a packet does not enter a mesh, although the plan says so."""
     seen = f"packets for {packet.destination} {_fate(routed)}"
     culprit = _culprit(packet, routed, facts)
@@ -91,7 +91,7 @@ def explain_way(packet: Packet, routed: RouteLookup, facts: HostFacts) -> Proble
     return Problem(SHARE_HIDDEN.code, encodable(f"{seen}, because {reason}"))
 
 
-def _route_of(expected: Expected, look_up: LookUp) -> tuple[Packet, RouteLookup]:
+def _route_of(expected: ExpectedRoute, look_up: LookUp) -> tuple[Packet, RouteLookup]:
     """The packet as the kernel routes it last, and the kernel's answer."""
     packet = expected.packet
     routed = look_up(packet)
@@ -101,7 +101,7 @@ def _route_of(expected: Expected, look_up: LookUp) -> tuple[Packet, RouteLookup]
     return packet, routed
 
 
-def _problem(expected: Expected, packet: Packet, routed: RouteLookup, facts: HostFacts) -> Problem | None:
+def _problem(expected: ExpectedRoute, packet: Packet, routed: RouteLookup, facts: HostFacts) -> Problem | None:
     seen = f"packets for {expected.subject} {_fate(routed)}"
     if expected.goal is Goal.THIS_HOST and all(rule.table != LOCAL_TABLE for rule in _rules(packet, facts)):
         message = f"{seen}, because no routing rule leads to the local table"
@@ -116,11 +116,11 @@ def _problem(expected: Expected, packet: Packet, routed: RouteLookup, facts: Hos
     return _blame(MISROUTED, seen, packet, culprit)
 
 
-def _source_problems(layout: Layout, working: Collection[Expected], look_up: LookUp) -> Iterator[Problem]:
+def _source_problems(layout: Layout, working: Collection[ExpectedRoute], look_up: LookUp) -> Iterator[Problem]:
     """One problem for each culprit. The kernel has many other reasons not to forward a packet."""
     facts = layout.facts
     at_risk = (each for each in expected_by_source(layout, working) if _meets_other_rules(each.packet, facts))
-    taken: dict[tuple[_Culprit, str], list[Expected]] = {}
+    taken: dict[tuple[_Culprit, str], list[ExpectedRoute]] = {}
     for expected in islice(at_risk, MAX_BY_SOURCE):
         routed = look_up(expected.packet)
         culprit = None if _is_right(expected, routed, facts) else _culprit(expected.packet, routed, facts)
@@ -134,7 +134,7 @@ def _meets_other_rules(packet: Packet, facts: HostFacts) -> bool:
     return _rules(packet, facts) != _rules(Packet(packet.destination, packet.port), facts)
 
 
-def _source_problem(culprit: _Culprit, fate: str, samples: Sequence[Expected]) -> Problem:
+def _source_problem(culprit: _Culprit, fate: str, samples: Sequence[ExpectedRoute]) -> Problem:
     rule, route, packet = culprit.rule, culprit.route, samples[0].packet
     sender = rule.source if rule.source and not rule.is_inverted else packet.arrives_by or packet.source
     subjects = {each.network: each.subject for each in samples}
@@ -149,7 +149,7 @@ def _source_problem(culprit: _Culprit, fate: str, samples: Sequence[Expected]) -
     return kind.problem(f"{seen}, because of {_described(rule)}", "throw", command=" && ".join(commands))
 
 
-def _is_right(expected: Expected, routed: RouteLookup, facts: HostFacts) -> bool:
+def _is_right(expected: ExpectedRoute, routed: RouteLookup, facts: HostFacts) -> bool:
     goal = expected.goal
     if routed.kind == "local" or goal is Goal.THIS_HOST:
         return routed.kind == "local"
@@ -158,7 +158,7 @@ def _is_right(expected: Expected, routed: RouteLookup, facts: HostFacts) -> bool
     return routed.interface in facts.mesh_indexes or (goal is Goal.EXIT and routed.interface == DEAD_END)
 
 
-def _is_set_up(expected: Expected, facts: HostFacts) -> bool:
+def _is_set_up(expected: ExpectedRoute, facts: HostFacts) -> bool:
     """Whether the route exists that the packet should take. Otherwise its owner restores it, or reports why it
     cannot."""
     routes = (route for route in facts.routes if expected.packet.destination in route.prefix)

@@ -85,7 +85,7 @@ def collapsed(networks: Iterable[Network], family: int) -> list[Network]:
     return list(collapse_addresses(each for each in networks if isinstance(each, IPv6Network)))
 
 
-class TableForBothFamilies:
+class DualStackTable:
     """Writes a table whose rules are written once for IPv4 and IPv6.
 
     A rule names a set of `networks` as in `daddr @near`, and one of `interfaces` as in `iifname @inside`. It becomes

@@ -10,10 +10,10 @@ from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.errors import Problem
-from smeg.host.devices import blocked_problem, for_devices, no_names
-from smeg.host.diversions import rule_problems
+from smeg.host.devices import blocked_problem, device_dns_problem, for_devices
 from smeg.host.forwarding import ForwardingPlan, forwards
 from smeg.host.layout import Layout
+from smeg.host.rule_conflicts import rule_problems
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.host_setup.firewall_openings import Opening
 from smeg.model.host_setup.host_plan import HostPlan, MeshOnHost, Sysctls
@@ -37,7 +37,7 @@ _RESOLVED_STUB = IPv4Address("127.0.0.53")
 """systemd-resolved listens there, and asks the other servers."""
 
 
-class Applied(Struct, frozen=True):
+class ApplyResult(Struct, frozen=True):
     """The errors of applying a plan. Each is empty if that part has worked."""
 
     table_error: str = ""
@@ -65,7 +65,7 @@ class Outcome(Struct, frozen=True, dict=True):
 
     layout: Layout
     plan: HostPlan
-    applied: Applied
+    applied: ApplyResult
     dns_problem: Problem | None = None
 
     @cached_property
@@ -87,7 +87,7 @@ class Outcome(Struct, frozen=True, dict=True):
         if (self.layout.is_exit or self.layout.devices) and self.dns_problem is not None:
             yield self.dns_problem
         if self.layout.devices and applied.table_error:
-            yield no_names(applied.table_error)
+            yield device_dns_problem(applied.table_error)
         if self.layout.settings.answers_containers and (error := applied.table_error):
             message = f"containers cannot resolve names, because nftables rejected a table: {error}"
             yield CONTAINER_DNS_UNUSABLE.problem(message, nft_remedy(error))
@@ -144,7 +144,7 @@ class Outcome(Struct, frozen=True, dict=True):
         layout, error = self.layout, self.applied.table_error
         # The problem of an actor that has been stopped since says nothing about the next one.
         listening = self.dns_problem if layout.is_exit or layout.devices else None
-        return [for_devices(layout, mesh, no_names(error) if error else listening) for mesh in layout.meshes]
+        return [for_devices(layout, mesh, device_dns_problem(error) if error else listening) for mesh in layout.meshes]
 
     @cached_property
     def devices_blocked(self) -> Problem | None:

@@ -4,7 +4,7 @@
 |---|---|---|
 | 1. guard | `_guard_addresses`: outsiders do not reach the mesh addresses. | |
 | 2. remember | `_remember_requests`: answers will leave the way that the request came. | |
-| 3. translate | `ranges.py`; `_redirect_queries` and `_redirect_containers` for DNS | the same, after step 4 |
+| 3. translate | `mapped_subnets.py`; `_redirect_queries` and `_redirect_containers` for DNS | the same, after step 4 |
 | 4. mark | `_mark_arriving` | `_mark_own` |
 | 5. route | `routing_rules.py` | the same, before step 4, and again for a new mark |
 | 6. filter | `_filter`: who may pass through this host. Then `rules_filter.py`: the rules of each mesh. | the same |
@@ -15,7 +15,7 @@ The functions in this file write the chains of the table `TABLE`. `layout.py` de
 `@near`. Four more things are on a host:
 
 - `forwarding.py` has the settings of the kernel, and the accept rules in the firewalls of other programs.
-- `dropped_packets.py` and `internet_silence.py` count packets, to notice other firewalls and an exit's lost uplink.
+- `dropped_packets.py` and `uplink_monitor.py` count packets, to notice other firewalls and an exit's lost uplink.
 - `plan.py` has the IPv4 addresses and routes. Those of IPv6 are in `smeg/edges/wireguard/routes.py`.
 - `smeg/edges/wireguard/relay_offload.py` passes on encrypted packets for others, before step 1.
 
@@ -32,13 +32,13 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import permutations
 
-from smeg.host import dropped_packets, internet_silence
-from smeg.host.devices import may_lend_exit
+from smeg.host import dropped_packets, uplink_monitor
+from smeg.host.devices import may_use_other_mesh_exit
 from smeg.host.forwarding import ForwardingPlan
 from smeg.host.layout import Layout
 from smeg.host.loops import loop_chains
-from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, Chains, TableForBothFamilies, collapsed, only
-from smeg.host.ranges import translate_ranges
+from smeg.host.mapped_subnets import mapped_subnet_chains
+from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, Chains, DualStackTable, collapsed, only
 from smeg.model.host_setup.host_plan import MeshOnHost
 from smeg.model.host_setup.kernel_routing import DEAD_END
 from smeg.model.routes.exit_choice import ANY_DNS_SERVER, CONTAINER_DNS, DNS_PORT, GOSSIP_DSCP
@@ -83,9 +83,9 @@ def packet_path(layout: Layout) -> str:
         "inside": {family: forwarding.inside(family) for family in (4, 6)},
         "containers": {4: containers, 6: containers},
     }
-    table = TableForBothFamilies(layout.networks(), interfaces)
+    table = DualStackTable(layout.networks(), interfaces)
     steps = (
-        _guard_addresses, _remember_requests, translate_ranges, _redirect_queries, _redirect_containers, _mark_arriving,
+        _guard_addresses, _remember_requests, mapped_subnet_chains, _redirect_queries, _redirect_containers, _mark_arriving,
         _mark_own, _filter, _translate_sources, _kill_switch, loop_chains, _count,
     )  # fmt: skip
     for name, hook, rules in (chain for step in steps for chain in step(layout)):
@@ -306,7 +306,7 @@ def _leading_nowhere(layout: Layout) -> Iterator[str]:
         crossing = f'iifname "{mesh.interface}" oifname "{other.interface}"'
         if not (mesh.is_bridged and other.is_bridged):
             yield f"{private} {crossing} reject"
-        if not may_lend_exit(layout, mesh):
+        if not may_use_other_mesh_exit(layout, mesh):
             yield f"saddr @foreign_devices {crossing} meta mark {_EXIT} reject"
 
 
@@ -388,4 +388,4 @@ def _count(layout: Layout) -> Chains:
     if any(ForwardingPlan(layout, is_filtered=True).openings()):
         yield from dropped_packets.counting_chains("forward")
     if layout.is_exit:
-        yield from internet_silence.counting_chains()
+        yield from uplink_monitor.counting_chains()

@@ -35,7 +35,7 @@ class _Result(NamedTuple):
     """For how many seconds after the command's arrival a better result may still come."""
 
 
-class Replies:
+class PendingCommands:
     def __init__(self, meshes: HostMeshes) -> None:
         self._meshes = meshes
         self.waiting: list[tuple[m.Request, float]] = []

@@ -42,7 +42,7 @@ EXIT_RULES = range(79, 90)
 _LOCAL, _MARKED, _EXEMPT, _QUERIES, _NEAR, _INTERNET, _BOUND_QUERIES, _REFUSED = EXIT_RULES[:8]
 _END = EXIT_RULES[-1]
 _HIDDEN, _OWN_ROUTES, _SHARED = range(21240, 21243)
-OVERTAKING_PRIORITIES = 3
+PREEMPTING_PRIORITIES = 3
 """How many priorities the rules before a diversion take."""
 _DEVICES = 21244
 _LAST = 32770
@@ -158,7 +158,7 @@ def _overtaking_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     diverted_at = layout.facts.overtaken.get(family)
     if diverted_at is None:
         return
-    first = min(diverted_at - OVERTAKING_PRIORITIES, _HIDDEN)
+    first = min(diverted_at - PREEMPTING_PRIORITIES, _HIDDEN)
     meshes, shared = collapsed(layout.networks()["meshes"], family), collapsed(layout.shared, family)
     # The rules of the interfaces choose among bridges, and keep their turn where they still come before the diversion.
     to_main = first + 1 if diverted_at <= INTERFACE_RULES.stop else diverted_at - 1

@@ -22,8 +22,8 @@ from smeg.model.addressing import ipv4, seniority
 from smeg.model.devices.evictions import LABEL as EVICTED
 from smeg.model.routes import exit_chains, shares, withheld_offers
 from smeg.problems.routes import TOO_MANY_OFFERS
-from smeg.routing.advertisement_budget import choose
-from smeg.routing.advertisement_labels import bodies as bodies_of_advertisements
+from smeg.routing.advertisement_budget import select_advertisements
+from smeg.routing.advertisement_labels import annex_bodies as bodies_of_advertisements
 from smeg.routing.received_advertisements import AFTER_START
 
 MIN_INTERVAL = 0.1
@@ -129,7 +129,9 @@ class OwnAnnexes:
         assert self._writer is not None and advertised is not None
         self.has_changes = False
         bodies = {label: body for label, body in self._bodies.items() if body} | bodies_beside_routes(advertised)
-        chosen = choose(self._mesh, advertised.advertisements, advertised.foreign_proofs, MAX_WITH_BODY - len(bodies))
+        chosen = select_advertisements(
+            self._mesh, advertised.advertisements, advertised.foreign_proofs, MAX_WITH_BODY - len(bodies)
+        )
         self._left_out = chosen.left_out
         bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
         documents = self._writer.set_wanted(bodies)

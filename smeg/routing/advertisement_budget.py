@@ -20,7 +20,7 @@ Certificates = Mapping[tuple[str, NodeKey], tuple[bytes, ...]]
 """Certificates by mesh and node. They prove that the node is a member of the mesh."""
 
 
-class Chosen(Struct, frozen=True):
+class Selection(Struct, frozen=True):
     advertisements: Mapping[IPv6Network, Advertisement]
     foreign_proofs: Certificates
     """The certificates for the hops of these advertisements."""
@@ -28,9 +28,9 @@ class Chosen(Struct, frozen=True):
     """The number of advertisements for which there is no room."""
 
 
-def choose(
+def select_advertisements(
     into: str, advertisements: Mapping[IPv6Network, Advertisement], foreign_proofs: Certificates, max_annexes: int
-) -> Chosen:
+) -> Selection:
     """Choose as many advertisements as fit into `max_annexes` annexes. Each advertisement and each certificate takes
     one annex."""
     kept: dict[IPv6Network, Advertisement] = {}
@@ -49,7 +49,7 @@ def choose(
             kept[advertisement.prefix] = advertisement
             proofs |= needed
             certificates |= added
-    return Chosen(kept, proofs, len(advertisements) - len(kept))
+    return Selection(kept, proofs, len(advertisements) - len(kept))
 
 
 def _round_robin(advertisements: list[Advertisement], depth: int) -> Iterable[Advertisement]:

@@ -31,7 +31,7 @@ _HASH = 16
 """Bytes of a certificate's hash in its label. The label only has to differ from the other labels of the same node."""
 
 
-def bodies(
+def annex_bodies(
     mesh: str,
     advertisements: Mapping[IPv6Network, Advertisement],
     foreign_proofs: Mapping[tuple[str, NodeKey], tuple[bytes, ...]],
@@ -110,7 +110,7 @@ def read_advertisement(prefix: IPv6Network, annex: Annex) -> Advertisement:
     return Advertisement(prefix, routes)
 
 
-def networks_behind(node: NodeKey, annexes: Mapping[str, Annex]) -> list[IPv6Network]:
+def originated_networks(node: NodeKey, annexes: Mapping[str, Annex]) -> list[IPv6Network]:
     """The networks directly behind a member that it advertises: neither other meshes nor the internet."""
     found = []
     for prefix, annex in sorted(advertised(annexes).items()):

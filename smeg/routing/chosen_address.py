@@ -17,9 +17,9 @@ from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.per_mesh_config import SHORT_ID
 from smeg.routing import problems
-from smeg.routing.claims import FRESH
+from smeg.routing.claims import TENTATIVE_SECONDS
 
-BACKOFF = 2 * FRESH
+BACKOFF = 2 * TENTATIVE_SECONDS
 """Seconds that a node waits for each rival with a lower key, after it has given way."""
 
 
@@ -49,7 +49,7 @@ class ChosenAddress:
         if self.address is None or 0 < held == self.number:
             return None
         if not self.number:
-            return problems.address_unfit(self.address, facts.network)
+            return problems.address_out_of_range(self.address, facts.network)
         if not held and not facts.has_ipv4_for_all:
             return problems.address_unused(facts.network[self.number])
         if not (others := facts.numbers.publishers.get(self.number, frozenset()) - {self._own}):

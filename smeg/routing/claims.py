@@ -8,7 +8,7 @@ The later one gives way (`smeg/model/addressing/seniority.py`). The first row th
 | a rival says that it has had the claim for longer | gives way |
 | the members count it as the holder | keeps the claim |
 | they count a rival of release 3, which never gives way to a higher key | gives way |
-| they count another rival, which happens only while somebody runs release 3 | gives way after `PATIENCE` |
+| they count another rival, which happens only while somebody runs release 3 | gives way after `YIELD_TIMEOUT` |
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ from smeg.documents.keys import NodeKey
 from smeg.model.addressing import seniority
 from smeg.model.membership.members import Members
 
-FRESH = 3.0
+TENTATIVE_SECONDS = 3.0
 """Seconds for which a claim is new. An earlier claim that was on its way has arrived by then."""
-PATIENCE = 10.0
+YIELD_TIMEOUT = 10.0
 """Seconds that a later rival has to give way."""
 MARGIN = 5
 """Seconds by which the durations of two members may differ only because they were published at different times."""
-LONG_AGO = 10**9
+UNKNOWN_AGE = 10**9
 """Seconds for a claim from before the start whose age is unknown."""
 
 
@@ -43,7 +43,7 @@ class _Claim(Struct):
     """When the user chose it, in seconds since 1970; 0 if the node has drawn it."""
 
 
-class Contest(Struct, frozen=True):
+class Conflict(Struct, frozen=True):
     claim: str
     rivals: Collection[NodeKey]
     holder: NodeKey | None
@@ -71,7 +71,7 @@ class OwnClaims:
             began = seniority.held_for(own, seniority.start_of(claim))
             if 0 < began <= wall:
                 age = max(wall - began, 1)
-            self._claims[claim] = _Claim(now - (max(age, FRESH) if age > 0 else LONG_AGO), began=began)
+            self._claims[claim] = _Claim(now - (max(age, TENTATIVE_SECONDS) if age > 0 else UNKNOWN_AGE), began=began)
 
     def hold(self, claims: Collection[str], knows_all: bool, now: float) -> None:
         """Set all claims that this node has now. `knows_all`: whether it has all documents of the mesh."""
@@ -82,10 +82,10 @@ class OwnClaims:
 
     def is_fresh(self, claim: str, now: float) -> bool:
         since = self._claims[claim].since
-        return since is None or now - since < FRESH
+        return since is None or now - since < TENTATIVE_SECONDS
 
     def keeps(
-        self, contest: Contest, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]], now: float
+        self, contest: Conflict, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]], now: float
     ) -> bool:
         held = self._claims[contest.claim]
         if not contest.rivals:
@@ -105,7 +105,7 @@ class OwnClaims:
             return True
         if held.outranked_since is None:
             held.outranked_since = now
-        return not seniority.knows_only_keys(members[contest.holder]) and now < held.outranked_since + PATIENCE
+        return not seniority.knows_only_keys(members[contest.holder]) and now < held.outranked_since + YIELD_TIMEOUT
 
     def contested(self) -> dict[str, int]:
         """The seconds to publish, by claim, and the start of each chosen claim."""
@@ -115,4 +115,4 @@ class OwnClaims:
     def next_check(self) -> float | None:
         """When to call `keeps` again, even if nothing changes."""
         times = (held.outranked_since for held in self._claims.values())
-        return min((since + PATIENCE for since in times if since is not None), default=None)
+        return min((since + YIELD_TIMEOUT for since in times if since is not None), default=None)

@@ -35,9 +35,9 @@ from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import reached
 from smeg.routing.across_meshes import ambiguous_names, bridged_by_others, hop_proofs, own_chain, with_names
 from smeg.routing.advertisement_labels import advertised, read_advertisement
-from smeg.routing.own_offers import LOOP, NO_EXIT, Reached
+from smeg.routing.own_offers import LOOP, NO_EXIT, UplinkHealth
 from smeg.routing.path_vector import PathVector
-from smeg.routing.problems import advertise_refused, bridged_around, exit_loop, name_doubled, offer_limited
+from smeg.routing.problems import advertise_refused, bridged_around, duplicate_mesh_name, exit_loop, offer_limited
 from smeg.routing.received_advertisements import AFTER_START
 from smeg.routing.routed_mesh import RoutedMesh
 from smeg.schedule import Schedule, Scheduled
@@ -47,7 +47,7 @@ GRACE = 3.0
 Otherwise a restarted daemon would withdraw its advertisements and then make them again."""
 WITHDRAWN_WITHIN = max(GRACE, AFTER_START) + 0.2
 """Seconds after the start within which old advertisements are withdrawn."""
-MOST_PROBLEMS = 8
+MAX_PROBLEMS = 8
 """Problems of one mesh that are reported at a time."""
 EXPIRY_EVERY = 60.0
 """Seconds between two checks whether certificates of other meshes have expired, by the wall clock."""
@@ -64,7 +64,7 @@ class RoutingTable(Scheduled):
         self._wall = wall
         self._verifier = verifier or Verifier()
         self._meshes: dict[str, RoutedMesh] = {}
-        self._reached = Reached()
+        self._reached = UplinkHealth()
         self._behind = self._reached.behind(policy)
         """The prefixes behind this node that it can reach now."""
         self._table = PathVector(own, self._behind, policy.weight)
@@ -361,11 +361,11 @@ class RoutingTable(Scheduled):
             self._bridge_problem(apart, other) for apart, other in sorted(self._bridged_by_others) if apart == mesh
         ]
         if mesh in ambiguous_names(self._meshes.values(), self._policy.meshes):
-            found.append(name_doubled(routed.name, mesh))
+            found.append(duplicate_mesh_name(routed.name, mesh))
         if routed.received.looping and self._lacks_exit():
             found.append(exit_loop(routed.received.members[node].record.name for node in routed.received.looping))
         found += routed.faulty_exits.problems(routed.used_exits())
-        return [*found, *routed.received.refused()][:MOST_PROBLEMS]
+        return [*found, *routed.received.refused()][:MAX_PROBLEMS]
 
     def _may_publish(self, routed: RoutedMesh, schedule: Schedule) -> bool:
         """Whether all meshes have started, or `GRACE` is over."""

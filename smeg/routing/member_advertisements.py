@@ -26,9 +26,9 @@ from smeg.rate_limits import TokenBucket
 from smeg.routing.advertisement_labels import advertised_prefix, certificates, is_certificate, read_advertisement
 from smeg.routing.foreign_members import ForeignMembers
 
-NEVER = tuple(IPv6Network(text) for text in ("::/127", "fe80::/10", "ff00::/8"))
+MARTIANS = tuple(IPv6Network(text) for text in ("::/127", "fe80::/10", "ff00::/8"))
 """No route may cover any of these: the unspecified and the loopback address, link-local addresses, multicast."""
-WIDEST = 8
+MIN_PREFIX_LENGTH = 8
 """The length of the widest prefix that is allowed apart from the default route. Otherwise two halves of the address
 space could be a hidden default route."""
 CHECK_RATE = 128 * 1024.0
@@ -194,7 +194,7 @@ def _check_prefix(advertisement: Advertisement, overlays: Iterable[IPv6Network])
     prefix = advertisement.prefix
     if prefix == DEFAULT or advertisement.overlay:
         return
-    if prefix.prefixlen < WIDEST:
-        raise RemoteError("not-allowed", f"{prefix} is wider than a /{WIDEST}")
-    if any(prefix.overlaps(never) for never in (*NEVER, *overlays)):
+    if prefix.prefixlen < MIN_PREFIX_LENGTH:
+        raise RemoteError("not-allowed", f"{prefix} is wider than a /{MIN_PREFIX_LENGTH}")
+    if any(prefix.overlaps(never) for never in (*MARTIANS, *overlays)):
         raise RemoteError("not-allowed", f"{prefix} covers addresses that no route may cover")

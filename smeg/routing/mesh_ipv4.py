@@ -28,7 +28,7 @@ from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
 from smeg.routing import problems
 from smeg.routing.chosen_address import ChosenAddress
-from smeg.routing.claims import Contest, OwnClaims
+from smeg.routing.claims import Conflict, OwnClaims
 
 TAKEOVER_DELAY = 3.0
 """Seconds for which a member's daemon may be down before another member takes over its shared networks. A restart is
@@ -157,7 +157,9 @@ class MeshIpv4:
         if number and not self.number and number_claim(number) not in self._given_up:
             self.number = number
 
-    def _gives_up(self, contest: Contest, members: Members, annexes: Annexes, loss: Problem | None, now: float) -> bool:
+    def _gives_up(
+        self, contest: Conflict, members: Members, annexes: Annexes, loss: Problem | None, now: float
+    ) -> bool:
         """Whether this node has to give up a claim. Then `loss` is reported, unless the claim was new."""
         if self._claims.keeps(contest, members, annexes, now):
             return False
@@ -210,7 +212,7 @@ class MeshIpv4:
         claim = range_claim(share.range)
         # Another gateway of this site may hold the range for both.
         if not rivals or shares.holders({**shared, self._own: ()})[share.range] == share.location:
-            return self._claims.keeps(Contest(claim, (), None), members, annexes, now)
+            return self._claims.keeps(Conflict(claim, (), None), members, annexes, now)
         if all(each.range != share.range for each in shared.get(self._own, ())):
             # The others do not know the range of a share that is held back, so it lasts only until one takes it.
             return False
@@ -218,7 +220,7 @@ class MeshIpv4:
         holder = min((node for node, location in rivals.items() if location == winner), default=None)
         part = shares.range_of(self._network, share)
         loss = problems.range_lost(share.network, part, members[holder or min(rivals)].record.name)
-        return not self._gives_up(Contest(claim, rivals, holder), members, annexes, loss, now)
+        return not self._gives_up(Conflict(claim, rivals, holder), members, annexes, loss, now)
 
     def _ranked(self, own: Collection[Share], shared: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
         """These shares of this node, with the seniority that the other members see."""
@@ -263,7 +265,7 @@ class MeshIpv4:
         members, annexes = facts.members, facts.annexes
         rivals = self._rivals(facts)
         holder = next((node for node in rivals if node in facts.numbers.kept), None)
-        contest = Contest(number_claim(self.number), rivals, holder)
+        contest = Conflict(number_claim(self.number), rivals, holder)
         if not rivals:
             return self._claims.keeps(contest, members, annexes, now)
         loss = problems.address_lost(self._network[self.number], members[holder or min(rivals)].record.name)

@@ -29,7 +29,7 @@ NO_EXIT = "the exit that it uses itself is gone"
 LOOP = "the exit that it is set to use leads back to it"
 
 
-class Reached:
+class UplinkHealth:
     """The results of the prober, and the signs of a faulty exit. Both hold for all meshes."""
 
     def __init__(self) -> None:
@@ -71,7 +71,7 @@ class OwnOffers:
         self._report = report
         self._set_up = (self._set_up | report.checked) - report.failed
 
-    def update(self, policy: RoutePolicy, reached: Reached, exit_failure: str) -> frozenset[IPv6Network]:
+    def update(self, policy: RoutePolicy, reached: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
         """`exit_failure` is the reason why the exit cannot pass traffic on, or empty. Returns the offers that are held
         back now and were not, or the other way round."""
         wanted, report = policy.offers, self._report

@@ -6,13 +6,13 @@ short ones, `_split_load` chooses for each part of the prefix, by the costs of `
 if several members have the prefix behind them, and no other node depends on the choice, all of these routes are
 returned.
 
-Packets never loop, not even while a change spreads, as long as that takes less than `HOLD`. Each node
+Packets never loop, not even while a change spreads, as long as that takes less than `HOLD_DOWN`. Each node
 has a *distance* to a prefix: the number of meshes that its route crosses. A node that sends to another node is always
 further away than that one. These rules keep this true:
 
 1. A node may change at once to a route that is not longer than its distance.
-2. If only longer routes are left, it first advertises that it has none, and uses none for `HOLD`. By then all nodes
-   know. Then it may use a longer route.
+2. If only longer routes are left, it first advertises that it has none, and uses none for `HOLD_DOWN`. By then all
+   nodes know. Then it may use a longer route.
 3. What it advertised before a restart counts as its distance, too.
 
 Signatures, and the permissions in certificates, are checked before an advertisement gets here.
@@ -46,7 +46,7 @@ from smeg.model.routes.load_balancing import (
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-HOLD = 1.0
+HOLD_DOWN = 1.0
 """Seconds without a route before a longer one is used. This is four times as long as a change takes to reach a mesh of
 thousands."""
 GLOBAL_UNICAST = IPv6Network("2000::/3")
@@ -216,7 +216,7 @@ class PathVector:
         is_transit = self._is_transit() or schedule.now < state.old_until
         if state.distance is not None and is_transit and (shortest is None or shortest > state.distance):
             if state.held_until is None:
-                state.held_until = max(schedule.now, state.old_until) + HOLD
+                state.held_until = max(schedule.now, state.old_until) + HOLD_DOWN
             if not schedule.is_due(state.held_until):
                 state.chosen = ()
                 return

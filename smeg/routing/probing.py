@@ -9,18 +9,18 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 
-EVERY = 2.0
+PROBE_INTERVAL = 2.0
 """Seconds between two attempts."""
 TIMEOUT = 1.5
 """Seconds that an attempt may take."""
 LOST_AFTER = 2
 """Failed attempts in a row after which the network counts as lost."""
-FOUND_AFTER = 10.0
+RECOVERED_AFTER = 10.0
 """Seconds in which every attempt has to succeed before the network counts as reached again. The very first attempt
 counts at once."""
 
 
-class Probing:
+class HealthCheck:
     """Whether one destination counts as reached, by the results of the latest attempts."""
 
     def __init__(self) -> None:
@@ -35,7 +35,7 @@ class Probing:
         if reached:
             self._failures = 0
             self._good_since = now if self._good_since is None else self._good_since
-            if before is None or now - self._good_since >= FOUND_AFTER:
+            if before is None or now - self._good_since >= RECOVERED_AFTER:
                 self.reached = True
         else:
             self._failures += 1
@@ -53,7 +53,7 @@ class OfferedNetworks:
     """
 
     def __init__(self, networks: Iterable[IPv6Network]) -> None:
-        self._probings = {network: Probing() for network in networks}
+        self._probings = {network: HealthCheck() for network in networks}
         self._best = dict.fromkeys(self._probings, 1)
 
     @property

@@ -58,7 +58,7 @@ def bridged_around(apart: str, bridged: str) -> Problem:
     return BRIDGED_AROUND.problem(what)
 
 
-def name_doubled(name: str, mesh: str) -> Problem:
+def duplicate_mesh_name(name: str, mesh: str) -> Problem:
     what = f"two meshes of this node are called {name}, so the settings for that name apply to neither"
     return NAME_DOUBLED.problem(what, mesh=mesh)
 
@@ -80,7 +80,7 @@ def address_taken(address: IPv4Address, holder: str, state: str) -> Problem:
     return IPV4_TAKEN.problem(f"this node cannot take the IPv4 address {address}, because {who} has it", holder=holder)
 
 
-def address_unfit(chosen: IPv4Address, mesh: IPv4Network) -> Problem:
+def address_out_of_range(chosen: IPv4Address, mesh: IPv4Network) -> Problem:
     message = f"this node cannot take the IPv4 address {chosen}, because its last two octets are not for members"
     return IPV4_UNFIT.problem(message, first=mesh[1], last=mesh[mesh.num_addresses // 2 - 1])
 

@@ -22,12 +22,12 @@ from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.model.routes.withheld_offers import Withheld
 from smeg.routing.faulty_exits import FaultyExits
-from smeg.routing.lost_members import LostMembers
+from smeg.routing.legacy_destinations import LegacyDestinations
 from smeg.routing.mesh_ipv4 import MeshIpv4
-from smeg.routing.older_destinations import OlderDestinations
-from smeg.routing.own_offers import OwnOffers, Reached
+from smeg.routing.own_offers import OwnOffers, UplinkHealth
 from smeg.routing.path_vector import PathVector
 from smeg.routing.received_advertisements import ReceivedAdvertisements
+from smeg.routing.unusable_next_hops import UnusableNextHops
 from smeg.schedule import Schedule
 
 ROUTES_INTERVAL = 0.1
@@ -44,7 +44,7 @@ class RoutedMesh:
         self._own = own
         self.facts = MeshFacts.without_documents(mesh)
         self.received = ReceivedAdvertisements(mesh, own, verifier)
-        self.lost = LostMembers(mesh)
+        self.lost = UnusableNextHops(mesh)
         self.faulty_exits = FaultyExits()
         self._dns_stand_in: NodeKey | None = None
         self.policy = MeshPolicy()
@@ -74,7 +74,7 @@ class RoutedMesh:
         self._static_client_routes: Routes = {}
         """Routes to static clients, through the peers that vouch for them."""
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
-        self._older = OlderDestinations()
+        self._older = LegacyDestinations()
         self.ipv4 = MeshIpv4(mesh, own)
         self._routes: Routes = {}
         self._own_routes: Routes = {}
@@ -173,7 +173,7 @@ class RoutedMesh:
                 self._routes_changed = True
 
     def update_offers(
-        self, policy: RoutePolicy, reached: Reached, exit_failure: str, chain: ExitChain
+        self, policy: RoutePolicy, reached: UplinkHealth, exit_failure: str, chain: ExitChain
     ) -> frozenset[IPv6Network]:
         """Decide which offers to hold back: see `OwnOffers.update`. Returns the IPv6 prefixes whose advertisements have
         to be updated."""

@@ -21,7 +21,7 @@ from smeg.model.routes.shares import without_ranges
 from smeg.model.settings.tags import tags_of_device
 from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.replacing import replace
-from smeg.routing.advertisement_labels import advertised, is_for_routes, networks_behind
+from smeg.routing.advertisement_labels import advertised, is_for_routes, originated_networks
 from smeg.rules.network_index import NetworkIndex
 
 Network = IPv4Network | IPv6Network
@@ -186,7 +186,7 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
             networks: tuple[Network, ...] = (share.network, part) if part is not None else (share.network,)
             through.setdefault((share.site, networks), set()).add(node)
     for node, annexes in advertisers.items():
-        for network in networks_behind(node, annexes):
+        for network in originated_networks(node, annexes):
             through.setdefault(("", (network,)), set()).add(node)
     for (site, networks), nodes in sorted(through.items(), key=str):
         name = str(networks[0])

@@ -13,7 +13,7 @@ import pytest
 from smeg.documents.keys import NodeKey
 from smeg.model.routes.load_balancing import rendezvous, shards
 from smeg.model.tunnels.interface import DIRECT_MARK
-from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT
+from smeg.routing.probing import LOST_AFTER, PROBE_INTERVAL, RECOVERED_AFTER, TIMEOUT
 from tests.daemons.real_meshes import SETTLES, SOON
 from tests.daemons.two_uplinks import EXITS, MESH, NEAR, SHARD_BITS, SITES, TwoUplinks
 from tests.helpers.nodes import make_world, wait_for, wait_for_value, wait_until_all_alive
@@ -95,15 +95,15 @@ def test_an_exit_without_its_uplink_withdraws_the_default_route_and_offers_it_ag
     (left,) = (name for name in EXITS if name != lost)
 
     network.cut(lost)
-    within = LOST_AFTER * EVERY + TIMEOUT + SOON
+    within = LOST_AFTER * PROBE_INTERVAL + TIMEOUT + SOON
     wait_for_value("the exits", lambda: advertising(network), {left}, within)
     wait_for("the other exit is taken", lambda: set(network.exits().values()) == {left}, SOON)
     wait_for("all sites are reached", network.reaches_all, SOON)
 
     mended_at = time.monotonic()
     network.mend(lost)
-    wait_for_value("the exits", lambda: advertising(network), set(EXITS), FOUND_AFTER + SOON)
-    assert time.monotonic() - mended_at > FOUND_AFTER - EVERY, "the uplink has to work for a while first"
+    wait_for_value("the exits", lambda: advertising(network), set(EXITS), RECOVERED_AFTER + SOON)
+    assert time.monotonic() - mended_at > RECOVERED_AFTER - PROBE_INTERVAL, "the uplink has to work for a while first"
     wait_for("packets go as before", lambda: network.exits() == before, SETTLES)
     wait_for("all sites are reached", network.reaches_all, SOON)
     wait_until_all_alive(list(meshes.nodes.values()), MESH)

@@ -18,8 +18,8 @@ from smeg.edges.host_setup.reconciler import HostReconciler, is_kill_switch_acti
 from smeg.edges.host_setup.sysctl_manager import SysctlManager
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.system.other_process import OtherProcess
-from smeg.host.layout import WHOLE_HOST
-from smeg.host.outcome import Applied
+from smeg.host.layout import GLOBAL_FORWARDING
+from smeg.host.outcome import ApplyResult
 from smeg.host.packet_path import KILL_SWITCH_CHAIN, TABLE
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.routes.exit_choice import ExitOverride
@@ -70,12 +70,12 @@ class Keeper(HostReconciler):
         self.repaired: list[str] = []
         super().__init__(folder, lambda name, before, value, is_repair: self.repaired.extend([name] * is_repair))
 
-    def set_up(self, case: Case) -> Applied:
+    def set_up(self, case: Case) -> ApplyResult:
         can_rewrite = case.facts.can_rewrite_packets and self.tables.can_rewrite_packets()
         case = replace(case, facts=replace(self.read(), can_rewrite_packets=can_rewrite))
         names = [HOME.interface, WORK.interface]
         applied = self.apply(case.plan(), lambda: case.plan(is_filtered=False), case.facts, names, True)
-        assert applied == Applied(sysctls=applied.sysctls), (applied, case)
+        assert applied == ApplyResult(sysctls=applied.sysctls), (applied, case)
         return applied
 
 
@@ -170,7 +170,7 @@ def the_next_daemon_knows_which_forwarding_is_the_owners(folder: Path) -> None:
 def ipv6_forwarding_for_the_whole_host_becomes_the_owners_when_the_owner_turns_it_on_too(folder: Path) -> None:
     """Kernels before 6.17 need this switch. The daemon may restart before or after the owner writes it."""
     sh(NETWORKS)
-    switch, accept_ra = WHOLE_HOST[6], "ipv6/conf/wan/accept_ra"
+    switch, accept_ra = GLOBAL_FORWARDING[6], "ipv6/conf/wan/accept_ra"
     for restarts_before, restarts_after in product((False, True), repeat=2):
         sh(f"cd /proc/sys/net; echo 0 >{switch}; echo 1 >{accept_ra}")
         settings = _settings(folder)
@@ -185,7 +185,7 @@ def ipv6_forwarding_for_the_whole_host_becomes_the_owners_when_the_owner_turns_i
 
 
 def ipv6_forwarding_that_release_4_turned_on_is_not_the_owners(folder: Path) -> None:
-    switch, boot = WHOLE_HOST[6], sh("cat /proc/sys/kernel/random/boot_id").strip()
+    switch, boot = GLOBAL_FORWARDING[6], sh("cat /proc/sys/kernel/random/boot_id").strip()
     (folder / "sysctls.json").write_text(json.dumps({"boot": boot, "former": {switch: "0"}}))
     sh(f"echo 1 >/proc/sys/net/{switch}")
     settings = _settings(folder)

@@ -15,7 +15,7 @@ from smeg.edges.netlink.route_listing import MAX_LISTED, routes_to
 from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.errors import Problem
-from smeg.host.expected_routes import networks_that_matter
+from smeg.host.expected_routes import monitored_networks
 from smeg.host.layout import Layout
 from smeg.host.misrouting import routing_problems
 from smeg.model.addressing.ipv4 import mapped
@@ -51,7 +51,7 @@ HARMFUL = {
 
 
 def layout_of(keeper: Keeper, case: Case) -> Layout:
-    facts = replace(keeper.read(list(networks_that_matter(case.meshes))), resolvers=())
+    facts = replace(keeper.read(list(monitored_networks(case.meshes))), resolvers=())
     return replace(case, facts=facts).planned()[0]
 
 

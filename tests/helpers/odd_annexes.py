@@ -174,7 +174,7 @@ class MeshWithLiar(World):
         admin = read_certificate(self._admin)
         return {
             **static_clients.bodies([static_clients.StaticClient("phone", phone, static_clients.NEVER, details)]),
-            **advertisement_labels.bodies(self.mesh, offers, proofs, liar.identity),
+            **advertisement_labels.annex_bodies(self.mesh, offers, proofs, liar.identity),
             device_sightings.LABEL: device_sightings.body({phone: device_sightings.Sighting(1, WALL_START, True)}),
             device_evictions.LABEL: device_evictions.evictions(self.mesh, admin, self.admin_seed, [bytes(range(32))]),
             enforced_rules.LABEL: orjson.dumps({"version": 0, "problem": "nft is not installed"}),

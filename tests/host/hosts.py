@@ -6,8 +6,8 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Interface, IPv4Network, IPv6Network, ip_address, ip_interface
 from random import Random
 
-from smeg.host.forwarding import forwarding_of
-from smeg.host.layout import WHOLE_HOST, Layout
+from smeg.host.forwarding import forwarding_sysctl
+from smeg.host.layout import GLOBAL_FORWARDING, Layout
 from smeg.host.plan import plan_host
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings, MeshOnHost
@@ -34,15 +34,15 @@ SEED_RANGES = [range(50), *long_cases(range(50, 150))]
 
 def sysctls(forwards: bool = False, rp_filter: int = 0, is_old: bool = False) -> dict[str, str]:
     """The settings of a kernel. `is_old`: before Linux 6.17."""
-    found = {WHOLE_HOST[6]: str(int(forwards))}
+    found = {GLOBAL_FORWARDING[6]: str(int(forwards))}
     for name in INTERFACES:
         found |= {
-            forwarding_of(name, 4): str(int(forwards)),
+            forwarding_sysctl(name, 4): str(int(forwards)),
             f"ipv4/conf/{name}/rp_filter": str(rp_filter),
             f"ipv4/conf/{name}/src_valid_mark": "0",
             f"ipv6/conf/{name}/accept_ra": "1",
         }
-        found |= {} if is_old else {forwarding_of(name, 6): "0"}
+        found |= {} if is_old else {forwarding_sysctl(name, 6): "0"}
     return found
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from smeg.errors import Problem
-from smeg.host.outcome import Applied, Outcome
+from smeg.host.outcome import ApplyResult, Outcome
 from tests.host.hosts import Case
 
 NO_NFT = "nft is not installed"
@@ -14,7 +14,7 @@ def outcome(case: Case, refused: str = "nothing", dns: Problem | None = None, **
     layout, plan = case.planned()
     wanted = (case.plan(is_filtered=False) if "table_error" in errors else plan).sysctls
     kernel = {**case.facts.sysctls, **{name: value for name, value in wanted.items() if not name.startswith(refused)}}
-    return Outcome(layout, plan, Applied(sysctls=kernel, **errors), dns)
+    return Outcome(layout, plan, ApplyResult(sysctls=kernel, **errors), dns)
 
 
 def judged(found: Outcome) -> tuple[set, set, set[str]]:

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from smeg.host.dropped_packets import DropWatch
+from smeg.host.dropped_packets import DropMonitor
 
 POINTS = ("entered", "before_rules", "after_rules", "passed")
 EARLY, BY_RULES, LATE, PASSED = 1, 2, 3, 4
@@ -28,7 +28,7 @@ EARLY, BY_RULES, LATE, PASSED = 1, 2, 3, 4
     [("requests4", "forwarding-dropped"), ("answers_in6", "own-traffic-dropped"), ("requests_in4", "members-dropped")],
 )
 def test_packets_that_vanish_between_the_counters(flow, code, intervals, is_problem):
-    watch, now = DropWatch(), 0
+    watch, now = DropMonitor(), 0
     for packets in intervals:
         now += 10
         watch.record(Counter(f"{flow}_{point}" for reached in packets for point in POINTS[:reached]), now)

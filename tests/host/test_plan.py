@@ -7,9 +7,9 @@ from random import Random
 
 import pytest
 
-from smeg.host.forwarding import forwarding_of
+from smeg.host.forwarding import forwarding_sysctl
 from smeg.host.ipv6_rules import ipv6_rules
-from smeg.host.layout import WHOLE_HOST
+from smeg.host.layout import GLOBAL_FORWARDING
 from smeg.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan
@@ -92,14 +92,14 @@ def test_a_share_does_not_capture_the_gateway_or_the_dns_server() -> None:
 def test_a_share_opens_single_interfaces_and_leaves_the_switch_of_the_whole_host_to_its_owner(
     random_plans: list[HostPlan],
 ) -> None:
-    assert set(SHARING.plan().sysctls) == {forwarding_of(name, 4) for name in ("smeg-home", "wan", "lan")}
-    assert all(WHOLE_HOST[4] not in plan.sysctls for plan in random_plans)
+    assert set(SHARING.plan().sysctls) == {forwarding_sysctl(name, 4) for name in ("smeg-home", "wan", "lan")}
+    assert all(GLOBAL_FORWARDING[4] not in plan.sysctls for plan in random_plans)
 
 
 def test_an_older_kernel_keeps_its_router_advertisements_when_ipv6_forwarding_is_turned_on() -> None:
     plan = Case(shared=SharedHere(ipv6={LAN_6: True})).with_facts(sysctls=sysctls(is_old=True)).plan()
     *first, last = plan.sysctls.items()
-    assert last == (WHOLE_HOST[6], "1")
+    assert last == (GLOBAL_FORWARDING[6], "1")
     assert ("ipv6/conf/wan/accept_ra", "2") in first
     assert not plan.lasting_sysctls, "it is off again afterwards"
 
@@ -107,10 +107,10 @@ def test_an_older_kernel_keeps_its_router_advertisements_when_ipv6_forwarding_is
 @pytest.mark.parametrize(
     ("mode", "is_old", "expected"),
     [
-        (Mode.MESH, False, {forwarding_of("smeg-home", 6)}),
-        (Mode.HOST, False, {forwarding_of("smeg-home", 6)}),
+        (Mode.MESH, False, {forwarding_sysctl("smeg-home", 6)}),
+        (Mode.HOST, False, {forwarding_sysctl("smeg-home", 6)}),
         (Mode.MESH, True, set()),
-        (Mode.HOST, True, {WHOLE_HOST[6]}),
+        (Mode.HOST, True, {GLOBAL_FORWARDING[6]}),
         (Mode.NONE, False, set()),
     ],
 )
@@ -121,7 +121,7 @@ def test_a_bridge_turns_on_no_more_than_it_needs_and_may(mode: Mode, is_old: boo
 
 
 def test_forwarding_host_makes_a_router_for_good() -> None:
-    assert WHOLE_HOST[6] in Case(advertised=frozenset({ADVERTISED}), mode=Mode.HOST).plan().lasting_sysctls
+    assert GLOBAL_FORWARDING[6] in Case(advertised=frozenset({ADVERTISED}), mode=Mode.HOST).plan().lasting_sysctls
 
 
 @pytest.mark.slow
@@ -136,7 +136,7 @@ def test_every_interface_that_a_command_opens_is_guarded_by_a_held_table(random_
     for plan in random_plans:
         for link in (UPLINK, INSIDE):
             for family in (4, 6):
-                if forwarding_of(link.name, family) in plan.sysctls:
+                if forwarding_sysctl(link.name, family) in plan.sysctls:
                     assert plan.packet_path is not None
                     (guarded,) = (line for line in plan.packet_path.chains.split("\n") if f"set opened{family}" in line)
                     assert plan.packet_path.is_held

@@ -6,8 +6,8 @@ import pytest
 
 from smeg import messages as m
 from smeg.host.meshes import HostMeshes
-from smeg.host.outcome import Applied, Outcome
-from smeg.host.replies import OFFER_TIMEOUT, ROUTE_TIMEOUT, Replies
+from smeg.host.outcome import ApplyResult, Outcome
+from smeg.host.replies import OFFER_TIMEOUT, ROUTE_TIMEOUT, PendingCommands
 from smeg.model.host_setup.host_plan import HostSettings
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import SharedHere
@@ -28,8 +28,8 @@ USE = m.Request(1, "exit", {"use": True}, DONE)
 def answer(request: m.Request, case: Case, settings: HostSettings | None = None, table_error: str = ""):
     """The time of the reply to a request that came at 0, and its result or the code of its problem."""
     layout, plan = case.planned()
-    outcome = Outcome(layout, plan, Applied(table_error, sysctls={**case.facts.sysctls, **plan.sysctls}))
-    replies = Replies(HostMeshes(settings or case.settings, had_kill_switch=False))
+    outcome = Outcome(layout, plan, ApplyResult(table_error, sysctls={**case.facts.sysctls, **plan.sysctls}))
+    replies = PendingCommands(HostMeshes(settings or case.settings, had_kill_switch=False))
     replies.waiting.append((request, 0.0))
     schedule = Schedule(0.0)
     (reply,) = list(replies.act(outcome, schedule)) or replies.act(outcome, schedule := Schedule(schedule.deadline))

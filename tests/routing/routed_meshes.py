@@ -23,7 +23,7 @@ from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import Advertisement
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.replacing import replace
-from smeg.routing.advertisement_labels import bodies
+from smeg.routing.advertisement_labels import annex_bodies
 from smeg.routing.core import GRACE, RoutingTable
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
 from tests.helpers.builders import WALL, MadeMesh, Node, NodeLedger, grant, secret
@@ -157,7 +157,9 @@ class Meshes:
         return has_published
 
     def _publish(self, daemon: Daemon, message: m.AdvertisementsChanged) -> bool:
-        found = bodies(message.mesh, message.advertisements, message.foreign_proofs, secret(f"person/{daemon.label}"))
+        found = annex_bodies(
+            message.mesh, message.advertisements, message.foreign_proofs, secret(f"person/{daemon.label}")
+        )
         found |= bodies_beside_routes(message)
         before = self.annexes[message.mesh].get(daemon.key, {})
         if {label: annex.body for label, annex in before.items()} == found:
@@ -212,4 +214,4 @@ def forge(world: Meshes, liar: Daemon, *advertisements: Advertisement, credentia
     seed = secret(f"person/{liar.label}")
     by_prefix = {advertisement.prefix: advertisement for advertisement in advertisements}
     mute(world, liar)
-    world.publish(mesh, liar.key, bodies(mesh, by_prefix, own | (credentials or {}), seed))
+    world.publish(mesh, liar.key, annex_bodies(mesh, by_prefix, own | (credentials or {}), seed))

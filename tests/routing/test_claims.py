@@ -15,7 +15,7 @@ from smeg.model.routes import shares
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
-from smeg.routing.claims import PATIENCE
+from smeg.routing.claims import YIELD_TIMEOUT
 from smeg.routing.core import RoutingTable
 from smeg.routing.mesh_ipv4 import REPORTED_FOR
 from tests.helpers.builders import WALL, grant
@@ -97,7 +97,7 @@ def test_the_later_member_takes_another_number(world: Rivals, earlier_is_lower: 
     world.start_apart(earlier, later)
     assert world.number(earlier) == world.number(later)
     world.settle()
-    world.wait(2 * PATIENCE)
+    world.wait(2 * YIELD_TIMEOUT)
     assert world.numbers() == {earlier.key: 7, later.key: 8}
     assert (earlier.problems[world.id], later.problems[world.id]) == ([], ["ipv4-changed"])
     assert not world.is_contested()
@@ -143,8 +143,8 @@ def test_all_agree_with_release_3_if_the_later_member_has_died(world: Rivals) ->
     later.alive = False
     world.settle()
     assert world.number(earlier) == 7
-    assert earlier.table.next_deadline() == pytest.approx(world.now + PATIENCE, abs=1)
-    world.wait(PATIENCE)
+    assert earlier.table.next_deadline() == pytest.approx(world.now + YIELD_TIMEOUT, abs=1)
+    world.wait(YIELD_TIMEOUT)
     assert world.numbers() == {earlier.key: 8, later.key: 7}
 
 
@@ -170,7 +170,7 @@ def test_the_later_site_takes_another_range(earlier_is_lower: bool, is_mixed: bo
     before = world.range(earlier)
     assert world.range(later) == before
     world.settle()
-    world.wait(2 * PATIENCE)
+    world.wait(2 * YIELD_TIMEOUT)
     assert world.range(earlier) == before
     assert world.range(later) not in (0, before)
     assert (earlier.problems[world.id], later.problems[world.id]) == ([], ["range-changed"])

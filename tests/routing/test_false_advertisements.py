@@ -15,8 +15,8 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop, pack_routes, sign_route
 from smeg.model.routes.load_balancing import part_of
-from smeg.routing.advertisement_budget import choose
-from smeg.routing.advertisement_labels import bodies
+from smeg.routing.advertisement_budget import select_advertisements
+from smeg.routing.advertisement_labels import annex_bodies
 from smeg.routing.member_advertisements import CHECK_BURST
 from tests.helpers.builders import QUICK, WALL, MadeMesh, grant, secret
 from tests.helpers.mesh_facts import facts_changed
@@ -160,7 +160,7 @@ def junk(world: Meshes, liar: Daemon, count: int) -> dict[str, bytes]:
         credentials[made.id, liar.key] = tuple(made.founder(liar.label).certificates)
         prefix = overlay_prefix(made.id)
         advertisements[prefix] = Advertisement(prefix, (AdvertisedRoute((Hop(made.id, liar.key, 3, position),)),))
-    return bodies(mesh, advertisements, credentials, secret(f"person/{liar.label}"))
+    return annex_bodies(mesh, advertisements, credentials, secret(f"person/{liar.label}"))
 
 
 def routes_after_settling(world: Meshes, daemon: Daemon) -> dict[IPv6Network, NodeKey]:
@@ -213,10 +213,14 @@ def test_a_member_that_keeps_inventing_meshes_takes_no_room_from_others() -> Non
         world.publish(mesh, liar.key, by_label)
     world.settle()
     advertisements = bridge.advertisements[into].advertisements
-    chosen = choose(into, advertisements, bridge.advertisements[into].foreign_proofs, most)
+    chosen = select_advertisements(into, advertisements, bridge.advertisements[into].foreign_proofs, most)
     assert {overlay_prefix(world[label].id) for label in "ac"} <= chosen.advertisements.keys()
     assert chosen.left_out == len(advertisements) - len(chosen.advertisements) > 0
-    assert most - 5 < len(bodies(into, chosen.advertisements, chosen.foreign_proofs, secret("person/bridge"))) <= most
+    assert (
+        most - 5
+        < len(annex_bodies(into, chosen.advertisements, chosen.foreign_proofs, secret("person/bridge")))
+        <= most
+    )
 
 
 PATHS = st.lists(st.integers(1, 4).map(lambda number: NodeKey(bytes([number]) * 32)), min_size=1, max_size=4)
@@ -230,7 +234,7 @@ def test_each_neighbour_gets_an_equal_share_of_the_annexes(paths: list[list[Node
     advertisements = {
         prefix: Advertisement(prefix, (path,)) for prefix, path in zip(LAN.subnets(4), signed, strict=False)
     }
-    chosen = choose(mesh, advertisements, {}, most)
+    chosen = select_advertisements(mesh, advertisements, {}, most)
     assert len(chosen.advertisements) == min(len(advertisements), most) == len(advertisements) - chosen.left_out
     neighbours = {prefix: advertisement.routes[0].hops[-2].node for prefix, advertisement in advertisements.items()}
     has = Counter(neighbours[prefix] for prefix in chosen.advertisements)

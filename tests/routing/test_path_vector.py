@@ -133,7 +133,7 @@ def test_the_long_route_around_is_taken_soon_after_the_short_one_is_known_to_be_
         assert world.loops == []
         check_shortest(world)
         # The time until the death is known, the hold time, and the time for the news to pass from mesh to mesh.
-        assert world.moved_at - began < 4.0 + path_vector.HOLD + 1.0
+        assert world.moved_at - began < 4.0 + path_vector.HOLD_DOWN + 1.0
 
 
 def test_of_two_bridges_only_the_share_of_the_dead_one_moves_and_comes_back() -> None:

@@ -13,7 +13,7 @@ from smeg.config.values import PublicEndpoint
 from smeg.edges.underlay.tcp_probe import TcpProbe
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
-from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, TIMEOUT, Probing
+from smeg.routing.probing import LOST_AFTER, PROBE_INTERVAL, RECOVERED_AFTER, TIMEOUT, HealthCheck
 from tests.helpers.builders import QUICK
 from tests.helpers.nodes import wait_for
 from tests.routing.routed_meshes import Meshes
@@ -24,15 +24,15 @@ REFUSING = PublicEndpoint("::1", 1)
 @QUICK
 @given(st.lists(st.booleans(), max_size=60))
 def test_the_verdict_follows_from_the_last_attempts_alone(outcomes: list[bool]) -> None:
-    probing, verdict = Probing(), None
+    probing, verdict = HealthCheck(), None
     for number, outcome in enumerate(outcomes):
-        changed = probing.record(outcome, number * EVERY)
+        changed = probing.record(outcome, number * PROBE_INTERVAL)
         assert changed == (probing.reached is not verdict)
         verdict = probing.reached
         last = outcomes[: number + 1]
         if number == 0 or not any(last[-LOST_AFTER:]):
             assert verdict is outcome
-        good = int(FOUND_AFTER / EVERY) + 1
+        good = int(RECOVERED_AFTER / PROBE_INTERVAL) + 1
         if len(last) >= good and all(last[-good:]):
             assert verdict is True
         if verdict and not outcome:
@@ -40,10 +40,10 @@ def test_the_verdict_follows_from_the_last_attempts_alone(outcomes: list[bool]) 
 
 
 def test_an_uplink_that_comes_and_goes_stays_lost() -> None:
-    probing = Probing()
+    probing = HealthCheck()
     probing.record(True, 0.0)
     for number in range(1, 90):
-        probing.record(number % 3 == 0, number * EVERY)
+        probing.record(number % 3 == 0, number * PROBE_INTERVAL)
     assert probing.reached is False
 
 

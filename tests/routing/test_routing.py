@@ -13,7 +13,7 @@ from smeg.documents.keys import NodeKey
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.replacing import replace
 from smeg.routing.core import WITHDRAWN_WITHIN
-from smeg.routing.path_vector import HOLD
+from smeg.routing.path_vector import HOLD_DOWN
 from smeg.routing.received_advertisements import AFTER_RETURN, AFTER_START
 from smeg.routing.routed_mesh import ROUTES_INTERVAL
 from tests.helpers.mesh_facts import facts_changed
@@ -72,7 +72,7 @@ def test_an_advertisement_waits_for_the_own_device_and_a_withdrawal_for_nobody()
         return found
 
     receive({}, world.now + 1.0)
-    receive({}, world.now + 1.0 + HOLD + ROUTES_INTERVAL)
+    receive({}, world.now + 1.0 + HOLD_DOWN + ROUTES_INTERVAL)
     now = world.now + 10.0
     assert receive(near_only, now) == [(m.RoutesChanged, False), (m.AdvertisementsChanged, False)]
     assert receive(received, now + ROUTES_INTERVAL / 2) == []
@@ -85,7 +85,7 @@ def test_an_advertisement_waits_for_the_own_device_and_a_withdrawal_for_nobody()
 ADVERTISED = [(bridge, mesh) for bridge in ("bc", "cb") for mesh in "cd"]
 """Pairs of a bridge and a mesh that it offers."""
 STEP = st.tuples(
-    st.frozensets(st.sampled_from(ADVERTISED)), st.sampled_from((0.0, ROUTES_INTERVAL / 3, ROUTES_INTERVAL, HOLD))
+    st.frozensets(st.sampled_from(ADVERTISED)), st.sampled_from((0.0, ROUTES_INTERVAL / 3, ROUTES_INTERVAL, HOLD_DOWN))
 )
 """The pairs that are offered from now on, and the seconds that pass before."""
 
@@ -108,7 +108,7 @@ def test_a_new_advertisement_matches_the_routes_of_the_own_device(
     world = doubled()
     bridge, into, out_of = world.daemons["ab"], world["a"].id, world["b"].id
     routes, advertisements, now = dict(bridge.routes), dict(bridge.advertisements[into].advertisements), world.now
-    for received, passed in (*steps, (frozenset(), HOLD), (frozenset(), HOLD)):
+    for received, passed in (*steps, (frozenset(), HOLD_DOWN), (frozenset(), HOLD_DOWN)):
         now += passed
         left_out = {(name, f"offer:{overlay_prefix(world[mesh].id)}") for name, mesh in {*ADVERTISED} - received}
         annexes = {
@@ -197,7 +197,7 @@ def test_a_bridge_that_starts_takes_no_longer_route_than_it_advertises_before_th
     world.annexes[a][bridge.key] = advertised
     world.settle()
     assert beyond not in bridge.vias(world["b"])
-    world.wait(WITHDRAWN_WITHIN + HOLD)
+    world.wait(WITHDRAWN_WITHIN + HOLD_DOWN)
     assert bridge.vias(world["b"])[beyond] == world.daemons["bd"].key
 
 

@@ -16,7 +16,7 @@ from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.local_shares import read_network
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import may_ask_for_ipv4
-from smeg.routing.advertisement_labels import networks_behind
+from smeg.routing.advertisement_labels import originated_networks
 
 
 def share_list(
@@ -89,4 +89,4 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
 def ipv6_shares(view: MeshView, key: NodeKey) -> list[IPv6Network]:
     """The IPv6 networks that a member shares, as far as its certificate allows them. The member has annexes."""
     grant = view.table[key].certified.grant
-    return [prefix for prefix in networks_behind(key, view.facts.annexes[key]) if may_advertise(grant, prefix)]
+    return [prefix for prefix in originated_networks(key, view.facts.annexes[key]) if may_advertise(grant, prefix)]

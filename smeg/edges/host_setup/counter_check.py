@@ -14,10 +14,10 @@ from smeg.edges.firewalls.firewall_chains import listings_of_dropping_chains
 from smeg.edges.netlink.requests import DUMP, HEADER_BYTES, Netlink, attributes, text_attribute
 from smeg.edges.wireguard.netlink_errors import explained
 from smeg.errors import LocalError, Problem
-from smeg.host.dropped_packets import DropWatch
-from smeg.host.internet_silence import InternetSilence
+from smeg.host.dropped_packets import DropMonitor
 from smeg.host.outcome import Outcome
 from smeg.host.packet_path import TABLE
+from smeg.host.uplink_monitor import UplinkMonitor
 from smeg.problems.exits import EXIT_NO_INTERNET
 from smeg.schedule import Schedule
 
@@ -35,8 +35,8 @@ _PACKETS_OF_COUNTER = 2
 class CounterCheck:
     def __init__(self) -> None:
         self.problems: list[Problem] = []
-        self.internet = InternetSilence()
-        self._drops = DropWatch()
+        self.internet = UplinkMonitor()
+        self._drops = DropMonitor()
         self._listed: list[bytes] | None = None
         self._counts: Counter[str] = Counter()
         self._is_watching = True
@@ -47,18 +47,18 @@ class CounterCheck:
     def host_checked(self, outcome: Outcome) -> None:
         self._suspects.clear()
         if not outcome.layout.is_exit:
-            self.internet = InternetSilence()
+            self.internet = UplinkMonitor()
             self.problems = [each for each in self.problems if each != _NO_INTERNET]
         # A firewall that is known to be closed has a problem of its own, with the commands that open it.
         self._is_watching = bool(outcome.layout.meshes) and not (outcome.applied.table_error or outcome.applied.closed)
         if not self._is_watching:
-            self.problems, self._drops, self.internet = [], DropWatch(), InternetSilence()
+            self.problems, self._drops, self.internet = [], DropMonitor(), UplinkMonitor()
             self._listed, self._read_at = None, 0.0
 
     def forget(self) -> None:
         """The packets that were counted so far no longer count."""
         self.internet.forget()
-        self.problems, self._drops, self._listed = [], DropWatch(), None
+        self.problems, self._drops, self._listed = [], DropMonitor(), None
 
     def act(self, schedule: Schedule) -> None:
         if not self._is_watching or not schedule.is_due(self._read_at):

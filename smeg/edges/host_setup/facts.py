@@ -15,9 +15,9 @@ from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.system.interfaces import MESH_PREFIX, is_container_bridge, is_tunnel, outside_ipv6
 from smeg.edges.system.sysctls import first_ephemeral_port
 from smeg.edges.wireguard.rtnetlink import RouteSocket
-from smeg.host.diversions import vpn_in_the_way
-from smeg.host.expected_routes import ALWAYS_ASKED
+from smeg.host.expected_routes import ALWAYS_CHECKED
 from smeg.host.nft_text import can_be_named
+from smeg.host.rule_conflicts import conflicting_vpn_problem
 from smeg.model.addressing.ipv4 import PRIVATE
 from smeg.model.host_setup.host_plan import HostFacts, HostLink
 from smeg.model.host_setup.kernel_routing import (
@@ -42,7 +42,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         if address.version == 4 or not address.is_link_local:
             addresses[index].append(address)
     resolvers = asked_nameservers()
-    routes = routes_to({*networks, *PRIVATE, *ALWAYS_ASKED, *map(ip_network, resolvers)})
+    routes = routes_to({*networks, *PRIVATE, *ALWAYS_CHECKED, *map(ip_network, resolvers)})
     wide = [route for route in routes if route.is_wide and route.kind == "unicast" and not route.is_own]
     defaults = [route for route in wide if not route.prefix.prefixlen]
     links, own, indexes, bridges = [], [], {}, {}
@@ -96,6 +96,6 @@ def _other_rules(listed: list[ForeignRule] | None, wide: list[ListedRoute], fami
 def check_no_other_vpn() -> None:
     """Raises `LocalError` if another VPN takes all traffic, so that this host cannot use an exit."""
     with closing(RouteSocket()) as ip:
-        problem = vpn_in_the_way(read_facts(ip), (4, 6))
+        problem = conflicting_vpn_problem(read_facts(ip), (4, 6))
     if problem is not None:
         raise EXIT_DIVERTED.error(problem.message, "refused")

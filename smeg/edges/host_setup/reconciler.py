@@ -23,7 +23,7 @@ from smeg.edges.system.interfaces import mesh_interfaces
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.host.nft_text import contents
-from smeg.host.outcome import Applied
+from smeg.host.outcome import ApplyResult
 from smeg.host.packet_path import TABLE
 from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan
 from smeg.model.host_setup.kernel_routing import Network
@@ -62,7 +62,7 @@ class HostReconciler:
         facts: HostFacts,
         interfaces: Collection[str],
         opens_firewalls: bool,
-    ) -> Applied:
+    ) -> ApplyResult:
         """`unfiltered` makes the plan for a host that cannot load the table. `interfaces` are the mesh interfaces that
         this daemon has or had."""
         sysctl_problem = self._settings.restore(plan.sysctls)
@@ -73,7 +73,7 @@ class HostReconciler:
             sysctl_problem = self._settings.restore(plan.sysctls)
         routing_problems = self._routing.apply(plan, interfaces)
         sysctl_problem = self._settings.ensure(plan.sysctls, plan.lasting_sysctls) or sysctl_problem
-        return Applied(
+        return ApplyResult(
             table_error=error,
             kill_switch_remains=bool(error) and not plan.has_kill_switch and tables.has_kill_switch(),
             holding_error=self.tables.held.error,

@@ -15,7 +15,7 @@ from smeg.model.host_setup.kernel_routing import Network
 from smeg.problems.interfaces import DEVICE_FAILED
 from smeg.schedule import Schedule
 
-LOOKS = 3
+CONFIRMATIONS = 3
 PAUSE_SECONDS = 1.0
 FLOOD_PAUSE_SECONDS = 10.0
 """The pause after more changes of routes than could be read."""
@@ -56,11 +56,11 @@ class RouteChanges:
 class RouteCheck:
     """The kernel's answers are judged by the rules and routes in a layout, which may be outdated a moment after they
     were read. And smegmesh may be about to restore its own. So a wrong answer becomes a problem only when it is given
-    `LOOKS` times in a row, each time with a layout that was read anew."""
+    `CONFIRMATIONS` times in a row, each time with a layout that was read anew."""
 
     def __init__(self) -> None:
         self.problems: list[Problem] = []
-        self._found: deque[list[Problem]] = deque([[]] * LOOKS, maxlen=LOOKS)
+        self._found: deque[list[Problem]] = deque([[]] * CONFIRMATIONS, maxlen=CONFIRMATIONS)
         self._layout: Layout | None = None
         self._tunnels: TunnelPackets = {}
         self._has_failed = False

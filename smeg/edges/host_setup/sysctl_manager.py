@@ -23,7 +23,7 @@ from smeg.edges.system.daemon_user import MEMORY_FOLDER, is_daemon_user
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.system.sysctls import read_kernel_file
 from smeg.errors import LocalError, Problem
-from smeg.host.layout import WHOLE_HOST
+from smeg.host.layout import GLOBAL_FORWARDING
 from smeg.model.host_setup.host_plan import Sysctls
 from smeg.problems.daemon import STORE_FAILED
 from smeg.problems.interfaces import NO_PERMISSION
@@ -38,7 +38,7 @@ _OF_EACH_INTERFACE = (
     "ipv6/conf/{}/force_forwarding",
     "ipv6/conf/{}/accept_ra",
 )
-_OWN_SETTING = re.compile("|".join(each.format("[^/]+") for each in (WHOLE_HOST[6], *_OF_EACH_INTERFACE)))
+_OWN_SETTING = re.compile("|".join(each.format("[^/]+") for each in (GLOBAL_FORWARDING[6], *_OF_EACH_INTERFACE)))
 """The file may be from a daemon with fewer rights, so no other name in the file counts."""
 _ON = "1"
 _BORROWED = "2"
@@ -64,13 +64,13 @@ class SysctlManager:
     def read(interfaces: Iterable[str]) -> dict[str, str]:
         """The present values for the whole host and for these interfaces, as far as the kernel has them."""
         names = (each.format(name) for name in ("all", "default", *interfaces) for each in _OF_EACH_INTERFACE)
-        found = {name: value for name in (WHOLE_HOST[6], *names) if (value := read_kernel_file(_NET / name))}
-        return found | {WHOLE_HOST[6]: _ON} if found.get(WHOLE_HOST[6]) == _BORROWED else found
+        found = {name: value for name in (GLOBAL_FORWARDING[6], *names) if (value := read_kernel_file(_NET / name))}
+        return found | {GLOBAL_FORWARDING[6]: _ON} if found.get(GLOBAL_FORWARDING[6]) == _BORROWED else found
 
     def owners(self, interfaces: Iterable[str]) -> Sysctls:
         """The values that these settings would have without smegmesh."""
         present = self.read(interfaces)
-        if present.get(WHOLE_HOST[4]) == _ON:
+        if present.get(GLOBAL_FORWARDING[4]) == _ON:
             # The owner has turned on IPv4 forwarding for all interfaces since.
             self._forget(name for name in self._former if name.startswith("ipv4/") and name.endswith("/forwarding"))
         self._leave_switch_to_owner()
@@ -93,14 +93,14 @@ class SysctlManager:
         problems = []
         self._leave_switch_to_owner()
         self._forget(name for name in self._former if name in lasting)
-        if WHOLE_HOST[6] in wanted and WHOLE_HOST[6] not in lasting:
-            wanted = {**wanted, WHOLE_HOST[6]: _BORROWED}
+        if GLOBAL_FORWARDING[6] in wanted and GLOBAL_FORWARDING[6] not in lasting:
+            wanted = {**wanted, GLOBAL_FORWARDING[6]: _BORROWED}
         for name, value in wanted.items():
             try:
                 if name not in lasting:
                     self._remember(name, value)
                 self._write(name, value, is_repair=self._wanted.get(name) == value)
-                if (name, value) == (WHOLE_HOST[6], _BORROWED):
+                if (name, value) == (GLOBAL_FORWARDING[6], _BORROWED):
                     self._has_borrowed = True
                     self._save()
             except LocalError as error:
@@ -111,8 +111,8 @@ class SysctlManager:
     def _leave_switch_to_owner(self) -> None:
         """Applies if the owner has turned on IPv6 forwarding since the daemon borrowed the switch. `accept_ra` stays,
         too: with its former value, the host would lose its default route."""
-        if self._has_borrowed and read_kernel_file(_NET / WHOLE_HOST[6]) == _ON:
-            self._forget(name for name in self._former if name == WHOLE_HOST[6] or name.endswith("/accept_ra"))
+        if self._has_borrowed and read_kernel_file(_NET / GLOBAL_FORWARDING[6]) == _ON:
+            self._forget(name for name in self._former if name == GLOBAL_FORWARDING[6] or name.endswith("/accept_ra"))
 
     def _remember(self, name: str, value: str) -> None:
         """The former value is on disk before the setting changes. Raises `LocalError`."""
@@ -142,7 +142,7 @@ class SysctlManager:
     def _forget(self, names: Iterable[str]) -> None:
         for name in list(names):
             del self._former[name]
-        self._has_borrowed &= WHOLE_HOST[6] in self._former
+        self._has_borrowed &= GLOBAL_FORWARDING[6] in self._former
 
     def _save(self) -> None:
         """Raises `LocalError`."""

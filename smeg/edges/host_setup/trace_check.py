@@ -11,7 +11,7 @@ from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
-from smeg.host.misrouting import explain_way, way_of
+from smeg.host.misrouting import explain_route, resolve_route
 from smeg.model.host_setup.kernel_routing import DEAD_END, Packet, RouteLookup
 from smeg.problems.kind import encodable
 
@@ -28,7 +28,7 @@ def checked_by_kernel(plan: Trace) -> Trace:
 
 
 def _checked(plan: Trace) -> Trace:
-    (packet, routed), *others = (way_of(ip_address(each), look_up) for each in plan["addresses"])
+    (packet, routed), *others = (resolve_route(ip_address(each), look_up) for each in plan["addresses"])
     answer: Trace = {**plan, "interface": encodable(routed.interface), "notes": list(plan["notes"])}
     is_for_mesh = bool(plan["steps"] and plan["steps"][0]["mesh"])
     if (is_for_mesh and not _enters_mesh(routed)) or (plan["steps"] and not routed.interface):
@@ -58,4 +58,4 @@ def _by_interface(routed: RouteLookup) -> str:
 
 def _explained(packet: Packet, routed: RouteLookup) -> Problem:
     with closing(RouteSocket()) as ip:
-        return explain_way(packet, routed, read_facts(ip, [ip_network(packet.destination)]))
+        return explain_route(packet, routed, read_facts(ip, [ip_network(packet.destination)]))

@@ -113,7 +113,8 @@ class HostFacts(Struct, frozen=True):
     other_rules: Mapping[int, ForeignRuleSummary] = field(default_factory=dict)
     """By family."""
     overtaken: Mapping[int, int] = field(default_factory=dict)
-    """By family, the priority of the diversion before which the meshes need rules: see `smeg/host/diversions.py`."""
+    """By family, the priority of the diversion before which the meshes need rules: see
+    `smeg/host/rule_conflicts.py`."""
     can_rewrite_packets: bool = True
     """Whether nftables may set the address of a packet. Some kernels forbid that in a user namespace."""
     mesh_ipv6: tuple[tuple[int, IPv6Address], ...] = ()

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from smeg.edges.netlink.host_routes import Reach, reached
 from smeg.model.host_setup.kernel_routing import ListedRoute
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.routing.probing import EVERY, FOUND_AFTER, LOST_AFTER, OfferedNetworks
+from smeg.routing.probing import LOST_AFTER, PROBE_INTERVAL, RECOVERED_AFTER, OfferedNetworks
 from tests.helpers.builders import QUICK
 
 OFFICE, SITES = IPv6Network("2001:db8:7::/64"), IPv6Network("2001:db8::/32")
@@ -71,21 +71,21 @@ def test_a_network_is_lost_when_it_is_reached_less_directly_than_before_and_come
     whole, default = (Reach.WHOLE, Reach.WHOLE), (Reach.BY_DEFAULT, Reach.BY_DEFAULT)
     offered, now = OfferedNetworks([OFFICE, SITES]), 0.0
 
-    def lost_after(office: tuple[Reach, Reach], seconds: float = EVERY * LOST_AFTER) -> frozenset[IPv6Network]:
+    def lost_after(office: tuple[Reach, Reach], seconds: float = PROBE_INTERVAL * LOST_AFTER) -> frozenset[IPv6Network]:
         """The networks that are lost after this time. The other network is reached by the default route all the
         time."""
         nonlocal now
         end = now + seconds
         while now < end:
-            now += EVERY
+            now += PROBE_INTERVAL
             offered.record({OFFICE: office, SITES: default}, now)
         return offered.lost
 
     assert lost_after(default) == frozenset()
     assert lost_after(whole) == frozenset()
-    assert lost_after(default, EVERY) == frozenset(), "a route may be missing for a moment"
+    assert lost_after(default, PROBE_INTERVAL) == frozenset(), "a route may be missing for a moment"
     assert lost_after(default) == {OFFICE}
-    assert lost_after(whole, FOUND_AFTER - EVERY) == {OFFICE}
+    assert lost_after(whole, RECOVERED_AFTER - PROBE_INTERVAL) == {OFFICE}
     assert lost_after(whole) == frozenset()
 
 

@@ -55,7 +55,7 @@ def _counting_rules(groups: tuple[str, ...]) -> list[str]:
     ]
 
 
-class InternetSilence:
+class UplinkMonitor:
     """Times are monotonic seconds."""
 
     def __init__(self) -> None:

@@ -11,7 +11,7 @@ from smeg.host.layout import Layout
 from smeg.host.nft_text import MESHES, Chains, only
 
 
-def translate_ranges(layout: Layout) -> Chains:
+def mapped_subnet_chains(layout: Layout) -> Chains:
     networks = dict(sorted((part, share.network) for _, share, part in layout.ranges()))
     pairs = ", ".join(f"{part} : {network}" for part, network in networks.items())
     rewriting = [

@@ -13,7 +13,7 @@ from smeg.model.membership.members import Members
 from smeg.model.tracked_map import changed_keys
 
 
-class OlderDestinations:
+class LegacyDestinations:
     """Follows one snapshot after another, and looks only at the members that have changed."""
 
     def __init__(self) -> None:

@@ -5,7 +5,7 @@ from itertools import groupby
 
 import pytest
 
-from smeg.host.internet_silence import InternetSilence
+from smeg.host.uplink_monitor import UplinkMonitor
 
 ANSWER = Counter(internet_answers=1)
 
@@ -32,14 +32,14 @@ def requests(destinations):
     ],
 )
 def test_several_destinations_have_to_be_silent_for_a_while(seconds, is_lasting):
-    silence = InternetSilence()
+    silence = UplinkMonitor()
     for now, new in enumerate(seconds):
         silence.record(new, now)
     assert silence.is_lasting is is_lasting
 
 
 def test_users_come_back_ever_more_rarely_to_an_exit_that_stays_silent():
-    silence, states = InternetSilence(), []
+    silence, states = UplinkMonitor(), []
     for now in range(2770):
         silence.record(requests(0 if silence.is_lasting else 3), now)
         states.append(silence.is_lasting)

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator
 
 from smeg.errors import Problem
 from smeg.host.layout import Layout
-from smeg.host.routing_rules import EXIT_RULES, OVERTAKING_PRIORITIES
+from smeg.host.routing_rules import EXIT_RULES, PREEMPTING_PRIORITIES
 from smeg.model.host_setup.host_plan import HostFacts
 from smeg.model.host_setup.kernel_routing import Diversion
 from smeg.problems.host import EXIT_DIVERTED, MAIN_RULE_MISSING, SHARES_DIVERTED
@@ -24,7 +24,7 @@ MOVES_SECONDS = 60.0
 """If a program overtakes smegmesh's rules more than `MAX_MOVES` times within this time, smegmesh gives up the race."""
 
 
-class Overtaking:
+class RulePreemption:
     """Decides for one family which diversion is overtaken. Times are monotonic seconds."""
 
     def __init__(self) -> None:
@@ -34,7 +34,7 @@ class Overtaking:
 
     def follow(self, diversion: Diversion | None, now: float) -> int | None:
         """The priority before which smegmesh's rules have to be. None if no such rules are needed, or possible."""
-        if diversion is None or diversion.priority - OVERTAKING_PRIORITIES < LOWEST_PRIORITY:
+        if diversion is None or diversion.priority - PREEMPTING_PRIORITIES < LOWEST_PRIORITY:
             self._priority, self._has_given_up = None, False
         elif self._priority is None or diversion.priority >= self._priority:
             self._priority, self._has_given_up = diversion.priority, False
@@ -46,7 +46,7 @@ class Overtaking:
         return self._priority
 
 
-def vpn_in_the_way(facts: HostFacts, families: Collection[int]) -> Problem | None:
+def conflicting_vpn_problem(facts: HostFacts, families: Collection[int]) -> Problem | None:
     """The problem if a diversion keeps these families from an exit. Even a VPN whose rule comes after the exit's rules
     does that, because each of the two tunnels would run through the other."""
     for family, rules in facts.other_rules.items():
@@ -64,7 +64,7 @@ def rule_problems(layout: Layout) -> Iterator[Problem]:
         message = f"the routing rule for the main table is missing for {' and '.join(f'IPv{each}' for each in missing)}"
         commands = " && ".join(f"ip -{family} rule add priority 32766 lookup main" for family in missing)
         yield MAIN_RULE_MISSING.problem(message, commands=commands)
-    if 4 in layout.exit_families and (problem := vpn_in_the_way(facts, layout.exit_families)):
+    if 4 in layout.exit_families and (problem := conflicting_vpn_problem(facts, layout.exit_families)):
         yield problem
     for family, rules in facts.other_rules.items():
         found, has_shares = rules.diversion, any(each.version == family for each in layout.shared)

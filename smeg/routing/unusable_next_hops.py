@@ -11,7 +11,7 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 
 
-class LostMembers:
+class UnusableNextHops:
     def __init__(self, mesh: str) -> None:
         self._liveness = m.LivenessChanged(mesh, None, frozenset())
         self._tunnels = m.TunnelsPolled(mesh, {})

@@ -1,6 +1,6 @@
 """smegmesh overtakes the rule of another VPN, but does not race it."""
 
-from smeg.host.diversions import Overtaking
+from smeg.host.rule_conflicts import RulePreemption
 from smeg.model.host_setup.kernel_routing import Diversion
 
 
@@ -9,7 +9,7 @@ def vpn(priority):
 
 
 def test_a_program_that_keeps_overtaking_wins_until_its_rule_goes():
-    overtaking = Overtaking()
+    overtaking = RulePreemption()
     assert [overtaking.follow(vpn(900 - 5 * n), n) for n in range(5)] == [900, 895, 890, 885, 885]
     assert overtaking.follow(vpn(880), 1000) == 885
     assert overtaking.follow(None, 1001) is None
@@ -17,5 +17,5 @@ def test_a_program_that_keeps_overtaking_wins_until_its_rule_goes():
 
 
 def test_a_vpn_that_moves_rarely_is_overtaken_down_to_priority_3():
-    overtaking = Overtaking()
+    overtaking = RulePreemption()
     assert [overtaking.follow(vpn(10 - n), 30 * n) for n in range(6)] == [10, 9, 8, 7, 6, None]
