@@ -213,7 +213,7 @@ docs: .venv/installed-docs
 ## Build the man page, build/smeg-cli.1.
 manual: build/smeg-cli.1
 
-build/smeg-cli.1: $(wildcard smeg/cli/*.py) | .venv/installed
+build/smeg-cli.1: $(wildcard smeg/cli/*.py smeg/cli/*/*.py) | .venv/installed
 	@mkdir -p build
 	$(bin)/smeg-cli manual > $@
 

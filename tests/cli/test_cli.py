@@ -13,7 +13,7 @@ import sys
 import tempfile
 from importlib import import_module
 from pathlib import Path
-from pkgutil import iter_modules
+from pkgutil import walk_packages
 
 import click
 import orjson
@@ -65,7 +65,7 @@ def test_the_help_lists_every_command_with_the_first_sentence_of_its_own_help(
 
 
 def test_every_command_in_the_folder_is_in_the_table_or_in_a_group() -> None:
-    modules = [import_module(each.name) for each in iter_modules(smeg.cli.__path__, "smeg.cli.")]
+    modules = [import_module(each.name) for each in walk_packages(smeg.cli.__path__, "smeg.cli.")]
     defined = {each for module in modules for each in vars(module).values() if isinstance(each, click.Command)}
     groups = [each for each in defined if isinstance(each, click.Group)]
     assert defined == {main, *(command for group in groups for command in subcommands(group).values())}

@@ -1,0 +1,1 @@
+"""Implements the troubleshooting commands, such as `doctor`, `ping`, `why` and `report`."""

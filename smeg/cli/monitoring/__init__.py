@@ -1,0 +1,1 @@
+"""Implements the read-only commands that show the state of the daemon, its members and its events."""
