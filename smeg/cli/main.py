@@ -10,7 +10,7 @@ from __future__ import annotations
 import click
 
 from smeg import __version__
-from smeg.cli.on_demand import Listed, OnDemand
+from smeg.cli.lazy_group import Listed, OnDemand
 from smeg.cli.program import Program, shared_options
 
 COMMANDS = {

@@ -20,12 +20,12 @@ from typing import Any, NoReturn, TypeVar
 import click
 from click.exceptions import NoArgsIsHelpError
 
-from smeg.cli.old_names import modernised
-from smeg.cli.other_words import advice_for
+from smeg.cli.legacy_syntax import modernised
+from smeg.cli.output import print_labelled
 from smeg.cli.parameters import one_of
 from smeg.cli.sections import Sections
 from smeg.cli.settings import FORMATS, MACHINES, CliSettings, write_json, write_yaml
-from smeg.cli.tables import print_labelled
+from smeg.cli.suggestions import advice_for
 from smeg.edges.system.argument_types import seconds
 from smeg.edges.system.standard_streams import drop_unwritten, is_output_error, open_closed_streams
 from smeg.errors import Problem, SmegError

@@ -7,8 +7,8 @@ from shutil import get_terminal_size
 import click
 import segno
 
+from smeg.cli.output import uses_colour
 from smeg.cli.program import report
-from smeg.cli.tables import uses_colour
 
 _MARGIN_MODULES = 4
 _WHITE_ON_BLACK = "\x1b[38;5;231;48;5;16m"

@@ -2,12 +2,12 @@
 
 `smeg-cli put-alias web` shows what follows from a declaration, here `PUT_ALIAS` in `profile.py`:
 
-1. `smeg/cli/names.py` calls `settings.ask(PUT_ALIAS({"mesh": mesh, "alias": alias}))`. mypy checks the arguments, and
-   knows the type of the answer. On the socket both are plain JSON.
+1. `smeg/cli/membership/profile.py` calls `settings.ask(PUT_ALIAS({"mesh": mesh, "alias": alias}))`. mypy checks the
+   arguments, and knows the type of the answer. On the socket both are plain JSON.
 2. The control socket refuses the request if its user may only look, because `who` is not `viewers`.
 3. Control and Node pass it on to the actor that `by` names. That actor checks the arguments against their type
    (`checking.py`), and calls the method that is marked with `@method_carries_out(PUT_ALIAS)`.
-4. The answer says in `changed` whether anything has changed, and `smeg/cli/names.py` shows it.
+4. The answer says in `changed` whether anything has changed, and `smeg/cli/membership/profile.py` shows it.
 
 `http` makes it an operation of the API, with its schemas. The docstrings of the fields describe them there.
 

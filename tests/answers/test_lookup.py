@@ -9,7 +9,7 @@ import pytest
 from scenarios.simulated.simulation import Host
 from smeg.answers.details import details
 from smeg.answers.queries import QUERIES, Query
-from smeg.cli.details import show_details
+from smeg.cli.monitoring.details import show_details
 from smeg.commands.rules import ALLOWED
 from smeg.documents.keys import wireguard_text
 from smeg.errors import LocalError

@@ -23,9 +23,9 @@ from click.testing import CliRunner
 import smeg.cli
 from smeg import __version__
 from smeg.answers.dashboard import STATES
+from smeg.cli.daemon.service import service
 from smeg.cli.main import main
 from smeg.cli.sections import first_sentence, subcommands
-from smeg.cli.service import service
 from smeg.errors import Problem
 from tests.cli.commands import ALL_COMMANDS, LONG, MEMBER, ROOT, STATUS, TOKEN, process, run
 from tests.helpers.canned_daemon import CannedDaemon
@@ -41,7 +41,7 @@ SLOW = (
     "pykka",
     "smeg.config.configuration",
     "smeg.answers.graph.topology",
-    "smeg.cli.up",
+    "smeg.cli.setup.up",
     "pyroute2",
     "rich",
     "smeg.documents.keys",
@@ -159,7 +159,7 @@ def test_a_user_who_cannot_start_the_daemon_gets_no_configuration(
 ) -> None:
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     monkeypatch.setattr("os.geteuid", lambda: 1000)
-    monkeypatch.setattr("smeg.cli.up.daemon_answers", lambda _: False)
+    monkeypatch.setattr("smeg.cli.setup.up.daemon_answers", lambda _: False)
     result = CliRunner().invoke(main, ["up"])
     assert (result.exit_code, list(tmp_path.iterdir())) == (1, [])
     assert "sudo smeg-cli up" in result.stderr

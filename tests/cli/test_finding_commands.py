@@ -12,8 +12,8 @@ import pytest
 from click.testing import CliRunner
 
 from smeg.cli.main import EVERYDAY, FOR_ADMINS, main
-from smeg.cli.other_words import TRIED, WITHOUT_COUNTERPART, advice_for
 from smeg.cli.sections import subcommands
+from smeg.cli.suggestions import TRIED, WITHOUT_COUNTERPART, advice_for
 from tests.cli.calls import mistake
 from tests.cli.commands import ALL_COMMANDS, process, read_terminal, run
 from tests.helpers.canned_daemon import CannedDaemon

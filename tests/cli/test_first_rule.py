@@ -8,8 +8,8 @@ import pty
 
 import pytest
 
-from smeg.cli.rules import _EXAMPLE
-from smeg.cli.rules_preview import show_changes
+from smeg.cli.access.rules import _EXAMPLE
+from smeg.cli.access.rules_preview import show_changes
 from smeg.errors import Problem
 from smeg.rules.parser import read
 from tests.cli.commands import STEP, WHY, process, read_terminal, run

@@ -12,7 +12,7 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from smeg.cli.old_names import ARGUMENTS, GONE, modernised
+from smeg.cli.legacy_syntax import ARGUMENTS, GONE, modernised
 from smeg.errors import LocalError, Problem
 from smeg.steps.member_query import search
 from tests.cli.commands import ALL_COMMANDS, run

@@ -11,8 +11,8 @@ from threading import Barrier
 import orjson
 import pytest
 
-from smeg.cli import up
-from smeg.cli.config_update import update_config
+from smeg.cli.daemon.config_update import update_config
+from smeg.cli.setup import up
 from tests.cli.commands import LONG, STATUS, WHY, run
 from tests.helpers.canned_daemon import CannedDaemon
 
@@ -46,7 +46,7 @@ def test_up_does_not_rewrite_a_name_that_only_differs_in_spelling(
 ) -> None:
     file = tmp_path / "node.yaml"
     file.write_text("name: web\n")
-    monkeypatch.setattr("smeg.cli.config_update.trusted_config_files", lambda root: (file,))
+    monkeypatch.setattr("smeg.cli.daemon.config_update.trusted_config_files", lambda root: (file,))
     assert not update_config({"name": "Web"})
     assert update_config({"name": "shop"})
 
@@ -55,7 +55,7 @@ def test_settings_that_are_written_at_the_same_time_are_all_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = tmp_path / "node.yaml"
-    monkeypatch.setattr("smeg.cli.config_update.trusted_config_files", lambda root: (file,))
+    monkeypatch.setattr("smeg.cli.daemon.config_update.trusted_config_files", lambda root: (file,))
     settings = [{"name": "shop"}, {"alias": "till"}, {"role": "client"}, {"dnsZone": "lan"}]
     start = Barrier(len(settings))
 

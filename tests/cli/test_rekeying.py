@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from smeg.cli import rekeying
+from smeg.cli.membership import rotate_key
 from tests.cli.commands import run
 from tests.helpers.canned_daemon import CannedDaemon
 
@@ -28,7 +28,7 @@ def test_a_member_that_is_offline_is_not_waited_for(
     daemon: CannedDaemon, monkeypatch: pytest.MonkeyPatch, before: str, silent: list[str]
 ) -> None:
     """The restarted mesh shows the member as `unknown` at first."""
-    monkeypatch.setattr(rekeying, "ping_all", lambda *_: [])
+    monkeypatch.setattr(rotate_key, "ping_all", lambda *_: [])
     afterwards = iter(["unknown"])
 
     def members(_: object) -> dict[str, object]:

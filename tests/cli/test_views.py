@@ -11,8 +11,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.cli import members, meshes, routes, status
-from smeg.cli.tables import clean
+from smeg.cli.diagnostics import routes
+from smeg.cli.membership import meshes
+from smeg.cli.monitoring import members, status
+from smeg.cli.output import clean
 from smeg.text_decoding import without_shaping
 from tests.cli.commands import LONG, MADE, MEMBER, ROUTE, STATUS, WHY, on_terminal, process, run
 from tests.helpers.canned_daemon import CannedDaemon

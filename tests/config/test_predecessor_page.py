@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from smeg.cli.old_names import ARGUMENTS, COMMANDS, GONE
+from smeg.cli.legacy_syntax import ARGUMENTS, COMMANDS, GONE
 from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.predecessor import RENAMED
 from smeg.steps.member_query import OLD_FIELDS

@@ -6,7 +6,7 @@ Importing takes most of the command's processor time. So this program imports on
 import os
 import sys
 
-import smeg.cli.doctor  # noqa: F401
+import smeg.cli.diagnostics.doctor  # noqa: F401
 from smeg.cli.main import main
 
 if __name__ == "__main__":

@@ -11,7 +11,7 @@ import orjson
 import pytest
 
 from scenarios.simulated.simulation import Host
-from smeg.cli.history import verify_history
+from smeg.cli.access.history import verify_history
 from smeg.documents.keys import base64, from_base64
 from smeg.documents.removes import Remove, seal_evict
 from smeg.documents.verifier import Verifier

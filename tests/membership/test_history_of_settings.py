@@ -11,7 +11,7 @@ from typing import Any
 import orjson
 import pytest
 
-from smeg.cli.history import verify_history
+from smeg.cli.access.history import verify_history
 from smeg.documents.signed_settings import seal_setting
 from smeg.membership.history import entries
 from smeg.model.devices.evictions import setting_name

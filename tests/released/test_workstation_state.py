@@ -13,7 +13,7 @@ from scenarios.real.hosts import World
 from smeg.answers.queries import QUERIES, Query
 from smeg.api.sign_ins import SignIns
 from smeg.api.token_file import read_or_make_token
-from smeg.cli import kept_tokens
+from smeg.cli.membership import token_cache
 from smeg.commands.names import LIST_NAMES
 from smeg.documents.tokens import read_token
 from smeg.local.codes.short_codes import parse_code
@@ -56,10 +56,10 @@ def test_a_browser_stays_signed_in_until_its_sign_in_ends(recorded: Record, tmp_
 
 def test_a_kept_token_is_found_by_its_code(recorded: Record, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The folders of root do not follow from the environment."""
-    monkeypatch.setattr(kept_tokens, "default_folders", lambda *_: (tmp_path / "state", tmp_path / "smegmesh"))
+    monkeypatch.setattr(token_cache, "default_folders", lambda *_: (tmp_path / "state", tmp_path / "smegmesh"))
     put_state(recorded["code"]["files"], tmp_path / Path(workstation.CODES).name)
     code = parse_code(recorded["code"]["typed"])
-    arguments = kept_tokens.kept_or_new_arguments(lambda call: pytest.fail("the code is exchanged again"), code)
+    arguments = token_cache.kept_or_new_arguments(lambda call: pytest.fail("the code is exchanged again"), code)
     assert read_token(arguments["token"], arguments["given_at"]).name == "home"
 
 

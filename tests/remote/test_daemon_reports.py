@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.cli.remote import report_failure
+from smeg.cli.over_ssh.common import report_failure
 from smeg.steps.remote.daemon_reports import (
     MAX_CHARACTERS,
     MAX_FINDINGS,

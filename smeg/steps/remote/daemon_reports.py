@@ -1,7 +1,7 @@
 """Tells the user of `add` what the daemons report, and decides whether a firewall may be to blame for a silence.
 
 The newcomer may run any release, and may say anything. So its findings need no particular field, and only a limited
-amount of their text is passed on. `smeg/cli/tables.py` escapes control characters when it prints that text.
+amount of their text is passed on. `smeg/cli/output.py` escapes control characters when it prints that text.
 """
 
 from __future__ import annotations

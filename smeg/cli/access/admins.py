@@ -1,0 +1,89 @@
+"""`smeg-cli admin`: lists, adds and removes the admins of a mesh."""
+
+from __future__ import annotations
+
+import click
+
+from smeg.argument_limits import LIFETIME
+from smeg.cli.id_prefixes import confirmed_node
+from smeg.cli.output import Cell, local_time, name_and_id, short_id, show_rows
+from smeg.cli.parameters import NODE, Duration, mesh_argument
+from smeg.cli.program import report, shared_options, show_done, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.admins import ADMIN_ADD, ADMIN_LIST, ADMIN_REMOVE, AdminList, AdminRow
+
+
+@click.group()
+@shared_options
+def admin() -> None:
+    """List, add or remove admins, who can invite and evict."""
+
+
+@admin.command("list")
+@mesh_argument
+@with_settings
+def list_(settings: CliSettings, mesh: str) -> None:
+    """List the admins of MESH."""
+    settings.show(settings.ask(ADMIN_LIST({"mesh": mesh})), _show_admins)
+
+
+def _show_admins(result: AdminList) -> None:
+    columns: dict[str, Cell[AdminRow]] = {
+        "ADMIN": _admin_name,
+        "KEY": lambda row: short_id(row, "key"),
+        "SINCE": lambda row: local_time(row.get("since")),
+        "EXPIRES": lambda row: local_time(row.get("expires")),
+    }
+    show_rows(result.get("admins", []), columns)
+    if result.get("root") is True:
+        report(
+            "hint", "the root key is on this node; `smeg-cli root export FILE` and `root forget` put it in a safe place"
+        )
+
+
+def _admin_name(row: AdminRow) -> str:
+    name = str(row.get("name") or "(not a member)")
+    return f"{name} (this node)" if row.get("self") is True else name
+
+
+@admin.command()
+@mesh_argument
+@click.argument("node", type=NODE)
+@with_settings
+def add(settings: CliSettings, mesh: str, node: str) -> None:
+    """Make NODE an admin of MESH, with a key of its own.
+
+    This needs the root key, which is on the node that created MESH. On any other node, run `smeg-cli root use FILE`
+    first.
+    """
+    node = confirmed_node(settings, mesh, node, "Make {} an admin")
+    result = settings.ask(ADMIN_ADD({"mesh": mesh, "node": node}))
+    show_done(settings, result, f"{name_and_id(result.get('admin'), result.get('node'))} is an admin of {mesh}")
+
+
+@admin.command()
+@mesh_argument
+@click.argument("node", type=NODE)
+@click.option(
+    "--undo",
+    type=Duration(LIFETIME),
+    metavar="TIME",
+    help="Also undo what NODE did in the last TIME, such as 2h, and remove the nodes that it invited.",
+)
+@with_settings
+def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> None:
+    """Revoke the admin permissions of NODE.
+
+    NODE stays a member, unless you run `smeg-cli evict`. Its admin key and its unused tokens stop working. NODE can
+    also be a key that `admin list` shows.
+    """
+    node = confirmed_node(settings, mesh, node, "Remove {} as an admin")
+    result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))
+    removed = name_and_id(result.get("removed"), result.get("node") or result.get("key"))
+    show_done(settings, result, f"{removed} is no longer an admin of {mesh}")
+    if left_out := result.get("left_out"):
+        report(
+            "warning",
+            f"it had signed more documents than a removal can keep valid, so the {left_out} least important are now "
+            "invalid",
+        )

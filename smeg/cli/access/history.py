@@ -1,0 +1,112 @@
+"""`smeg-cli history`: lists the changes of membership and of rights in a mesh, from the daemon or from a file."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+from typing import TypedDict
+
+import click
+import orjson
+
+from smeg.cli.output import Cell, local_time, show_rows
+from smeg.cli.parameters import MESH, only_mesh
+from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.admins import HISTORY, History, HistoryRow
+from smeg.commands.values import ID_SHOWN
+from smeg.documents.keys import from_base64
+from smeg.documents.verifier import Verifier
+from smeg.edges.system.user_files import PRIVATE, new_file
+from smeg.errors import LocalError
+from smeg.membership.document_store import DocumentStore
+from smeg.membership.history import history_as_json
+
+KIND = "history"
+"""The value of the field `smegmesh` in an exported file."""
+
+
+class _FileFields(TypedDict, total=False):
+    """The fields that --verify and --export add."""
+
+    invalid: int
+    file: str
+
+
+@click.command()
+@click.argument("mesh", type=MESH, required=False)
+@click.option("--export", "target", type=click.Path(path_type=Path), metavar="FILE",
+              help="Also save the signed documents of the history in FILE.")  # fmt: skip
+@click.option("--verify", "source", type=click.Path(exists=True, dir_okay=False, path_type=Path), metavar="FILE",
+              help="Verify and show a file from --export; this works without smeg-node.")  # fmt: skip
+@with_settings
+def history(settings: CliSettings, mesh: str | None, target: Path | None, source: Path | None) -> int:
+    """Show the audit log: joins, evictions and changes by admins.
+
+    Each line has the time of a change, and who signed it. The log covers members, devices, admins, tags, access rules,
+    DNS records and the IPv4 network. Only a node's latest entries of each kind are kept.
+
+    The exit status is 3 if an entry that an admin has listed is missing, or if a signature in FILE is invalid.
+    """
+    more: _FileFields = {}
+    if source is not None:
+        if target is not None:
+            raise click.UsageError("--verify reads a file, and --export writes one: use one of them")
+        result, invalid = verify_history(source, mesh)
+        more["invalid"] = invalid
+    else:
+        mesh = only_mesh(settings) if mesh is None else mesh
+        result = settings.ask(HISTORY({"mesh": mesh, "documents": target is not None}))
+    if target is not None:
+        with new_file(target, PRIVATE) as write:
+            write(orjson.dumps({"smegmesh": KIND, "mesh": result.get("mesh"), "documents": result["documents"]}))
+        more["file"] = str(target)
+    shown = {name: value for name, value in result.items() if name != "documents"}
+    settings.show({**shown, **more}, lambda _: _show_history(result, more))
+    return UNHEALTHY if result.get("missing") or more.get("invalid") else 0
+
+
+def verify_history(source: Path, mesh: str | None) -> tuple[History, int]:
+    """The history in a file, and the number of invalid documents. All signatures are verified up to the root key of the
+    mesh. Raises `LocalError`."""
+    try:
+        content = orjson.loads(source.read_bytes())
+        if content["smegmesh"] != KIND:
+            raise ValueError
+        mesh_id = str(content["mesh"])
+        documents = [from_base64(text) for text in content["documents"]]
+    except (ValueError, LookupError, TypeError):
+        hint = "give one from `smeg-cli history --export FILE`"
+        raise LocalError("bad-history", f"{source} is not the history of a mesh", hint) from None
+    if mesh is not None and not mesh_id.startswith(mesh):
+        raise LocalError("other-mesh", f"{source} is about the mesh {mesh_id}", "with --verify, MESH is an id")
+    store = DocumentStore(mesh_id, Verifier())
+    wall = int(time.time())
+    # A document waits if it came before the certificate of its signer, so those get a second pass.
+    waiting = store.accept_documents(documents, wall).waiting
+    invalid = len(store.accept_documents(waiting, wall).waiting) + sum(store.refused.values())
+    return history_as_json(store), invalid
+
+
+def _show_history(result: History, more: _FileFields) -> None:
+    columns: dict[str, Cell[HistoryRow]] = {
+        "WHEN": lambda row: local_time(row["at"]),
+        "WHAT": "what",
+        "WHO": lambda row: str(row["name"] or row["id"][:ID_SHOWN]),
+        "SIGNED BY": lambda row: str(row["by"] or row["signer"][:ID_SHOWN]),
+        "DETAIL": "detail",
+    }
+    show_rows(result["entries"], columns)
+    if more.get("invalid"):
+        report("problem", f"{more['invalid']} documents are not valid, or do not belong to the mesh")
+    if result["missing"]:
+        report("problem", f"{result['missing']} entries that an admin has listed are missing")
+    elif result["listed"]:
+        report("complete", f"this node has every entry that admins had listed by {local_time(result['listed'])}")
+    else:
+        reason = "no admin has listed the entries yet, so completeness cannot be checked"
+        report("hint", f"{reason}; admins list new ones every ten minutes")
+    if "file" in more:
+        report("done", f"the signed documents are in {more['file']}")
+    if "invalid" in more:
+        report("mesh", f"{result['mesh']}; compare this id with `smeg-cli list-meshes --json` on a member")

@@ -1,0 +1,95 @@
+"""`smeg-cli grant` and `revoke`: changes the rights of a member while it stays in the mesh."""
+
+from __future__ import annotations
+
+import click
+
+from smeg.cli.id_prefixes import confirmed_node
+from smeg.cli.network_parameters import prefix, tag
+from smeg.cli.output import name_and_id
+from smeg.cli.parameters import NODE, mesh_argument
+from smeg.cli.program import report, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.admins import GRANT, NodePermissions
+from smeg.commands.members import RoleName
+
+
+@click.command()
+@mesh_argument
+@click.argument("node", type=NODE)
+@click.option("--prefix", "prefixes", type=prefix, multiple=True,
+              help="A subnet that NODE may share or advertise; can be repeated.")  # fmt: skip
+@click.option("--exit", "exit_", is_flag=True, help="Allow NODE to be an exit node.")
+@click.option("--role", type=click.Choice(["peer", "client"]), help="With client, NODE can no longer be a peer.")
+@click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for NODE; can be repeated.")
+@with_settings
+def grant(
+    settings: CliSettings,
+    mesh: str,
+    node: str,
+    prefixes: tuple[str, ...],
+    exit_: bool,
+    role: RoleName | None,
+    tags: tuple[str, ...],
+) -> None:
+    """Give a member tags or permissions, such as being an exit node.
+
+    Run this on an admin. NODE keeps its address and its tunnels. If NODE is offline, the change applies when it is
+    back. Tags apply at once. NODE can also be a device, which can only have tags.
+    """
+    if not (prefixes or exit_ or role or tags):
+        raise click.UsageError("say what to allow: --prefix, --exit, --role or --tag")
+    node = confirmed_node(settings, mesh, node, "Grant this to {}", devices=True)
+    result = settings.ask(
+        GRANT({"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": role, "tags": list(tags)})
+    )
+    settings.show(result, lambda _: _show_rights(result, bool(tags), bool(prefixes), exit_, bool(role)))
+
+
+@click.command()
+@mesh_argument
+@click.argument("node", type=NODE)
+@click.option(
+    "--prefix", "prefixes", type=prefix, multiple=True, help="A subnet that NODE may no longer share or advertise."
+)
+@click.option("--exit", "exit_", is_flag=True, help="NODE may no longer be an exit node.")
+@click.option("--tag", "tags", type=tag, multiple=True, help="A tag to remove; this applies at once.")
+@with_settings
+def revoke(
+    settings: CliSettings, mesh: str, node: str, prefixes: tuple[str, ...], exit_: bool, tags: tuple[str, ...]
+) -> None:
+    """Revoke tags or permissions of a member.
+
+    Tags are removed at once. Permissions end only if the daemon of NODE cooperates. If you do not trust its owner, use
+    `smeg-cli evict`.
+    """
+    if not (prefixes or exit_ or tags):
+        raise click.UsageError("say what to revoke: --prefix, --exit or --tag")
+    node = confirmed_node(settings, mesh, node, "Revoke this from {}", devices=True)
+    result = settings.ask(
+        GRANT(
+            {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "revoke": True, "tags": list(tags)}
+        )
+    )
+    settings.show(result, lambda _: _show_rights(result, bool(tags), bool(prefixes), exit_, False))
+
+
+def _show_rights(
+    result: NodePermissions, with_tags: bool, with_prefixes: bool, with_exit: bool, with_role: bool
+) -> None:
+    """Report the present state of those rights that the command was about."""
+    found = name_and_id(result.get("name"), result.get("node"), result.get("device") is True)
+    if with_tags and "tags" in result:
+        report("done", f"the tags of {found}: {', '.join(result['tags']) or 'none'}")
+    if result.get("device"):
+        return
+    may = "may" if result.get("already") else "may now"
+    if with_prefixes:
+        named = [str(prefix) for prefix in result.get("prefixes") or ()]
+        # `::/0` stands for any prefix. The right to be an exit is separate: `exit`.
+        subnets = "any subnet" if "::/0" in named else ", ".join(named)
+        report("done", f"{found} {may} share {subnets}" if subnets else f"{found} may not share any subnet")
+    if with_exit:
+        report("done", f"{found} {may if result.get('exit') is True else 'may not'} be an exit node")
+    if with_role:
+        report("done", f"{found} {may} be {'a peer' if result.get('role') == 'peer' else 'only a client'}")

@@ -1,0 +1,108 @@
+"""`smeg-cli root`: moves the root key of a mesh, which appoints admins, between this node and an encrypted file.
+
+The control socket has no command that returns the root key. `root export` takes it from a backup, which only the
+daemon's user can read.
+"""
+
+from __future__ import annotations
+
+import io
+import tarfile
+from pathlib import Path
+
+import click
+import orjson
+
+from smeg.cli.daemon.backups import decrypted, passphrase_option, read_encrypted, read_passphrase, state_archive
+from smeg.cli.parameters import FILE, mesh_argument
+from smeg.cli.program import report, shared_options, show_done, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.admins import ADMIN_LIST, ROOT_EXPORTED, ROOT_FORGET, ROOT_USE
+from smeg.edges.disk.backup_encryption import seal
+from smeg.edges.system.user_files import PRIVATE, new_file
+from smeg.errors import LocalError
+
+
+@click.group()
+@shared_options
+def root() -> None:
+    """Move the root key, which appoints admins, to a safe place."""
+
+
+@root.command("export")
+@mesh_argument
+@click.argument("file", type=FILE)
+@passphrase_option
+@with_settings
+def export_root(settings: CliSettings, mesh: str, file: Path, passphrase_file: str | None) -> None:
+    """Save the root key of MESH in an encrypted file.
+
+    Keep FILE away from this machine, then run `smeg-cli root forget`.
+    """
+    with new_file(file, PRIVATE) as write:
+        admins = settings.ask(ADMIN_LIST({"mesh": mesh}))
+        if admins.get("root") is not True:
+            hint = "run this on the machine that created the mesh"
+            raise LocalError("no-root-key", f"the root key of {mesh} is not on this node", hint)
+        secret = read_passphrase(passphrase_file, confirm=True)
+        with state_archive(settings, None) as (archive, _):
+            key = _root_key_in(archive, str(admins.get("mesh")))
+        write(seal(orjson.dumps({"smegmesh": "root key", "mesh": admins.get("mesh"), "root": key}), secret))
+    settings.ask(ROOT_EXPORTED({"mesh": mesh}))
+    settings.show({"file": str(file), "changed": True}, lambda _: _show_exported(mesh, file))
+
+
+def _show_exported(mesh: str, file: Path) -> None:
+    report("done", f"the root key of {mesh} is in {file}; keep it away from this machine")
+    report("next", f"`smeg-cli root forget {mesh}` deletes the key here")
+
+
+def _root_key_in(archive: bytes, mesh: str) -> str:
+    """The root key of a mesh in base64, from a backup of this node."""
+    with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
+        content = tar.extractfile(f"meshes/{mesh}/root.key")
+        assert content is not None, "a key is a file"
+        return content.read().decode().strip()
+
+
+@root.command()
+@mesh_argument
+@with_settings
+def forget(settings: CliSettings, mesh: str) -> None:
+    """Delete the root key of MESH from this node.
+
+    You must have saved the key with `smeg-cli root export` before. Admins can still invite and evict; only `admin add`
+    needs the root key.
+    """
+    show_done(settings, settings.ask(ROOT_FORGET({"mesh": mesh})), f"the root key of {mesh} is not on this node")
+
+
+@root.command()
+@click.argument("file", type=FILE)
+@passphrase_option
+@with_settings
+def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
+    """Import the root key from FILE.
+
+    The node must be in the mesh. When you are done, run `smeg-cli root forget`.
+    """
+    sealed = read_encrypted(file, "root export")
+    mesh, key = _parse_root_file(decrypted(sealed, passphrase_file), file)
+    result = settings.ask(ROOT_USE({"mesh": mesh, "root": key}))
+    settings.ask(ROOT_EXPORTED({"mesh": mesh}))
+    settings.show(result, lambda _: _show_used(str(result.get("mesh"))))
+
+
+def _parse_root_file(content: bytes, file: Path) -> tuple[str, str]:
+    try:
+        match orjson.loads(content):
+            case {"smegmesh": "root key", "mesh": str(mesh), "root": str(key)}:
+                return mesh, key
+    except ValueError:
+        pass
+    raise LocalError("wrong-root", f"there is no root key in {file}", "give a file from `smeg-cli root export`")
+
+
+def _show_used(mesh: str) -> None:
+    report("done", f"the root key of {mesh} is on this node")
+    report("next", f"when you are done: `smeg-cli root forget {mesh}`")

@@ -1,0 +1,367 @@
+"""`smeg-cli rules`: shows, checks and changes the rules that say who may reach whom in a mesh.
+
+The daemon parses the text of the rules, and computes what it would change. `smeg/rules/__init__.py` lists its steps.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from tempfile import mkstemp
+
+import click
+
+from smeg.cli import output
+from smeg.cli.access.rules_preview import check_rules, offer_rollback, show_changes, warn_of_lockout
+from smeg.cli.access.rules_wait import problem_here
+from smeg.cli.output import Cell, clean, print_labelled, show_rows
+from smeg.cli.parameters import Duration, mesh_argument
+from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.rules import (
+    LONGEST_TRIAL_SECONDS,
+    RULES,
+    RULES_APPLY,
+    RULES_CONFIRM,
+    RULES_REMOVE,
+    RULES_UNDO,
+    AppliedRules,
+    ApplyRulesRequest,
+    CheckedRules,
+    EnforcingMember,
+    LostRules,
+    RulesInForce,
+)
+from smeg.edges.system.user_files import read_text
+from smeg.errors import LocalError
+from smeg.steps.granting import not_an_admin
+from smeg.steps.inviting import may_be_admin
+from smeg.steps.redaction import problem_fields
+from smeg.text_decoding import UNDECODED
+
+_EXAMPLE = """\
+# Access rules (ACL). Whatever no rule allows is denied; replies always pass.
+# `from` and `to` take members, devices, groups, tags (tag:web) and subnets.
+# Without `to` or `ports`, a rule allows every destination or port.
+# `smeg-cli manual acls` has the full syntax.
+allow:
+  # This rule allows everything. Replace it with your own, such as those below.
+  - {from: all}
+  # - {from: laptop, to: server, ports: ssh}
+  # - {from: [laptop, phone], to: tag:web, ports: [80, 443, 53/udp]}
+  # - {from: all, to: all, ports: icmp}  # ping
+  # - {from: laptop, to: internet}  # through an exit node
+"""
+"""The text that the editor starts with in a mesh without rules. It allows everything."""
+NO_RULES = "the mesh has no rules; all traffic is allowed"
+
+_trial_option = click.option(
+    "--confirm",
+    "trial",
+    type=Duration(LONGEST_TRIAL_SECONDS),
+    metavar="TIME",
+    help="Roll back after TIME, such as 60s, unless you run `smeg-cli rules confirm`.",
+)
+
+
+@click.group()
+@shared_options
+def rules() -> None:
+    """Manage the access rules (ACL) of a mesh.
+
+    Without rules, all traffic is allowed. With rules, everything that no rule allows is denied. For example, this file
+    allows only ssh between all machines:
+
+        allow: [{from: all, to: all, ports: 22}]
+
+    On an admin, run `smeg-cli rules apply FILE` or `smeg-cli rules edit`. `smeg-cli manual acls` explains the syntax.
+    """
+
+
+@rules.command()
+@mesh_argument
+@click.argument("file", type=click.Path(allow_dash=True))
+@with_settings
+def check(settings: CliSettings, mesh: str, file: str) -> int:
+    """Validate the rules in FILE, without applying them."""
+    result = check_rules(settings, mesh, _read_rules(file))
+    settings.show(result, lambda _: _show_mistakes(file, result))
+    if result["mistakes"]:
+        return UNHEALTHY
+    warn_of_lockout(result)
+    if result.get("outdated"):
+        report("problem", f"{Path(file).name}: {result['outdated']}")
+        report("hint", "`smeg-cli rules apply` accepts it only with --replace")
+        return UNHEALTHY
+    report("done", f"{file} is valid")
+    return 0
+
+
+@rules.command()
+@mesh_argument
+@click.argument("file", type=click.Path(allow_dash=True))
+@with_settings
+def diff(settings: CliSettings, mesh: str, file: str) -> int:
+    """Preview who would lose and gain access with the rules in FILE."""
+    result = check_rules(settings, mesh, _read_rules(file))
+    settings.show(result, lambda _: _show_difference(file, result))
+    warn_of_lockout(result)
+    return UNHEALTHY if result["mistakes"] else 0
+
+
+@rules.command()
+@mesh_argument
+@click.argument("file", type=click.Path(allow_dash=True))
+@_trial_option
+@click.option("--replace", is_flag=True, help="Apply the rules even if another admin has changed the rules meanwhile.")
+@click.option("--yes", is_flag=True, help="Do not ask, even if the rules allow nothing.")
+@with_settings
+def apply(settings: CliSettings, mesh: str, file: str, trial: int | None, replace: bool, yes: bool) -> int:
+    """Apply the rules in FILE to all members. Run this on an admin.
+
+    `smeg-cli rules --help` has an example of FILE. The command first shows who loses and gains access, and names the
+    members that cannot enforce rules. The exit status is 3 if FILE has errors, or if this host cannot load the rules.
+    """
+    status = _apply(settings, file, {"mesh": mesh, "text": _read_rules(file), "replace": replace, "trial": trial}, yes)
+    return UNHEALTHY if status is None else status
+
+
+def _apply(settings: CliSettings, name: str, arguments: ApplyRulesRequest, yes: bool) -> int | None:
+    """Returns the exit status, or None if the text has mistakes. `name` is the name of its file."""
+    mesh = arguments["mesh"]
+    result = check_rules(settings, mesh, arguments["text"])
+    if result["mistakes"]:
+        settings.show(result, lambda _: _show_mistakes(name, result))
+        return None
+    if settings.machine_format is None:
+        _show_mistakes(name, result)
+        show_changes(result)
+    for row in result["unable"]:
+        report("warning", f"{row['name']} cannot enforce rules: {row['problem']}")
+    is_asked = not yes and sys.stdin.isatty() and name != "-"
+    risks = [f"{each} now means a different machine than in the current rules" for each in result["moved"]]
+    if result["blocks_everything"]:
+        risks.append("these rules allow nothing")
+    if risks and not yes:
+        if not is_asked:
+            raise LocalError("unconfirmed", risks[0], "add --yes if that is intended")
+        for risk in risks:
+            output.confirm(f"{risk}. Is that intended?", abort=True)
+    if warn_of_lockout(result) and is_asked and sys.stderr.isatty() and not arguments.get("trial"):
+        arguments = {**arguments, "trial": offer_rollback(mesh)}
+    return _show_when_loaded(settings, mesh, settings.ask(RULES_APPLY(arguments)), partial(_show_applied, mesh))
+
+
+def _show_when_loaded(
+    settings: CliSettings, mesh: str, result: AppliedRules, show: Callable[[AppliedRules, bool], None]
+) -> int:
+    """Print the result of a change, and whether this host could load it. `show` gets both. Returns the exit status."""
+    problem = problem_here(settings.ask, mesh, result["version"])
+    if problem is None:
+        settings.show(result, lambda _: show(result, True))
+        return 0
+    settings.show({**result, "problem": problem_fields(problem)}, lambda _: show(result, False))
+    report("problem", problem.message)
+    report("hint", problem.hint)
+    return UNHEALTHY
+
+
+def _show_applied(mesh: str, result: AppliedRules, is_loaded: bool) -> None:
+    version = result.get("version")
+    if result.get("already"):
+        report("done", f"the mesh has these rules already: version {version}")
+        return
+    state = "is in force now" if is_loaded else "is signed, and is being sent to the other members"
+    report("done", f"version {version} of the rules {state}")
+    for name in result.get("lost_by", ()):
+        report("warning", f"these rules also replace those of {name}, which a concurrent change had overwritten")
+    if overwritten := result.get("overwritten"):
+        report("note", f"these rules replace version {overwritten}, which is newer than the file's `# version:`")
+    if result.get("trial_until"):
+        report("next", "run `smeg-cli rules confirm` in time, or the rules are rolled back")
+        report("hint", f"to undo this now, run `smeg-cli rules undo {mesh}`")
+    else:
+        report("hint", f"to undo this, apply the previous rules; `smeg-cli rules remove {mesh}` allows all traffic")
+    report("hint", "`smeg-cli rules status` shows who enforces it")
+
+
+@rules.command()
+@mesh_argument
+@_trial_option
+@with_settings
+def edit(settings: CliSettings, mesh: str, trial: int | None) -> int:
+    """Change the rules in your editor, and apply them. Run this on an admin.
+
+    Without an editor, write the rules to a file and run `smeg-cli rules apply FILE`.
+    """
+    present = settings.ask(RULES({"mesh": mesh}))
+    if not may_be_admin(settings.ask, mesh):
+        raise not_an_admin(settings.ask, present["mesh"])
+    before, version = present.get("text") or _EXAMPLE, present["version"]
+    descriptor, name = mkstemp(prefix="rules-", suffix=".yaml")
+    with open(descriptor, "w", encoding="utf-8") as file:
+        file.write(before)
+    while True:
+        click.edit(filename=name)
+        text = _read_rules(name)
+        # Saving the same text binds its names to machines that were rebuilt.
+        if text == before and not (present.get("gone") and check_rules(settings, mesh, text)["moved"]):
+            os.unlink(name)
+            report("done", "nothing was changed")
+            return 0
+        arguments: ApplyRulesRequest = {"mesh": mesh, "text": text, "version": version, "strict": True, "trial": trial}
+        try:
+            status = _apply(settings, name, arguments, yes=False)
+        except (LocalError, click.Abort):
+            report("hint", f"your edits are saved in {name}")
+            raise
+        if status is not None:
+            os.unlink(name)
+            return status
+        if not click.confirm("Edit the rules again?", default=True, err=True):
+            report("hint", f"your edits are saved in {name}")
+            return UNHEALTHY
+
+
+@rules.command()
+@mesh_argument
+@with_settings
+def confirm(settings: CliSettings, mesh: str) -> None:
+    """Keep the rules from `apply --confirm`, and cancel the rollback."""
+    show_done(settings, settings.ask(RULES_CONFIRM({"mesh": mesh})), "the rules are confirmed")
+
+
+@rules.command()
+@mesh_argument
+@with_settings
+def undo(settings: CliSettings, mesh: str) -> int:
+    """Roll back the rules from `apply --confirm` now."""
+    result = settings.ask(RULES_UNDO({"mesh": mesh}))
+    return _show_when_loaded(settings, mesh, result, lambda *_: report("done", "rolled back to the previous rules"))
+
+
+@rules.command()
+@mesh_argument
+@with_settings
+def remove(settings: CliSettings, mesh: str) -> None:
+    """Remove all rules, which allows all traffic again."""
+    answer = settings.ask(RULES_REMOVE({"mesh": mesh}))
+    show_done(settings, answer, NO_RULES)
+
+
+@rules.command()
+@mesh_argument
+@click.option("--lost", is_flag=True, help="Print the rules that another admin's concurrent change has overwritten.")
+@with_settings
+def show(settings: CliSettings, mesh: str, lost: bool) -> None:
+    """Print the rules as YAML, which `apply` can read."""
+    result = settings.ask(RULES({"mesh": mesh}))
+    if lost:
+        settings.show({"lost": result.get("lost", [])}, lambda _: _show_lost(result.get("lost", [])))
+        return
+    text = result["text"]
+    settings.show({"version": result["version"], "text": text}, lambda _: _show_text(text))
+
+
+def _show_lost(lost: list[LostRules]) -> None:
+    if not lost:
+        report("note", "no rules were overwritten by a concurrent change")
+    for each in lost:
+        if each["text"] is None:
+            report("note", f"{each['by']} removed all rules with version {each['version']}")
+        else:
+            report("note", f"{each['by']} signed version {each['version']}, which is not in force")
+            _show_text(each["text"])
+
+
+def _show_text(text: str | None) -> None:
+    if text is None:
+        report("note", NO_RULES)
+    else:
+        # Other programs get the text as it was written, so that `apply` reads the same.
+        click.echo("\n".join(map(clean, text.splitlines())) if sys.stdout.isatty() else text.rstrip("\n"))
+
+
+@rules.command()
+@mesh_argument
+@with_settings
+def status(settings: CliSettings, mesh: str) -> int:
+    """Show which members enforce the newest rules.
+
+    The exit status is 3 if a member does not enforce the rules yet, or cannot enforce them.
+    """
+    result = settings.ask(RULES({"mesh": mesh}))
+    settings.show(result, _show_status)
+    behind = any(row["state"] in ("not yet", "cannot") for row in result["members"])
+    return UNHEALTHY if result["text"] is not None and behind else 0
+
+
+def _show_status(result: RulesInForce) -> None:
+    if result["text"] is None:
+        print_labelled("note", NO_RULES, "yellow")
+        _show_conflict(result)
+        return
+    rows = result.get("members", [])
+    enforcing = sum(row["state"] == "enforced" for row in rows)
+    print_labelled(
+        "done",
+        f"{enforcing} of {len(rows)} members enforce version {result['version']}, signed by {result['by']}",
+        "green",
+    )
+    if result["trial_until"]:
+        print_labelled(
+            "next",
+            "these rules are on trial; run `smeg-cli rules confirm` to keep them, or `smeg-cli rules undo` to "
+            "roll back",
+            "cyan",
+        )
+    _show_conflict(result)
+    for name in result["gone"]:
+        print_labelled(
+            "note", f"the rules name {name}, which has left; they do not apply to a new member with this name", "yellow"
+        )
+    if result["gone"]:
+        command = f"smeg-cli rules edit {result['mesh']['name']}"
+        print_labelled(
+            "hint", f"run `{command}` on an admin: remove the name, or save to bind it to a new member", "cyan"
+        )
+    for sentence in result["unproven"]:
+        print_labelled("note", sentence, "yellow")
+    columns: dict[str, Cell[EnforcingMember]] = {
+        "NAME": "name",
+        "STATE": "state",
+        "VERSION": "version",
+        "PROBLEM": "problem",
+    }
+    if behind := [row for row in rows if row["state"] != "enforced"]:
+        show_rows(behind, columns, ("PROBLEM",))
+
+
+def _show_conflict(result: RulesInForce) -> None:
+    for name in result["lost_by"]:
+        see = "`smeg-cli rules show --lost` prints them"
+        print_labelled("note", f"{name} signed other rules meanwhile; those rules are not in force; {see}", "yellow")
+
+
+def _show_mistakes(file: str, result: CheckedRules) -> None:
+    for rows, label, colour in ((result["mistakes"], "problem", "red"), (result["warnings"], "warning", "yellow")):
+        for row in rows:
+            print_labelled(label, f"{Path(file).name}:{row['line']}: {row['message']}", colour)
+
+
+def _read_rules(file: str) -> str:
+    """Bytes that are not UTF-8 are replaced. They do no harm in comments, and are reported elsewhere."""
+    try:
+        return UNDECODED.sub("\N{REPLACEMENT CHARACTER}", read_text(file))
+    except LocalError as error:
+        hint = "name a file with rules, or - for standard input"
+        raise LocalError(error.problem.code, error.problem.message, hint) from None
+
+
+def _show_difference(file: str, result: CheckedRules) -> None:
+    _show_mistakes(file, result)
+    if not result["mistakes"]:
+        show_changes(result)

@@ -1,0 +1,169 @@
+"""`smeg-cli web`: opens the web page to a mesh with one-time links. It sends its requests to `smeg-api`."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, TypeVar
+from urllib.parse import quote, urlsplit
+
+import click
+
+from smeg.answers.shared.wording import first_few
+from smeg.cli.daemon.service_start import serve_api
+from smeg.cli.output import local_time, show_table
+from smeg.cli.parameters import MESH, only_mesh
+from smeg.cli.program import report, show_done, with_settings
+from smeg.cli.qr import print_qr_code
+from smeg.cli.settings import CliSettings
+from smeg.commands.meshes import CONVERGE
+from smeg.commands.web import API_PORT, EndedSignIns, RemovedSignIns, SignInRow, WebLink, WebState
+from smeg.default_paths import default_folders
+from smeg.edges.disk.volumes import state_folder
+from smeg.edges.serving.api_client import ApiClient
+from smeg.edges.system.argument_types import BoundedInt
+from smeg.edges.system.service import API_TOKEN_FILE, api_service
+from smeg.errors import LocalError
+
+_F = TypeVar("_F", bound=Callable[..., Any])
+_TIMEOUT_SECONDS = 30.0
+_OPTIONS = "smeg.web"
+"""The key in click's `meta` for `--port` and `--token-file`, which may stand before or after a subcommand."""
+
+
+def _store(context: click.Context, parameter: click.Parameter, value: object) -> None:
+    if value is not None:
+        context.meta.setdefault(_OPTIONS, {})[parameter.name] = value
+
+
+def _api_options(command: _F) -> _F:
+    for option in (
+        click.option("--token-file", type=click.Path(path_type=Path), metavar="FILE", expose_value=False,
+                     callback=_store, help="The file with the API token, if you run smeg-api yourself."),
+        click.option("--port", type=BoundedInt(1, 65535), expose_value=False, callback=_store,
+                     help="The port of smeg-api, if you run smeg-api yourself."),
+    ):  # fmt: skip
+        command = option(command)
+    return command
+
+
+def _given() -> dict[str, Any]:
+    return dict(click.get_current_context().meta.get(_OPTIONS, {}))
+
+
+def _api(settings: CliSettings) -> ApiClient:
+    own_file = state_folder(default_folders(os.geteuid() == 0, os.environ)[0]) / "api.token"
+    file = _given().get("token_file", API_TOKEN_FILE if api_service() else own_file)
+    return ApiClient(_given().get("port", API_PORT), file, settings.timeout_or(_TIMEOUT_SECONDS))
+
+
+@click.group(invoke_without_command=True, subcommand_metavar="[COMMAND]")
+@click.option("--mesh", type=MESH, metavar="MESH", help="The mesh for the web UI, if there are several.")
+@_api_options
+@with_settings
+def web(settings: CliSettings, mesh: str | None) -> None:
+    """Print a link that opens the web UI on any member or device.
+
+    This starts smeg-api, which from now on also listens at this machine's address in the mesh. The link works once
+    within ten minutes, and signs in one browser for 30 days.
+    """
+    if (subcommand := click.get_current_context().invoked_subcommand) is not None:
+        if mesh is not None:
+            raise click.UsageError(f"`web {subcommand}` applies to all meshes, and takes no --mesh")
+        return
+    # The daemon is asked first, so that no service starts for an unknown mesh, or on a machine that is down.
+    mesh = settings.ask(CONVERGE({"mesh": _only_mesh(settings) if mesh is None else mesh}))["mesh"]["id"]
+    has_systemd = api_service() is not None
+    if has_systemd and not _given():
+        serve_api(settings)
+    try:
+        link: WebLink = _api(settings).request("POST", f"/meshes/{mesh}/web-links")
+    except LocalError as error:
+        if has_systemd or error.problem.code != "api-not-running":
+            raise
+        hint = "this machine does not use systemd, so start `smeg-api` yourself, and run this again"
+        raise LocalError(error.problem.code, error.problem.message, hint) from None
+    settings.show(link, _show_link)
+
+
+def _only_mesh(settings: CliSettings) -> str:
+    try:
+        return only_mesh(settings)
+    except click.UsageError as error:
+        raise click.UsageError(f"{error.message} with --mesh") from None
+
+
+def _show_link(answer: WebLink) -> None:
+    if sys.stdout.isatty():
+        print_qr_code(answer["link"])
+    click.echo(answer["link"])
+    mesh, port = answer["mesh"]["name"], urlsplit(answer["link"]).port or 80
+    report("done", f"open this link on a member or device of {mesh}; it works once, for {answer['seconds'] // 60} min")
+    report(
+        "note",
+        "the web UI is plain HTTP inside the tunnels, so a device's peer or spare peer can hijack that device's "
+        "session",
+    )
+    if answer["closed_for"]:
+        report("warning", f"the access rules block port {port} of this machine for {first_few(answer['closed_for'])}")
+        report("hint", "allow the port with `smeg-cli rules edit`")
+    if answer["unchecked"]:
+        report(
+            "note", f"the access rules may block port {port} for {answer['unchecked']} machines that were not checked"
+        )
+
+
+@web.command("list")
+@_api_options
+@with_settings
+def list_sign_ins(settings: CliSettings) -> None:
+    """List the browsers that have signed in with a link."""
+    settings.show(_api(settings).request("GET", "/web"), _show_state)
+
+
+def _show_state(state: WebState) -> None:
+    if rows := state["sign_ins"]:
+        cells = [(r["id"], r["name"], r["address"], local_time(r["created"]), local_time(r["expires"])) for r in rows]
+        show_table(("ID", "NAME", "ADDRESS", "SIGNED IN", "ENDS"), cells, ("ADDRESS",))
+    else:
+        report("note", "no browser is signed in; `smeg-cli web` prints a link")
+    pages = " and ".join(state["pages"])
+    report("note", f"the web UI is served at {pages}" if pages else "the web UI is not served in any mesh")
+
+
+@web.command()
+@click.argument("name")
+@_api_options
+@with_settings
+def remove(settings: CliSettings, name: str) -> None:
+    """Sign out the browsers of the member or device NAME.
+
+    NAME can also be the id of one sign-in, as `web list` shows it.
+    """
+    answer: RemovedSignIns = _api(settings).request("DELETE", f"/web/sign-ins/{quote(name, safe='')}")
+    show_done(settings, answer, f"signed out: {_names(answer['ended'])}")
+    # A smeg-api of release 6 does not send this field.
+    if unchecked := answer.get("unchecked"):
+        report(
+            "warning", f"smeg-node did not say whether these sign-ins belong to the same machine: {_names(unchecked)}"
+        )
+        report("hint", "see `smeg-cli web list`, and remove them by their ids")
+
+
+@web.command()
+@_api_options
+@with_settings
+def off(settings: CliSettings) -> None:
+    """Stop serving the web UI in meshes, and revoke all links and sign-ins.
+
+    The web UI stays at localhost, and the API token keeps working.
+    """
+    answer: EndedSignIns = _api(settings).request("DELETE", "/web")
+    signed_out = f"; signed out: {_names(answer['ended'])}" if answer["ended"] else ""
+    show_done(settings, answer, f"the web UI is not served in any mesh{signed_out}")
+
+
+def _names(rows: list[SignInRow]) -> str:
+    return first_few(f"{row['name']} ({row['id']})" for row in rows)

@@ -1,0 +1,110 @@
+"""`smeg-cli config`: creates or checks a configuration file."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+
+import click
+
+from smeg.cli.output import show_rows
+from smeg.cli.parameters import FileOrText, output_option
+from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.config.writing import commented
+from smeg.edges.as_root.obstacles import refuse_exposed_files
+from smeg.edges.serving.known_meshes import known_meshes
+from smeg.edges.system.daemon_user import belongs_to_daemon, trusted_config_files
+from smeg.edges.system.hook_run import check_trusted
+from smeg.edges.system.user_files import PUBLIC, new_file, read_text
+from smeg.errors import LocalError
+from smeg.steps.configuring import (
+    CheckedConfiguration,
+    check_config_text,
+    default_config,
+    default_config_file,
+    load_config,
+)
+
+
+@click.group()
+@shared_options
+def config() -> None:
+    """Create or check the configuration file of smeg-node."""
+
+
+@config.command()
+@output_option("Write to a new file, not to standard output.")
+@with_settings
+def init(settings: CliSettings, output: Path | None) -> None:
+    """Print a configuration file that explains every setting."""
+    text = commented(default_config())
+    if output is None:
+        settings.show_text("configuration", text)
+        return
+    with new_file(output, PUBLIC) as write:
+        write(text)
+    show_done(settings, {"file": str(output), "changed": True}, _created_message(output))
+
+
+def _created_message(output: Path) -> str:
+    return (
+        f"created {output}, which smeg-node reads"
+        if output.absolute() in trusted_config_files(os.geteuid() == 0)
+        else f"created {output}: start smeg-node with --config {output}"
+    )
+
+
+@config.command()
+@click.argument("file", type=FileOrText(), required=False)
+@with_settings
+def check(settings: CliSettings, file: str | None) -> int:
+    """Validate a configuration file, and print each error with its line.
+
+    Without FILE, the command checks the file that smeg-node reads. If FILE is -, it reads standard input. A file in the
+    format of smegmesh's predecessor is converted: the command prints the new file, explains each change, and exits with
+    status 3.
+    """
+    name = file or str(default_config_file())
+    result = check_config_text(read_text(name), name, known_meshes(settings.control_socket))
+    if result["predecessor"]:
+        settings.show({"file": name, **result}, lambda _: _show_translation(result))
+        return UNHEALTHY
+    if name != "-":
+        result["notes"] += _permission_notes(Path(name))
+    settings.show({"file": name, **result}, lambda _: _show_valid(name, result["set"], result["notes"]))
+    return 0
+
+
+def _permission_notes(file: Path) -> list[str]:
+    """A note if the file has hooks, and smeg-node would refuse it because of its owner or mode."""
+    try:
+        check_startable(file)
+    except LocalError as error:
+        return [f"smeg-node refuses to start with this file: {error.problem}"]
+    return []
+
+
+def check_startable(file: Path | None = None) -> None:
+    """Check that smeg-node can start with a configuration file, by default the usual one. Raises `LocalError`."""
+    path = file or default_config_file()
+    config = load_config(file)
+    if belongs_to_daemon(config.state_dir):
+        refuse_exposed_files(config, str(path))
+    if config.hooks.any and path.exists():
+        check_trusted(path)
+
+
+def _show_valid(name: str, changed: Mapping[str, str], notes: Iterable[str]) -> None:
+    for key, value in changed.items():
+        click.echo(f"{key}: {value}")
+    for note in notes:
+        report("note", note)
+    report("done", f"{name} is valid" + ("" if changed else ", and uses only defaults"))
+
+
+def _show_translation(result: CheckedConfiguration) -> None:
+    show_rows(result["keys"], {"LINE": "line", "KEY": "key", "WAS": "value", "NOW": "now", "WHY": "why"})
+    click.echo(f"\n# The new configuration:\n{result['configuration']}", nl=False)
+    report("hint", "this file is for the predecessor of smegmesh: save the lines above as a new file, and check that")

@@ -1,0 +1,100 @@
+"""Starts and restarts this machine's smeg-node, for `smeg-cli up` and `smeg-cli service`."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Any
+
+from smeg.cli.daemon.config import check_startable
+from smeg.cli.settings import DAEMON_ABSENT, CliSettings
+from smeg.commands.declaration import Ask
+from smeg.commands.node import STATUS
+from smeg.default_paths import control_socket, default_folders
+from smeg.edges.system.service import Service
+from smeg.edges.system.service import service as service_manager
+from smeg.edges.system.writable import can_write
+from smeg.errors import LocalError
+from smeg.steps.polling import poll_for
+
+NOT_AT_BOOT = "smeg-node will not start at boot on this machine: run this command again after every boot"
+_START_TIMEOUT_SECONDS = 30.0
+
+
+def daemon_answers(settings: CliSettings) -> bool:
+    """Whether a daemon answers. Raises `LocalError`, also if --socket was given and no daemon answers there."""
+    try:
+        settings.ask(STATUS({}))
+    except LocalError as error:
+        if error.problem.code not in DAEMON_ABSENT or settings.socket is not None:
+            raise
+        return False
+    return True
+
+
+def check_may_start() -> None:
+    """Raises `LocalError` if this user may not start smeg-node."""
+    if os.geteuid() != 0:
+        hint = "run this as root, such as `sudo smeg-cli up`"
+        raise LocalError("needs-root", "smeg-node is not running, and only root can start it", hint)
+
+
+def require_root(action: str) -> None:
+    """Raises `LocalError` if this user is not root. `action` completes the message "only root can ..."."""
+    if os.geteuid() != 0:
+        raise LocalError("needs-root", f"only root can {action}", "run this as root")
+
+
+def ensure_running(settings: CliSettings) -> dict[str, Any]:
+    """Start the daemon if it does not run, wait until it answers, and have it start at every boot. Raises `LocalError`.
+
+    In the result, `started` says whether it was started now, and `at_boot` whether it will start at boot.
+    """
+    started = not daemon_answers(settings)
+    manager = node_service()
+    was_at_boot = manager.at_boot
+    if started:
+        check_may_start()
+        manager.start()
+        _await_daemon(settings.ask, manager)
+    elif os.geteuid() == 0:
+        manager.enable_at_boot()
+    return {"started": started, "at_boot": manager.at_boot, "changed": started or manager.at_boot != was_at_boot}
+
+
+def restart_daemon(settings: CliSettings) -> None:
+    """Restart the daemon, and wait until it answers. Raises `LocalError`. If its configuration would prevent the start,
+    the old daemon keeps running."""
+    try:
+        check_startable()
+    except LocalError as error:
+        hint = f"{error.problem.hint}; smeg-node was not restarted"
+        raise LocalError(error.problem.code, error.problem.message, hint) from None
+    manager = node_service()
+    manager.restart()
+    _await_daemon(settings.ask, manager)
+
+
+def node_service() -> Service:
+    """smeg-node as a service of systemd or, without systemd, as a background process."""
+    state, runtime = default_folders(os.geteuid() == 0, os.environ)
+    # In some containers only /run is writable.
+    logs = (Path("/var/log/smeg-node.log"), Path("/run/smeg-node.log"))
+    log = next(filter(can_write, logs), logs[0]) if os.geteuid() == 0 else state / "smeg-node.log"
+    return service_manager(control_socket(runtime), log)
+
+
+def _await_daemon(ask: Ask, manager: Service) -> None:
+    for _ in poll_for(_START_TIMEOUT_SECONDS):
+        try:
+            # The daemon may answer before it finds that its port is taken, and ends.
+            if "gossip" not in (status := ask(STATUS({}))) or status["gossip"].get("port") != 0:
+                return
+        except LocalError as error:
+            if error.problem.code not in DAEMON_ABSENT:
+                raise
+        if problem := manager.ended():
+            raise LocalError(problem.code, problem.message, problem.hint)
+    raise LocalError(
+        "start-failed", f"smeg-node did not answer within {_START_TIMEOUT_SECONDS:g} s", f"see `{manager.log}`"
+    )

@@ -1,0 +1,30 @@
+"""`smeg-cli service`: runs smeg-node now and at every boot, and smeg-api if wanted.
+
+This works without a package of the distribution.
+"""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+import click
+
+from smeg.cli.lazy_group import Listed, OnDemand
+from smeg.cli.program import shared_options
+
+
+class _ServiceCommands(OnDemand):
+    table: ClassVar = {
+        "Commands": (
+            Listed("allow", "service_start", "Give USER read-only access to the meshes without sudo."),
+            Listed("install", "service_start", "Start smeg-node now and at every boot."),
+            Listed("remove", "service_removal", "Stop smeg-node and smeg-api, and do not start them at boot."),
+            Listed("restart", "service_start", "Restart smeg-node, for example after an upgrade."),
+        )
+    }
+
+
+@click.group(cls=_ServiceCommands)
+@shared_options
+def service() -> None:
+    """Start, restart or stop smeg-node as a system service."""

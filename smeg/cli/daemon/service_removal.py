@@ -1,0 +1,38 @@
+"""`smeg-cli service remove`. It is not in `service_start.py`, because it loads pyroute2, which is slow to
+import."""
+
+from __future__ import annotations
+
+import click
+
+from smeg.cli.daemon.process import node_service, require_root
+from smeg.cli.network.kill_switch import lift_exit_guard
+from smeg.cli.program import show_done, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.edges.system.service import api_service
+from smeg.errors import LocalError
+from smeg.steps.configuring import default_config, load_config
+
+
+@click.command()
+@with_settings
+def remove(settings: CliSettings) -> None:
+    """Stop smeg-node and smeg-api, and do not start them at boot.
+
+    The configuration, keys and meshes are kept.
+    """
+    require_root("stop this machine's smeg-node")
+    if api := api_service():
+        api.remove()
+    removed = node_service().remove()
+    try:
+        folder = load_config(None).state_dir
+    except LocalError:
+        # A mistake in the configuration must not keep anybody from removing the service.
+        folder = default_config().state_dir
+    lift_exit_guard(folder)
+    show_done(
+        settings,
+        {"removed": removed, "changed": removed},
+        "stopped smeg-node" if removed else "the service was not installed",
+    )

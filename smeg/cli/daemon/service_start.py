@@ -1,0 +1,92 @@
+"""`smeg-cli service install`, `restart` and `allow`: the commands of `service` that start or restart smeg-node."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping
+from importlib.util import find_spec
+from typing import Any
+
+import click
+
+from smeg.cli.daemon.process import NOT_AT_BOOT, daemon_answers, ensure_running, require_root, restart_daemon
+from smeg.cli.program import report, show_done, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.web import API_PORT
+from smeg.edges.serving.control_group import VIEWERS, is_listed
+from smeg.edges.system.down_marker import is_down
+from smeg.edges.system.service import API_TOKEN_FILE, add_to_group, api_service, make_api_user
+from smeg.errors import LocalError
+
+_INSTALL_COMMAND = f"{sys.executable} -m pip install fastapi uvicorn"
+
+
+@click.command()
+@click.option("--api", is_flag=True, help="Start smeg-api, too: the web UI and the REST API.")
+@with_settings
+def install(settings: CliSettings, api: bool) -> None:
+    """Start smeg-node now and at every boot.
+
+    The start at boot needs systemd. Without systemd, smeg-node runs in the background until the machine shuts down.
+    """
+    result = ensure_running(settings)
+    if api:
+        result["changed"] |= not ((running := api_service()) and running.runs)
+        result["api"] = serve_api(settings)
+    settings.show(result, _show_installed)
+
+
+@click.command()
+@with_settings
+def restart(settings: CliSettings) -> None:
+    """Restart smeg-node, for example after an upgrade. No packet is lost."""
+    require_root("restart this machine's smeg-node")
+    restarts = not is_down()
+    if restarts:
+        restart_daemon(settings)
+    if (api := api_service()) and api.runs:
+        api.restart()
+    done = "smeg-node was restarted" if restarts else "this machine stays down until `smeg-cli up`"
+    show_done(settings, {"restarted": restarts, "changed": restarts}, done)
+
+
+@click.command()
+@click.argument("user")
+@with_settings
+def allow(settings: CliSettings, user: str) -> None:
+    """Give USER read-only access to the meshes without sudo.
+
+    The user is added to the group smegmesh. Its users can run `status`, `members` and the other read-only commands.
+    """
+    require_root("add a user to a group")
+    changed = not is_listed(user, VIEWERS)
+    if add_to_group(user, VIEWERS) and not is_down() and daemon_answers(settings):
+        # The daemon looks up the group only when it starts.
+        restart_daemon(settings)
+    done = f"{user} can run `smeg-cli status` and `smeg-cli members` after the next login"
+    show_done(settings, {"user": user, "changed": changed}, done)
+
+
+def serve_api(settings: CliSettings) -> dict[str, str]:
+    """Run smeg-api as its own user, now and at every boot. Raises `LocalError`."""
+    require_root("install a service")
+    if find_spec("fastapi") is None or find_spec("uvicorn") is None:
+        raise LocalError(
+            "package-missing", "smeg-api needs packages that are not installed", f"run `{_INSTALL_COMMAND}`"
+        )
+    manager = api_service()
+    if manager is None:
+        raise LocalError("needs-systemd", "this machine does not use systemd", "run `smeg-api` directly instead")
+    if make_api_user():
+        # The daemon looks up the group of smeg-api only when it starts.
+        restart_daemon(settings)
+    manager.start()
+    return {"page": f"http://localhost:{API_PORT}/", "token_file": str(API_TOKEN_FILE)}
+
+
+def _show_installed(result: Mapping[str, Any]) -> None:
+    report("done", "smeg-node is running" + (" and will start at boot" if result["at_boot"] else ""))
+    if not result["at_boot"]:
+        report("hint", NOT_AT_BOOT)
+    if api := result.get("api"):
+        report("done", f"smeg-api is running at {api['page']}, and its token is in {api['token_file']}")

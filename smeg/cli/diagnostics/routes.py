@@ -1,0 +1,201 @@
+"""`smeg-cli routes`, `plan` and `why`: show where this node sends packets, and for what reason."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+
+from smeg.cli.monitoring.members import path_fields
+from smeg.cli.output import (
+    Cell,
+    ago,
+    cell_text,
+    clean,
+    labelled_fields,
+    print_labelled,
+    print_message,
+    show_fields,
+    show_rows,
+)
+from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, MeshArgument, mesh_argument
+from smeg.cli.program import with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.routes import PLAN, ROUTES, WHY, InterfacePlan, PeerRow, RouteList, RouteRow, Trace
+from smeg.commands.rules import ALLOWED, Allowed, Connection
+from smeg.steps.port_probe import PortProbeResult, probe_port
+
+
+@click.command()
+@click.argument("mesh", type=MESH, required=False)
+@click.option("--offered", is_flag=True, help="Show what this node advertises, not what it has learned.")
+@with_settings
+def routes(settings: CliSettings, mesh: str | None, offered: bool) -> None:
+    """List the routes that members advertise, and which are used."""
+    result = settings.ask(ROUTES({"mesh": mesh}))
+    settings.show(result, show_advertised if offered else show_routes)
+
+
+def show_routes(result: RouteList) -> None:
+    columns: dict[str, Cell[RouteRow]] = {
+        "MESH": "mesh",
+        "PREFIX": "prefix",
+        "VIA": "via",
+        "PATH": lambda row: _chain(row.get("path")),
+        "BRIDGES": lambda row: _chain(row.get("bridges")),
+        "STATE": "state",
+        "PARTS": "parts",
+        "REASON": "rule",
+    }
+    show_rows(result.get("routes", []), columns, ("PARTS", "BRIDGES", "PATH", "MESH"))
+
+
+def show_advertised(result: RouteList) -> None:
+    if rows := result.get("offers", []):
+        show_rows(
+            rows,
+            {"INTO": "mesh", "PREFIX": "prefix", "THROUGH": lambda row: _chain(row.get("path")), "BEHIND": "behind"},
+        )
+    else:
+        click.echo("this node advertises nothing", err=True)
+
+
+def _chain(names: list[str] | None) -> str:
+    """A list of meshes or bridges in the order in which a packet passes them."""
+    return " > ".join(names or ()) or "-"
+
+
+@click.command()
+@mesh_argument
+@click.option("--without", type=NODE, multiple=True, metavar="NODE",
+              help="Show only what would change if NODE failed; can be repeated.")  # fmt: skip
+@with_settings
+def plan(settings: CliSettings, mesh: str, without: tuple[str, ...]) -> None:
+    """Show the WireGuard interface of MESH, and pending changes."""
+    settings.show(settings.ask(PLAN({"mesh": mesh, "without": list(without)})), show_changes if without else show_plan)
+
+
+def show_plan(result: InterfacePlan) -> None:
+    fields = ("interface", "public_key", "listen_port", "mtu")
+    described = [(name.replace("_", " "), str(result.get(name, ""))) for name in fields]
+    show_fields([*described, *labelled_fields(result, "addresses", "routes")])
+    click.echo()
+    columns: dict[str, Cell[PeerRow]] = {
+        "NAME": "name",
+        "PUBLIC KEY": "public_key",
+        "ENDPOINT": "endpoint",
+        "ALLOWED IPS": "allowed_ips",
+        "KEEPALIVE": lambda row: str(row.get("keepalive") or "off"),
+    }
+    show_rows(result.get("peers", []), columns)
+    if result.get("changes", []):
+        click.echo("\nnot yet applied:")
+        show_changes(result)
+
+
+def show_changes(result: InterfacePlan) -> None:
+    if rows := result.get("changes", []):
+        show_rows(rows, {"OPERATION": "operation", "ON": "subject", "GAINS": "gains", "LOSES": "loses"})
+    else:
+        click.echo("nothing would change", err=True)
+
+
+@click.command()
+@click.argument("source", type=NODE_OR_DEVICE, cls=MeshArgument, required=False)
+@click.argument("destination", type=NODE_OR_DEVICE)
+@click.option("--port", help="Check this port, such as 443, 53/udp or ssh.")
+@with_settings
+def why(settings: CliSettings, source: str | None, destination: str, port: str | None) -> None:
+    """Explain how packets reach a member or an address.
+
+    The command lists each hop and why it was chosen, and checks that against the kernel's routes.
+
+    With --port or SOURCE, it shows instead which access rule lets SOURCE (by default this node) reach DESTINATION. If
+    SOURCE is this node, it also tries to connect to a TCP port. The exit status is 0 whatever the answer is.
+    """
+    if source is None and port is None:
+        settings.show(settings.ask(WHY({"destination": destination})), show_path)
+        return
+    connection: Connection = {"source": source, "destination": destination, "port": port}
+    settings.show(probe_port(settings.ask, connection, settings.ask(ALLOWED(connection))), _show_tried)
+
+
+def show_path_briefly(result: Trace) -> None:
+    """Like `show_path`, but without the explanations if a member is reached and nothing is unusual."""
+    fields = path_fields(result)
+    if result.get("reached") is True and fields["path"] and not (result.get("hint") or result.get("notes")):
+        _show_destination(result)
+        show_fields([(label, fields[label]) for label in ("path", "lost earlier") if fields[label]])
+    else:
+        show_path(result)
+
+
+def _show_destination(result: Trace) -> None:
+    name = f" ({cell_text(result, 'name')})" if result.get("name") else ""
+    address = cell_text(result, "destination")
+    leads_with_name = "dns_name" in result and sys.stdout.isatty()
+    print_message(clean(f"{result['dns_name']} ({address})" if leads_with_name else address + name), "to ")
+
+
+def show_path(result: Trace) -> None:
+    """Print the hops in an answer of `why`."""
+    _show_destination(result)
+    steps = result.get("steps", [])
+    if not steps and result.get("reached") is True:
+        click.echo("this is the node itself")
+    for number, step in enumerate(steps, 1):
+        mesh = f"  in {cell_text(step, 'mesh')}" if step.get("mesh") else ""
+        print_message(clean(f"{cell_text(step, 'from')} > {cell_text(step, 'to')}{mesh}"), f"{number}  ")
+        print_message(clean(cell_text(step, "rule")), "   ")
+    if result.get("reached") is not True:
+        label = "not through the mesh" if steps and not steps[0].get("mesh") else "not reached"
+        print_message(clean(cell_text(result, "problem")), f"{label}: ")
+    if result.get("hint"):
+        print_labelled("hint", cell_text(result, "hint"), "cyan")
+    for note in result.get("notes", []):
+        print_labelled("note", note, "cyan")
+    if result.get("path"):
+        click.echo()
+        _show_path_details(result)
+
+
+def _show_path_details(result: Trace) -> None:
+    """Print the path to a member, and the endpoints that were tried."""
+    show_fields([(name, value) for name, value in path_fields(result).items() if value])
+    if rows := result.get("endpoints", []):
+        click.echo()
+        show_rows(
+            rows,
+            {"ENDPOINT": "endpoint", "TRIED BY": "by", "RESULT": "result", "WHEN": lambda row: ago(row.get("age"))},
+        )
+
+
+def show_allowed(result: Allowed) -> None:
+    """Print whether the rules allow a connection, and why."""
+    pair = f"{result['from']} to {result['to']}"
+    reached = f"{result['from']} reaches {result['services']} there"
+    label, colour = ("allowed", "green") if result["allowed"] else ("refused", "red")
+    if result.get("reason"):
+        why = f"because {result['reason']}"
+    elif not result["version"]:
+        why = f"because {result['mesh']} has no rules"
+    elif result["allowed"]:
+        why = f"by line {result['line']} of the rules: {clean(result['rule'])}"
+    else:
+        why = "because no rule allows it"
+    print_labelled(label, f"{pair}, {why}", colour)
+    for note in (*result.get("notes", ()), *([reached] if result["version"] else [])):
+        print_labelled("note", note, "cyan")
+
+
+def _show_tried(result: PortProbeResult) -> None:
+    """Print the verdict of the rules, and then what has happened to the connections."""
+    show_allowed(result)
+    for each in result["tried"]:
+        outcome = f"{each['result']}: {each['error']}" if each["error"] else each["result"]
+        colour = "green" if outcome == "answers" else "red"
+        print_labelled("tried", f"TCP port {each['port']} at {each['address']}: {outcome}", colour)
+    if result["problem"]:
+        print_labelled("path", result["problem"], "yellow")
+    if result["hint"]:
+        print_labelled("hint", result["hint"], "cyan")

@@ -1,0 +1,166 @@
+"""`smeg-cli evict` removes a member that is not trusted, and `smeg-cli forget` members that are dead.
+
+The daemon signs this in `smeg/local/admin/evicting.py` and `smeg/local/admin/forgetting.py`, and gossip spreads it.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Mapping
+from typing import Literal
+
+import click
+
+from smeg.argument_limits import LIFETIME
+from smeg.cli.id_prefixes import confirmed_node
+from smeg.cli.membership.removal_warnings import warn_of_losses, yes_option
+from smeg.cli.output import name_and_id, names_of, short_id
+from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, Duration, MeshArgument, mesh_argument, only_mesh
+from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.members import EVICT, EVICTED, FORGET, Evicted, EvictionProgress, ForgetRequest, Forgotten
+from smeg.commands.values import NodeName, ProblemRow
+from smeg.steps.polling import poll_until
+
+APPLY_TIMEOUT_SECONDS = 30.0
+MAX_NAMES_SHOWN = 20
+_NOT_APPLIED: Mapping[Literal["waiting", "unreached", "unknown"], str] = {
+    "waiting": "not yet",
+    "unreached": "not reached; they will learn of it when they are back",
+    "unknown": "cannot confirm it, because they run an older version",
+}
+
+
+@click.command()
+@mesh_argument
+@click.argument("node", type=NODE_OR_DEVICE)
+@click.option("--reason", default="", help="The reason for the eviction, which every member can read.")
+@click.option(
+    "--with-guests", is_flag=True, help="Also evict the members that NODE admitted, directly or through others."
+)
+@click.option(
+    "--wait",
+    is_flag=True,
+    help="Wait until all online members have applied the eviction, for at most --timeout (default: "
+    f"{APPLY_TIMEOUT_SECONDS:g}s).",
+)
+@yes_option
+@with_settings
+def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests: bool, wait: bool, yes: bool) -> int:
+    """Remove NODE from MESH permanently, on all members.
+
+    Run this on an admin. The token with which NODE joined stops working. For a machine that is merely gone, use
+    `smeg-cli forget`. NODE can also be a device: give its name, NAME.PEER or its address.
+
+    The command lists the members that NODE admitted, and says which of them stay. To remove those later, run it again
+    with --with-guests and the id of NODE.
+    """
+    if not yes:
+        node = confirmed_node(settings, mesh, node, "Evict {} permanently", devices=True)
+    warn_of_losses(settings, mesh, node, yes)
+    start = time.monotonic()
+    result = settings.ask(EVICT({"mesh": mesh, "node": node, "reason": reason, "with_guests": with_guests}))
+    progress, seconds, waited = None, 0.0, {}
+    if wait:
+        progress = _await_applied(settings, mesh, result.get("tunnels", ()), start)
+        waited = {**(progress or {}), "seconds": round(seconds := time.monotonic() - start, 2)}
+    settings.show({**result, **waited}, lambda _: _show_eviction(mesh, node, result, progress, seconds))
+    return UNHEALTHY if progress and progress["waiting"] else 0
+
+
+def _await_applied(settings: CliSettings, mesh: str, tunnels: Iterable[str], start: float) -> EvictionProgress | None:
+    """Wait until all members have removed their tunnels to these WireGuard keys. Returns the last answer of `evicted`,
+    if there is any key."""
+    deadline = start + settings.timeout_or(APPLY_TIMEOUT_SECONDS)
+    answer = None
+    for tunnel in tunnels:
+        for _ in poll_until(deadline):
+            answer = settings.ask(EVICTED({"mesh": mesh, "wireguard": tunnel}))
+            if not answer.get("waiting"):
+                break
+        else:
+            break
+    return answer
+
+
+def _show_eviction(mesh: str, node: str, result: Evicted, progress: EvictionProgress | None, seconds: float) -> None:
+    """Report the eviction, the members that have applied it, and the members that the evicted node had admitted."""
+    found = name_and_id(result.get("evicted") or node, result.get("node") or result.get("peer"), "peer" in result)
+    report("done", f"evicted {found} from {mesh}")
+    for token in result.get("ended_tokens", ()):
+        report("warning", f"this also cancelled the token {token}, which still had uses left")
+    if result.get("ended_tokens"):
+        report(
+            "hint",
+            "`smeg-cli invite` creates a new one; `smeg-cli forget` removes offline members without cancelling tokens",
+        )
+    if progress is not None:
+        report("applied", f"after {round(seconds, 2):g} s by {names_of(progress['applied'])}")
+        for kind, explanation in _NOT_APPLIED.items():
+            if progress.get(kind):
+                report(kind, f"{names_of(progress[kind])} ({explanation})")
+    admitted = result.get("guests", [])
+    for stays, explanation in ((False, "by it, and removed with it"), (True, "by it, and still members")):
+        if names := names_of(row for row in admitted if row.get("stays") is stays):
+            report("admitted", f"{explanation}: {names}")
+    if any(row.get("stays") is True for row in admitted):
+        evicted = short_id(result, "node")
+        report("hint", f"`smeg-cli evict {mesh} {evicted} --with-guests` removes them too")
+    _show_warnings(result.get("warnings", ()))
+
+
+def _show_warnings(warnings: Iterable[ProblemRow]) -> None:
+    for warning in warnings:
+        report("warning", warning["message"])
+        report("hint", warning["hint"])
+
+
+@click.command()
+@click.argument("mesh", cls=MeshArgument, type=MESH, required=False)
+@click.argument("node", type=NODE, required=False)
+@click.option(
+    "--dead-for",
+    type=Duration(LIFETIME, may_be_zero=True),
+    help="Instead of NODE, forget all members that have been offline for this long, such as 7d.",
+)
+@click.option("--dry-run", is_flag=True, help="Only list the members that would be forgotten.")
+@with_settings
+def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: int | None, dry_run: bool) -> None:
+    """Remove offline members, without banning them.
+
+    Run this on an admin. A forgotten machine rejoins when it starts again, unless its token was cancelled. Use
+    `smeg-cli evict` for a machine that must not come back.
+    """
+    if dead_for is None and node is None:
+        mesh, node = None, mesh
+    if (node is None) == (dead_for is None):
+        raise click.UsageError("give either NODE or --dead-for")
+    arguments: ForgetRequest = {"mesh": only_mesh(settings) if mesh is None else mesh, "dry_run": dry_run}
+    if node is not None:
+        arguments["node"] = node if dry_run else confirmed_node(settings, arguments["mesh"], node, "Forget {}")
+    if dead_for is not None:
+        arguments["dead_for"] = dead_for
+    result = settings.ask(FORGET(arguments))
+    settings.show(result, lambda _: _show_forgotten(arguments, result))
+
+
+def _show_forgotten(arguments: ForgetRequest, result: Forgotten) -> None:
+    if result["changed"]:
+        report("done", f"forgot {_some_names(result['forgotten'])} in {arguments['mesh']}")
+    elif result["forgotten"]:
+        report("note", f"this would forget {_some_names(result['forgotten'])}")
+    elif "node" in arguments:
+        report("note", f"{arguments['node']} is forgotten already")
+    else:
+        report("note", "nobody was forgotten; `smeg-cli members --wide` shows how long members have been offline")
+    if result["admins"]:
+        report("note", f"offline admins stay until `smeg-cli admin remove`: {_some_names(result['admins'])}")
+    if result["older"]:
+        report("note", f"older versions keep listing them as offline: upgrade {_some_names(result['older'])}")
+    _show_warnings(result.get("warnings", ()))
+
+
+def _some_names(rows: list[NodeName]) -> str:
+    more = len(rows) - MAX_NAMES_SHOWN
+    shown = ", ".join(name_and_id(row["name"], row["node"]) for row in rows[:MAX_NAMES_SHOWN])
+    return shown + (f" and {more} more" if more > 0 else "")

@@ -1,0 +1,189 @@
+"""`smeg-cli invite`, `list-tokens` and `cancel-token`: manage the tokens and short codes with which nodes join.
+
+The daemon signs a token. A short code stands for a token that this machine hands out once, to whoever knows the code
+(`smeg/steps/inviting.py`). `join.py` has the other machine's part.
+"""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+
+import click
+from click.core import ParameterSource
+
+from smeg.argument_limits import LIFETIME
+from smeg.cli.network_parameters import prefix, tag
+from smeg.cli.output import Cell, local_time, show_rows
+from smeg.cli.parameters import TOKEN_ID, Duration, mesh_argument, one_of, output_option
+from smeg.cli.program import report, show_done, with_settings
+from smeg.cli.qr import print_qr_code
+from smeg.cli.settings import CliSettings
+from smeg.commands.invitations import (
+    CANCEL_TOKEN,
+    TOKEN_HOURS,
+    AdmissionArguments,
+    InviteRequest,
+    TokenRow,
+    Tokens,
+)
+from smeg.commands.members import RoleName
+from smeg.edges.system.argument_types import BoundedInt
+from smeg.edges.system.user_files import PRIVATE, new_file
+from smeg.notation import duration_text
+from smeg.steps.inviting import CODE_SECONDS, new_code, new_token_with_id, private_address_note, tokens_of
+
+_CODE_EXCLUDES = "a code works once and for ten minutes, so --code excludes --uses, --expires and --output"
+
+
+@click.command()
+@mesh_argument
+@click.option(
+    "--code", "as_code", is_flag=True, help="Create a short code that is easy to type. It works once, for ten minutes."
+)
+@click.option("--qr", is_flag=True, help="Show the short code as a QR code, too.")
+@click.option(
+    "--uses", type=BoundedInt(1), default=1, show_default=True, help="How many nodes can join with the token."
+)
+@click.option(
+    "--expires",
+    type=Duration(LIFETIME),
+    default=f"{TOKEN_HOURS}h",
+    show_default=True,
+    help="How long the token is valid, such as 10m or 7d.",
+)
+@click.option("--role", type=one_of(["peer", "client"]), default="peer", show_default=True,
+              help="Peers accept connections and relay for others. With client, the new node never does.")  # fmt: skip
+@click.option(
+    "--prefix",
+    "prefixes",
+    type=prefix,
+    multiple=True,
+    help="A subnet that the new node may share or advertise; can be repeated.",
+)
+@click.option("--exit", "exit_", is_flag=True, help="Allow the new node to be an exit node.")
+@click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for the new node; can be repeated.")
+@click.option("--ephemeral", is_flag=True,
+              help="For short-lived machines: they leave when stopped, and are hidden while offline.")  # fmt: skip
+@click.option("--via", multiple=True, metavar="HOST[:PORT]",
+              help="A DNS name or address to join through, whichever peer answers there; can be repeated.")  # fmt: skip
+@output_option("Write the token to a new file that only you can read.")
+@with_settings
+def invite(
+    settings: CliSettings,
+    mesh: str,
+    as_code: bool,
+    qr: bool,
+    uses: int,
+    expires: int,
+    role: RoleName,
+    prefixes: tuple[str, ...],
+    exit_: bool,
+    tags: tuple[str, ...],
+    ephemeral: bool,
+    via: tuple[str, ...],
+    output: Path | None,
+) -> None:
+    """Create a token or short code for another machine to join.
+
+    Run this on an admin. Anyone with the token can join, so keep it secret.
+
+    On the new machine, run `smeg-cli up CODE` or `smeg-cli up TOKEN_FILE`.
+
+    `smeg-cli list-tokens` lists the tokens, and `smeg-cli cancel-token ID` cancels one.
+    """
+    rights: AdmissionArguments = {
+        "mesh": mesh,
+        "role": role,
+        "prefixes": list(prefixes),
+        "exit": exit_,
+        "tags": list(tags),
+    }
+    if ephemeral:
+        rights["ephemeral"] = True
+    if via:
+        rights["via"] = list(via)
+    if as_code:
+        sources = (click.get_current_context().get_parameter_source(name) for name in ("uses", "expires", "output"))
+        if any(source is not ParameterSource.DEFAULT for source in sources):
+            raise click.UsageError(_CODE_EXCLUDES)
+        _show_code(settings, rights, qr)
+        return
+    if qr:
+        raise click.UsageError("--qr needs --code: a token is too long for a readable QR code")
+    arguments: InviteRequest = {**rights, "uses": uses, "expires": expires}
+    if output is None:
+        token, token_id = new_token_with_id(settings.ask, arguments)
+        settings.show({"token": token, "changed": True}, lambda _: click.echo(token))
+        if settings.machine_format is None:
+            _explain_token(mesh, token_id, uses, expires)
+            report("next", "save the token in a file on the new machine, and run `smeg-cli up FILE` there")
+            report("hint", "`smeg-cli invite --code` prints a short code that you can type instead")
+        return
+    with new_file(output, PRIVATE) as write:
+        token, token_id = new_token_with_id(settings.ask, arguments)
+        write(f"{token}\n")
+    message = f"the token is in {output}; delete the file after use"
+    show_done(settings, {"file": str(output), "changed": True}, message)
+    if settings.machine_format is None:
+        _explain_token(mesh, token_id, uses, expires)
+        report("next", f"copy the file to the new machine, and run `smeg-cli up {shlex.quote(output.name)}` there")
+
+
+def _explain_token(mesh: str, token_id: str | None, uses: int, expires: int) -> None:
+    machines = "1 machine" if uses == 1 else f"{uses} machines"
+    report("note", f"keep the token secret: {machines} can join with it, and it expires in {duration_text(expires)}")
+    if token_id:
+        command = shlex.join(["smeg-cli", "cancel-token", mesh, token_id])
+        report("note", f"its ID is {token_id}; to cancel it, run `{command}`")
+
+
+def _show_code(settings: CliSettings, rights: AdmissionArguments, qr: bool) -> None:
+    code = new_code(settings.ask, rights, settings.socket)
+    settings.show({"code": str(code), "seconds": CODE_SECONDS, "changed": True}, lambda _: click.echo(str(code)))
+    if settings.machine_format is None:
+        if qr:
+            print_qr_code(str(code))
+        report("next", f"on the other machine: smeg-cli up {code}")
+        report("hint", "the code works once, for ten minutes, while this machine is running")
+        if note := private_address_note(settings.ask, code):
+            report("hint", note)
+
+
+@click.command()
+@mesh_argument
+@click.option("--all", "everything", is_flag=True, help="Show expired, cancelled and used tokens, too.")
+@with_settings
+def list_tokens(settings: CliSettings, mesh: str, everything: bool) -> None:
+    """List the join tokens of MESH that are still valid.
+
+    Run this on the admin that created them: other nodes know only tokens that have been used. A short code is valid for
+    ten minutes, but is listed for an hour.
+    """
+    settings.show(tokens_of(settings.ask, mesh, everything), _show_tokens)
+
+
+def _show_tokens(result: Tokens) -> None:
+    columns: dict[str, Cell[TokenRow]] = {
+        "TOKEN": "id",
+        "STATE": "state",
+        "EXPIRES": lambda row: local_time(row.get("expires")),
+        "USED": lambda row: f"{row.get('used', len(row.get('used_by') or ()))} of {row.get('uses')}",
+        "BY": lambda row: ", ".join(row.get("used_by") or ()),
+    }
+    show_rows(result["tokens"], columns)
+    if not result["tokens"]:
+        report("note", "no valid token is known here; only the admin that created a token knows it before it is used")
+
+
+@click.command()
+@mesh_argument
+@click.argument("token", type=TOKEN_ID, metavar="ID")
+@with_settings
+def cancel_token(settings: CliSettings, mesh: str, token: str) -> None:
+    """Cancel a join token, by its ID from `list-tokens`.
+
+    Nobody can join with the token any more. Nodes that have already joined stay members.
+    """
+    result = settings.ask(CANCEL_TOKEN({"mesh": mesh, "token": token}))
+    show_done(settings, result, f"nobody can join {mesh} with the token {result.get('id')} any more")

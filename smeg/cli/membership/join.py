@@ -1,0 +1,235 @@
+"""`smeg-cli join-mesh`: reads a token or a short code on the invited machine, and joins with it.
+
+A token is read from a file, standard input or the terminal, and never from arguments or the environment. Only the
+daemon checks whether it is valid. No error message contains a token.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import select
+import sys
+import termios
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+
+import click
+
+from smeg.cli.membership.mesh_name_conflict import check_same_name
+from smeg.cli.membership.meshes import show_membership
+from smeg.cli.membership.token_cache import forget_token, kept_or_new_arguments, token_kept_on_failure
+from smeg.cli.parameters import FileOrText
+from smeg.cli.program import report, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.clock_check import TOLERATED_SKEW, how_to_set, skew_text
+from smeg.commands.declaration import Ask
+from smeg.commands.members import MemberRow
+from smeg.commands.meshes import JOIN_MESH, OtherTags
+from smeg.config.foreign_files import detect_foreign_file
+from smeg.documents.pasted_tokens import bare_token, token_length
+from smeg.documents.tokens import read_token
+from smeg.errors import LocalError
+from smeg.local.codes.short_codes import Code, is_code, parse_code
+from smeg.steps.granting import hint_with_admins, name_for_command
+from smeg.steps.joining import MAX_TOKEN
+from smeg.text_decoding import decode
+
+MAX_PASTED = 4 * MAX_TOKEN
+"""The most bytes that are read. A token may be in UTF-16, and have other text around it."""
+NEXT_LINE_TIMEOUT = 2.0
+"""Seconds to wait for the next line of pasted text."""
+LEFTOVER_TIMEOUT = 0.1
+"""Seconds without input after which the pasted text is complete."""
+_LOOKS_LIKE_TOKEN = re.compile(r"smeg\d+\..*|[A-Za-z0-9_=-]{100,}", re.DOTALL)
+_CONTAINS_TOKEN = re.compile(r"smeg\d+\.")
+_CONTROL_D = b"\x04"
+"""Ends the input."""
+_CONTROL_U = b"\x15"
+"""Deletes the input."""
+_LOCAL_MODES = 3
+"""The index of `lflag` in the attributes of a terminal."""
+
+
+@click.command("join-mesh")
+@click.argument("file", type=FileOrText(), required=False)
+@with_settings
+def join_mesh(settings: CliSettings, file: str | None) -> None:
+    """Join a mesh with a short code, or the token in FILE.
+
+    If FILE is -, the token is read from standard input. Without FILE, the command asks you to paste the token, and does
+    not show it. A short code from `smeg-cli invite --code` takes the place of FILE.
+    """
+    invitation = read_invitation(file)
+    request = kept_or_new_arguments(settings.ask, invitation)
+    with token_kept_on_failure(invitation, request):
+        check_same_name(settings, request["token"])
+        membership = settings.ask(JOIN_MESH(request))
+    forget_token(invitation)
+    settings.show(membership, show_membership)
+    if "other_tags" in membership:
+        report_other_tags(membership["mesh"]["name"], membership["other_tags"], settings.ask)
+    report_clock(request["token"])
+
+
+def read_invitation(source: str | None) -> str | Code:
+    """Parse `source` if it is a short code. Otherwise read a token from it, as `_read_token` describes."""
+    if source is not None and is_code(source) and ("@" in source or not os.path.exists(source)):
+        return parse_code(source)
+    return _read_token(source)
+
+
+def invited_by(code: Code, members: Iterable[MemberRow]) -> bool:
+    """Whether one of these members has the first address in a code. Many homes use the same inner address."""
+    others = [row for row in members if row.get("self") is not True]
+    endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
+    return any(endpoint.rpartition(":")[0].strip("[]") == code.endpoint.host for endpoint in endpoints)
+
+
+def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
+    """Warn if a member was given a token with other tags than it has."""
+    if tags is None:
+        return
+    offered, kept = (f"the tags {', '.join(each)}" if each else "no tags" for each in (tags["token"], tags["member"]))
+    report("warning", f"the token has {offered}, but this machine is a member already and still has {kept}")
+    changes = {"grant": set(tags["token"]) - set(tags["member"]), "revoke": set(tags["member"]) - set(tags["token"])}
+    name = name_for_command(ask, mesh, tags["node"])
+    commands = [
+        f"`smeg-cli {command} {mesh} {name} --tag {' --tag '.join(sorted(named))}`"
+        for command, named in changes.items()
+        if named
+    ]
+    report("hint", hint_with_admins(ask, mesh, f"an admin can change them: {' and '.join(commands)}"))
+
+
+def report_clock(token: str) -> None:
+    """Warn if this host's clock is wrong: by that clock, the token that has just worked is not valid."""
+    try:
+        invite = read_token(token).invite
+    except LocalError:
+        # The daemon has accepted the token. It does not matter if this program cannot read it.
+        return
+    wall = int(time.time())
+    if not invite.serial - TOLERATED_SKEW <= wall <= invite.deadline + TOLERATED_SKEW:
+        ahead = wall - invite.serial
+        report("note", f"this host's clock is about {skew_text(ahead)}")
+        report("hint", how_to_set(ahead))
+
+
+def _read_token(source: str | None) -> str:
+    """The token in the file `source`, without surrounding text. `-` stands for standard input. With None it is typed at
+    the terminal, which does not show it.
+
+    Raises `LocalError` (`token-unreadable`), and `click.UsageError` if there is no terminal to read from, or if
+    `source` is the token itself.
+    """
+    if source is None:
+        if not sys.stdin.isatty():
+            raise click.UsageError("no token: give the file that contains it, or - for standard input")
+        data = _prompt()
+    elif source == "-":
+        data = sys.stdin.buffer.read(MAX_PASTED + 1)
+    else:
+        data = _read_file(source)
+    text = decode(data)
+    _refuse_foreign("the input", text)
+    token = bare_token(text)
+    hint = "give only the text that `smeg-cli invite` printed"
+    if len(token) > MAX_TOKEN:
+        raise LocalError("token-unreadable", "the input is too long to be a token", hint)
+    if not token:
+        raise LocalError(
+            "token-unreadable", "the input contains no token", "give the text that `smeg-cli invite` printed"
+        )
+    if not (token.isascii() and token.isprintable()):
+        raise LocalError("token-unreadable", "the input contains characters that are not valid in a token", hint)
+    return token
+
+
+def _refuse_foreign(subject: str, text: str) -> None:
+    if not _CONTAINS_TOKEN.search(text) and (found := detect_foreign_file(text)):
+        _, kind = found
+        raise LocalError("token-unreadable", f"{subject} is {kind.what}, not a token of smegmesh", kind.advice)
+
+
+def _prompt() -> bytes:
+    """The text that is pasted at the terminal, in one or several lines. It is not shown, and nothing of it is left for
+    the shell."""
+    with _silent_terminal() as terminal:
+        click.echo("Token: ", nl=False, err=True)
+        try:
+            return _read_pasted(terminal)
+        finally:
+            click.echo(err=True)
+
+
+@contextmanager
+def _silent_terminal() -> Iterator[int]:
+    """Yields the terminal as a file descriptor, and turns off its echo meanwhile. At the end, unread input is
+    discarded."""
+    try:
+        terminal = os.open("/dev/tty", os.O_RDWR | os.O_NOCTTY)
+    except OSError:
+        terminal = os.dup(sys.stdin.fileno())
+    try:
+        saved = termios.tcgetattr(terminal)
+        silent = termios.tcgetattr(terminal)
+        # In line mode, a terminal would cut a long token after 4095 characters.
+        silent[_LOCAL_MODES] &= ~(termios.ECHO | termios.ICANON)
+        termios.tcsetattr(terminal, termios.TCSADRAIN, silent)
+        try:
+            yield terminal
+        finally:
+            termios.tcsetattr(terminal, termios.TCSAFLUSH, saved)
+    finally:
+        os.close(terminal)
+
+
+def _read_pasted(terminal: int) -> bytes:
+    """Read until the token is complete, or no further line follows."""
+    data = b""
+    while len(data) <= MAX_PASTED:
+        between_lines = data.endswith((b"\n", b"\r"))
+        if not select.select([terminal], [], [], NEXT_LINE_TIMEOUT if between_lines else None)[0]:
+            break
+        piece = os.read(terminal, 4096)
+        data = (data + piece).rpartition(_CONTROL_U)[2]
+        empty_line = not data.strip() and data.endswith((b"\n", b"\r"))
+        if not piece or _CONTROL_D in piece or empty_line or _is_complete(data):
+            break
+    for _ in range(MAX_PASTED // 4096):
+        # Text after the token must not reach the shell either.
+        if not select.select([terminal], [], [], LEFTOVER_TIMEOUT)[0] or not os.read(terminal, 4096):
+            break
+    return data.replace(_CONTROL_D, b"")
+
+
+def _is_complete(data: bytes) -> bool:
+    token = bare_token(decode(data))
+    length = token_length(token)
+    return length is not None and len(token) >= length
+
+
+def _read_file(source: str) -> bytes:
+    if _LOOKS_LIKE_TOKEN.fullmatch(source) and not os.path.lexists(source):
+        raise click.UsageError(
+            "every user of this machine can see the arguments of a command: put the token into a file, or give - and"
+            " send it to standard input. If someone may have seen this token, ask for a new one"
+        )
+    try:
+        with open(source, "rb") as file:
+            return file.read(MAX_PASTED + 1)
+    except FileNotFoundError:
+        _refuse_foreign("the argument", source)
+        message = f"{source!r} is neither a short code nor a file that contains a token"
+        hint = "type the code as `smeg-cli invite --code` printed it, such as 7-amber-fox@203.0.113.7, or name the file"
+        if re.fullmatch(r"wg\d+", source):
+            hint = "`smeg-cli up` takes no interface name; `smeg-cli manual from-wireguard` explains how to migrate"
+        raise LocalError("token-unreadable", message, hint) from None
+    except (OSError, ValueError) as error:
+        reason = error.strerror if isinstance(error, OSError) else "not a file name"
+        message = f"cannot read a token from {source}: {reason}"
+        raise LocalError(
+            "token-unreadable", message, "give the file that contains it, or - for standard input"
+        ) from None

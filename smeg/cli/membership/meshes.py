@@ -1,0 +1,94 @@
+"""`smeg-cli list-meshes`, `leave-mesh` and `accept-loss`."""
+
+from __future__ import annotations
+
+import click
+
+from smeg.cli.membership.removal_warnings import warn_of_losses, yes_option
+from smeg.cli.output import Cell, Row, cell_text, labelled_fields, short_id, show_fields, show_rows
+from smeg.cli.parameters import mesh_argument
+from smeg.cli.program import report, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.meshes import (
+    ACCEPT_LOSS,
+    LEAVE_MESH,
+    LIST_MESHES,
+    AcceptedLoss,
+    JoinedMesh,
+    LeftMesh,
+    MeshList,
+    MeshRow,
+)
+
+
+@click.command("list-meshes")
+@with_settings
+def list_meshes(settings: CliSettings) -> None:
+    """List the meshes that this node is in."""
+    settings.show(settings.ask(LIST_MESHES({})), show_meshes)
+
+
+def show_meshes(result: MeshList) -> None:
+    columns: dict[str, Cell[MeshRow]] = {
+        "NAME": "name",
+        "ID": lambda row: short_id(row, "id"),
+        "INTERFACE": "interface",
+        "MEMBERS": "members",
+        "ALIVE": "alive",
+        "LEADER": lambda row: str(row.get("leader_name") or short_id(row, "leader")),
+        "STATE": "state",
+    }
+    show_rows(result.get("meshes", []), columns, ("LEADER", "ID"))
+
+
+@click.command("leave-mesh")
+@mesh_argument
+@yes_option
+@with_settings
+def leave_mesh(settings: CliSettings, mesh: str, yes: bool) -> None:
+    """Leave MESH and remove its interface from this node.
+
+    The other members are informed, and the keys of this node are deleted. But if this node has the root key or an admin
+    key of the mesh, that key stays on disk, and the command prints where.
+    """
+    warn_of_losses(settings, mesh, None, yes)
+    settings.show(settings.ask(LEAVE_MESH({"mesh": mesh})), lambda result: _show_left(mesh, result))
+
+
+def _show_left(mesh: str, result: LeftMesh) -> None:
+    report("done", f"left {mesh}")
+    if result.get("keys"):
+        report("keys", f"its root and admin keys are still in {result['keys']}; anyone with them controls the mesh")
+
+
+@click.command("accept-loss")
+@mesh_argument
+@with_settings
+def accept_loss(settings: CliSettings, mesh: str) -> None:
+    """Continue without the data that a damaged database has lost.
+
+    This node then refuses all older tokens, and evicted machines can return. Apply lost access rules again first, or
+    all ports will be open.
+    """
+    settings.show(settings.ask(ACCEPT_LOSS({"mesh": mesh})), _show_accepted)
+
+
+def _show_accepted(result: AcceptedLoss) -> None:
+    if not result["changed"]:
+        report("done", "no documents are missing, so nothing was changed")
+        return
+    report("done", f"this node continues without the lost documents ({result['lost']})")
+    report("note", "it refuses all tokens that were created until now; other members may still accept them")
+    report("warning", "evicted machines can return: check `smeg-cli members`, and evict them again")
+    if result["has_rules"]:
+        report("hint", "check the access rules with `smeg-cli rules show`")
+    else:
+        report("warning", "this node has no access rules, so all traffic is allowed until `smeg-cli rules apply`")
+
+
+def show_membership(result: JoinedMesh) -> None:
+    """Print the mesh that this node has just created or joined."""
+    mesh: Row = result.get("mesh", {})
+    show_fields(
+        [*((name, cell_text(mesh, name)) for name in ("name", "id")), *labelled_fields(result, "address", "interface")]
+    )

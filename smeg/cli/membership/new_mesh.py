@@ -1,0 +1,29 @@
+"""`smeg-cli new-mesh`: creates a mesh, and gives it an IPv4 network."""
+
+from __future__ import annotations
+
+import click
+
+from smeg.cli.membership.meshes import show_membership
+from smeg.cli.network_parameters import mesh_range
+from smeg.cli.program import with_settings
+from smeg.cli.settings import CliSettings
+from smeg.steps.ipv4 import NO_IPV4
+from smeg.steps.new_mesh import create_mesh
+
+
+def _range_or_none(text: str) -> str:
+    return text if text == NO_IPV4 else mesh_range(text)
+
+
+@click.command("new-mesh")
+@click.argument("name")
+@click.option("--ipv4", type=_range_or_none, metavar="RANGE|none",
+              help="The IPv4 network of the members, such as 10.20.0.0/16. Default: an unused network.")  # fmt: skip
+@with_settings
+def new_mesh(settings: CliSettings, name: str, ipv4: str | None) -> None:
+    """Create a mesh with this node as its first member.
+
+    This node gets the admin key of the mesh, and so can invite and evict others.
+    """
+    settings.show(create_mesh(settings.ask, name, ipv4), show_membership)

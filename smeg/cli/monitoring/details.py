@@ -1,0 +1,146 @@
+"""`smeg-cli ip` and `show`: the address of one member, device or given name, and all else that is known about it."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Mapping
+
+import click
+
+from smeg.cli.monitoring.members import path_fields, presence_text
+from smeg.cli.output import ago, local_time, show_fields, size_text
+from smeg.cli.parameters import MESH, NODE_OR_DEVICE
+from smeg.cli.program import with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.details import SHOW, Details
+from smeg.commands.members import DeviceRow, MemberRow
+from smeg.commands.names import NameRow
+from smeg.errors import LocalError
+
+Fields = Mapping[str, str | None]
+_NAME_STATES = {
+    "active": "resolves",
+    "not-accepted": "its domain is not accepted",
+    "needs-dns": "does not resolve: it needs DNS, but this host uses only a hosts file",
+    "not-served": "does not resolve: neither dnsAddress nor hostsFile is set",
+    "no-target": "its target is gone",
+    "endpoint": "public DNS answers instead, because it is the endpoint of a member",
+    "not-found": "a lookup of the name has failed",
+    "unchecked": "not checked yet",
+}
+_mesh_option = click.option("--mesh", type=MESH, metavar="MESH", help="Look only in this mesh.")
+
+
+@click.command()
+@click.argument("name", type=NODE_OR_DEVICE, required=False)
+@click.option("-4", "--ipv4", "only_ipv4", is_flag=True, help="Print the IPv4 address, or fail.")
+@click.option("-6", "--ipv6", "only_ipv6", is_flag=True, help="Print the IPv6 address, or fail.")
+@_mesh_option
+@with_settings
+def ip(settings: CliSettings, name: str | None, only_ipv4: bool, only_ipv6: bool, mesh: str | None) -> None:
+    """Print the IP address of this machine, or of NAME.
+
+    NAME is a member, a device, or a DNS record. The command prints the IPv4 address if there is one, and otherwise the
+    IPv6 address.
+
+    `smeg-cli show NAME` prints both.
+    """
+    if only_ipv4 and only_ipv6:
+        raise click.UsageError("give either -4 or -6")
+    found = settings.ask(SHOW({"name": name, "mesh": mesh}))
+    if problem := found.get("problem"):
+        raise LocalError(problem["code"], problem["message"], problem["hint"])
+    address = (None if only_ipv6 else found["ipv4"]) or (None if only_ipv4 else found["address"])
+    if address is None:
+        kind = "IPv4 address" if only_ipv4 else "IPv6 address"
+        command = f"smeg-cli show {shlex.quote(name)}" if name else "smeg-cli show"
+        raise LocalError("no-address", f"{name or 'this node'} has no {kind}", f"see `{command}`")
+    settings.show({"address": address}, lambda _: click.echo(address))
+
+
+@click.command()
+@click.argument("name", type=NODE_OR_DEVICE, required=False)
+@_mesh_option
+@with_settings
+def show(settings: CliSettings, name: str | None, mesh: str | None) -> None:
+    """Show the details of a member, a device or a DNS record.
+
+    NAME can also be an address in the mesh. Without NAME, the command shows this machine.
+    """
+    settings.show(settings.ask(SHOW({"name": name, "mesh": mesh})), show_details)
+
+
+def show_details(found: Details) -> None:
+    given, row, problem = found["given_name"], found["member"] or found["device"], found["problem"]
+    fields = {
+        **(_name_fields(given) if given else {}),
+        **({"name": row["name"], "dns name": row.get("dns_name"), "state": presence_text(row)} if row else {}),
+        "mesh": found["mesh"]["name"],
+        "ipv4": found["ipv4"],
+        "ipv6": found["address"],
+        "no address": f"{problem['message']}; {problem['hint']}" if problem else None,
+        "dns records": ", ".join(found["names"]),
+        **(_member_fields(found["member"]) if found["member"] else {}),
+        **(_device_fields(found["device"]) if found["device"] else {}),
+        **(_tunnel_fields(row) if row else {}),
+    }
+    show_fields((label, value) for label, value in fields.items() if value)
+
+
+def _name_fields(row: NameRow) -> Fields:
+    site = f" at {row['site']}" if row["site"] else ""
+    return {
+        "dns record": row["name"],
+        "points to": None if row["forwarded"] else row["target"] + site,
+        "forwarded to": " and ".join(row["servers"]) + site if row["forwarded"] else None,
+        "on this host": _NAME_STATES.get(row["state"], row["state"]),
+    }
+
+
+def _member_fields(row: MemberRow) -> Fields:
+    former = f"{row['former_address']} until {local_time(row.get('former_until'))}" if "former_address" in row else None
+    services = (f"{each['name']} {each['port']}/{each['protocol']}" for each in row["services"])
+    marks = (("this machine", row["self"]), ("leader", row["leader"]), ("ephemeral", row["ephemeral"]))
+    rights = [*(["be an exit node"] if row["rights"]["exit"] else []), *map(_sharing_right, row["rights"]["prefixes"])]
+    return {
+        "former address": former,
+        "alias": row["alias"],
+        "description": row["description"],
+        "tags": ", ".join(row["tags"]),
+        "services": ", ".join(services),
+        "shares": ", ".join(row["shares"]),
+        "offers": "an exit node" if row["exit"] else None,
+        "may": ", ".join(rights),
+        "role": f"{row['role']}: {row['role_reason']}" if row["role_reason"] else row["role"],
+        "is": ", ".join(mark for mark, applies in marks if applies),
+        **path_fields(row),
+        "endpoints": " ".join(row["endpoints"]),
+        "version": row["version"],
+        "admitted by": row["admitted_by"]["name"] if row["admitted_by"] else None,
+        "id": row["node"],
+    }
+
+
+def _sharing_right(prefix: str) -> str:
+    return "share any subnet" if prefix == "::/0" else f"share {prefix}"
+
+
+def _device_fields(row: DeviceRow) -> Fields:
+    return {
+        "tags": ", ".join(row["tags"]),
+        "device of": row["first_peer"],
+        "spare": row["spare"],
+        "served by": row["via"] if row["via"] != row["first_peer"] else None,
+        "exit": "its peer" if row["uses_exit"] else None,
+        "expires": local_time(row["expires"]),
+        "needs a new file": "; ".join(row["outdated"]),
+    }
+
+
+def _tunnel_fields(row: MemberRow | DeviceRow) -> Fields:
+    traffic = f"{size_text(row['received'])} received, {size_text(row['sent'])} sent"
+    return {
+        "public key": row["wireguard"],
+        "handshake": None if row["handshake_age"] is None else ago(row["handshake_age"]),
+        "traffic": traffic if row["received"] or row["sent"] else None,
+    }

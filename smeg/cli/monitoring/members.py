@@ -1,0 +1,251 @@
+"""`smeg-cli members`: the table of members, and of the devices behind them.
+
+`_MEMBER_COLUMNS` has all columns. The daemon computes their values in `smeg/answers/members/rows.py`.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from typing import cast, get_args
+
+import click
+
+from smeg.cli.output import (
+    Cell,
+    ago,
+    cell_text,
+    clean,
+    local_time,
+    names_of,
+    print_message,
+    relay_names,
+    rough_duration,
+    short_id,
+    show_cut_table,
+    show_whole_rows,
+    size_text,
+    terminal_width,
+)
+from smeg.cli.parameters import mesh_argument, one_of
+from smeg.cli.program import with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.members import MEMBERS, DeviceRow, MemberList, MemberRow, MemberState, PathFields
+
+STATES = get_args(MemberState)
+_CHOICES = ("online", "offline", "disabled", *STATES)
+_NOTABLE_LOSS = 0.01
+_ROOMY_WIDTH = 72
+"""A narrower terminal gets the time of an offline member without the words "last seen"."""
+
+
+@click.command()
+@mesh_argument
+@click.option("--state", "states", type=one_of(_CHOICES), multiple=True, metavar="STATE",
+              help=f"Show only members in this state: {', '.join(_CHOICES)}. Can be repeated.")  # fmt: skip
+@click.option("--wide", is_flag=True, help="Show all columns, also on a terminal.")
+@with_settings
+def members(settings: CliSettings, mesh: str, states: tuple[str, ...], wide: bool) -> None:
+    """List the members of MESH: online or offline, direct or relayed.
+
+    PATH is `direct`, `relay NAME` (through that peer), `tcp` (WireGuard over TCP, where UDP is blocked) or `none`.
+    States and paths are as this node sees them.
+
+    A terminal gets one short line for each member and device, and a pipe gets all columns.
+    """
+    is_short = sys.stdout.isatty() and not wide
+    settings.show(_members_in(settings, mesh, states), _show_overview if is_short else show_members)
+
+
+def _members_in(settings: CliSettings, mesh: str, states: Sequence[str]) -> MemberList:
+    if states and set(states) <= set(STATES):
+        return settings.ask(MEMBERS({"mesh": mesh, "state": cast("list[MemberState]", list(states))}))
+    result = settings.ask(MEMBERS({"mesh": mesh}))
+    if states:
+        result["members"] = [row for row in result["members"] if {row["state"], row.get("presence")} & {*states}]
+        result["statics"] = [row for row in result["statics"] if {row["state"], row.get("presence")} & {*states}]
+    return result
+
+
+def _show_overview(result: MemberList) -> None:
+    """One line for each member and device. An offline member has no path, so its state may take that column, too."""
+    paths: list[tuple[MemberRow | DeviceRow, str]] = [
+        *((row, _short_path(row)) for row in result.get("members", [])),
+        *((row, f"via {cell_text(row, 'via')}") for row in result.get("statics", [])),
+    ]
+    if not paths:
+        click.echo("no members", err=True)
+        return
+    paths.sort(key=lambda each: cell_text(each[0], "name"))
+    address = "ipv4" if any(row.get("ipv4") for row, _ in paths) else "address"
+    is_roomy = terminal_width() >= _ROOMY_WIDTH
+    states = [presence_text(row, is_roomy) for row, _ in paths]
+    width = max(len(state) for state in ("STATE", *states) if "," not in state)
+    heading = f"{'STATE':{width}}  PATH"
+    lines = [
+        [
+            cell_text(row, "name") + ("" if "node" in row else " (device)"),
+            cell_text(row, address),
+            state if row.get("presence") in ("offline", "disabled") else f"{state:{width}}  {path}".rstrip(),
+            _tags(row),
+        ]
+        for (row, path), state in zip(paths, states, strict=True)
+    ]
+    steps = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if is_roomy else 17), ("NAME", 12),
+             ("TAGS", 0), (heading, 7), ("NAME", 6))  # fmt: skip
+    show_cut_table(["NAME", address.upper(), heading, "TAGS"], lines, steps)
+
+
+def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
+    """Whether a member or a device is online, or what keeps an online member from working."""
+    presence, condition = row.get("presence"), row.get("condition")
+    if presence == "offline" and (last_seen := row.get("last_seen")):
+        return f"offline, {'last seen ' if in_full else ''}{rough_duration(time.time() - last_seen)} ago"
+    if presence == "online" and condition == "unreachable":
+        return "unreachable"
+    # The state of a device is that of its peer. An older daemon reports no presence.
+    if presence is None or ("node" in row and condition in ("daemon-down", "quarantined")):
+        return cell_text(row, "state")
+    return presence
+
+
+def _short_path(row: MemberRow) -> str:
+    return "this machine" if row.get("self") else " ".join(_path_words(row)) if "path" in row else relay_names(row)
+
+
+def _tags(row: MemberRow | DeviceRow) -> str:
+    return ",".join(row.get("tags", ()))
+
+
+def _state(row: MemberRow | DeviceRow) -> str:
+    """Scripts get the states that they know from earlier releases."""
+    return presence_text(row) if sys.stdout.isatty() else cell_text(row, "state")
+
+
+def show_members(result: MemberList) -> None:
+    """All columns."""
+    rows = sorted(result.get("members", []), key=lambda row: cell_text(row, "name"))
+    if rows:
+        empty = {title for title, field in _RARE_COLUMNS.items() if not any(row.get(field) for row in rows)}
+        show_whole_rows(rows, {title: cell for title, cell in _MEMBER_COLUMNS.items() if title not in empty})
+    else:
+        click.echo("no members", err=True)
+    if remarks := [clean(remark) for remark in _remarks(rows)]:
+        print_message("\n" + "\n".join(remarks))
+    if statics := result.get("statics", []):
+        click.echo()
+        show_whole_rows(statics, _STATIC_CLIENT_COLUMNS)
+
+
+def _remarks(rows: Sequence[MemberRow]) -> Iterator[str]:
+    """Remarks on members, for values that are too rare for a column."""
+    clients = [row for row in rows if row.get("role") == "client" and row.get("role_reason")]
+    for reason in sorted({cell_text(row, "role_reason") for row in clients}):
+        names = names_of(row for row in clients if cell_text(row, "role_reason") == reason)
+        yield f"client because {reason}: {names}"
+    for row in rows:
+        if row.get("former_address"):
+            until = local_time(row.get("former_until"))
+            yield f"{cell_text(row, 'name')} is also at its former address until {until}: {row['former_address']}"
+
+
+def _admitted_by(row: MemberRow) -> str:
+    """The name of the member that admitted this one."""
+    admitter = row.get("admitted_by")
+    return cell_text(admitter, "name") if isinstance(admitter, Mapping) else ""
+
+
+def _preshared_key_age(row: MemberRow) -> str:
+    """The age of the preshared key of the tunnel with a member; empty if it has none."""
+    if row.get("preshared_key") in (None, "none"):
+        return ""
+    return ago(row["preshared_key_age"]) if "preshared_key_age" in row else "yes"
+
+
+def _path_words(row: PathFields) -> list[str]:
+    path = row.get("path")
+    if path is None or path == "self" or (path == "direct" and row.get("handshake_age", 0) is None):
+        # Without a handshake, it is not known yet whether the tunnel works.
+        return []
+    return [path, row["relay"]] if row.get("relay") else [path]
+
+
+def _timed_path(row: PathFields) -> str:
+    words, round_trip = _path_words(row), row.get("round_trip_ms")
+    return " ".join([*words, f"{round_trip:.3g} ms"] if words and isinstance(round_trip, int | float) else words)
+
+
+def _loss(row: PathFields) -> str:
+    loss = row.get("loss")
+    return f"{loss:.0%}" if _path_words(row) and isinstance(loss, int | float) and loss >= _NOTABLE_LOSS else ""
+
+
+def path_text(row: PathFields) -> str:
+    """The path to a member, with its round-trip time and packet loss."""
+    return f"{_timed_path(row)} {_loss(row)} lost" if _loss(row) else _timed_path(row)
+
+
+def path_fields(row: PathFields) -> dict[str, str]:
+    """All about the path to a member, by label. Unknown values are empty."""
+    age, size = row.get("path_age", row.get("silent")), row.get("packet_size")
+    return {
+        "path": _timed_path(row),
+        "lost earlier": _loss(row) and f"{_loss(row)} of the test pings that smeg-node sent recently",
+        "reason": _reason_text(str(row.get("reason") or "")),
+        "since": "" if age is None else ago(age),
+        "path mtu": f"{size} bytes" if size else "",
+        "preshared key": _preshared_key_text(row),
+    }
+
+
+def _reason_text(reason: str) -> str:
+    """Beside the details of another member, "this node" would seem to mean that member."""
+    text = reason.replace("this node is a client", "the local machine is a client")
+    return f"{text}; a direct path is tried only when there is traffic" if reason.endswith(" is a client") else text
+
+
+def _preshared_key_text(row: PathFields) -> str:
+    """The state of the preshared key of the tunnel with a member."""
+    state, age = row.get("preshared_key"), row.get("preshared_key_age")
+    if state in (None, "none"):
+        reason = row.get("preshared_key_reason")
+        return f"none: {reason}" if reason else str(state or "")
+    agreed = "from before smeg-node started" if age is None else f"agreed on {ago(age)}"
+    return agreed if state == "used" else f"{agreed}, used from the next handshake on"
+
+
+_MEMBER_COLUMNS: Mapping[str, Cell[MemberRow]] = {
+    "NAME": "name",
+    "ALIAS": "alias",
+    "NODE": lambda row: short_id(row, "node"),
+    "ADDRESS": "address",
+    "ROLE": "role",
+    "STATE": _state,
+    # The marks "self" and "leader" have no heading.
+    "": lambda row: ",".join(mark for mark in ("self", "leader") if row.get(mark) is True),
+    # Older daemons only report the peers through which a client is reached.
+    "PATH": lambda row: path_text(row) if "path" in row else relay_names(row),
+    "ENDPOINTS": "endpoints",
+    "HANDSHAKE": lambda row: ago(row.get("handshake_age")),
+    "RECEIVED": lambda row: size_text(row.get("received")),
+    "SENT": lambda row: size_text(row.get("sent")),
+    "ADMITTED BY": _admitted_by,
+    "PRESHARED KEY": _preshared_key_age,
+    "IPV4": "ipv4",
+    "VERSION": "version",
+    "DEAD SINCE": lambda row: local_time(row.get("dead_since")),
+    "TAGS": _tags,
+}
+_RARE_COLUMNS = {"ALIAS": "alias", "IPV4": "ipv4", "VERSION": "version", "DEAD SINCE": "dead_since"}
+"""The columns that are left out if no member has their field."""
+_STATIC_CLIENT_COLUMNS: Mapping[str, Cell[DeviceRow]] = {
+    "DEVICE": "name",
+    "ADDRESS": "address",
+    "STATE": _state,
+    "VIA": "via",
+    "HANDSHAKE": lambda row: ago(row.get("handshake_age")),
+    "RECEIVED": lambda row: size_text(row.get("received")),
+    "SENT": lambda row: size_text(row.get("sent")),
+    "TAGS": _tags,
+}

@@ -1,0 +1,63 @@
+"""`smeg-cli query-mesh`: evaluates a JMESPath expression over the members of a mesh.
+
+The daemon sends all members, and the expression is evaluated here, so that no query can keep the daemon busy.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import click
+
+from smeg.cli.output import clean, show_table
+from smeg.cli.parameters import mesh_argument
+from smeg.cli.program import with_settings
+from smeg.cli.settings import TABLE, CliSettings, write_json
+from smeg.commands.members import MEMBERS
+from smeg.steps.member_query import search
+
+
+@click.command("query-mesh")
+@mesh_argument
+@click.argument("expression")
+@with_settings
+def query_mesh(settings: CliSettings, mesh: str, expression: str) -> None:
+    """Query the members with a JMESPath expression.
+
+    The input is the list `members` of `smeg-cli members MESH --json`, and the output is JSON unless --format says
+    otherwise. This prints the names of all members that are alive:
+
+        smeg-cli query-mesh paris "[?state=='alive'].name"
+    """
+    result = search(expression, settings.ask(MEMBERS({"mesh": mesh})).get("members", []))
+    if settings.format == TABLE and not settings.json:
+        _show_result(result)
+    elif settings.machine_format is not None:
+        settings.write(result)
+    else:
+        write_json(result)
+
+
+def _show_result(result: Any) -> None:
+    """Print a result: lists of objects as a table, and other values on a line each."""
+    rows = result if isinstance(result, list) else [result]
+    if rows and all(isinstance(row, dict) for row in rows):
+        columns = list(dict.fromkeys(name for row in rows for name in row))
+        show_table([name.upper() for name in columns], [[_cell(row.get(name)) for name in columns] for row in rows])
+    else:
+        for row in rows:
+            click.echo("  ".join(clean(_cell(cell)) for cell in (row if isinstance(row, list) else [row])))
+
+
+def _cell(value: Any) -> str:
+    match value:
+        case None:
+            return "-"
+        case bool():
+            return "true" if value else "false"
+        case list():
+            return " ".join(_cell(item) for item in value)
+        case dict():
+            return " ".join(f"{name}={_cell(item)}" for name, item in value.items())
+        case _:
+            return str(value)

@@ -1,0 +1,197 @@
+"""`smeg-cli status`, `metrics` and `reload`: the commands that are about the daemon as a whole.
+
+The daemon finds the problems and notes of `status` in `smeg/answers/status/problems.py` and
+`smeg/answers/status/notes.py`.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+
+import click
+
+from smeg.cli.output import (
+    Cell,
+    cell_text,
+    duration_text,
+    labelled_fields,
+    local_time,
+    print_labelled,
+    relay_names,
+    short_id,
+    show_fields,
+    show_rows,
+)
+from smeg.cli.parameters import MESH
+from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.settings import DAEMON_ABSENT, CliSettings
+from smeg.commands.meshes import MeshRow
+from smeg.commands.node import METRICS, RELOAD, STATUS, DnsStatus, ExitStatus, GossipStatus, Reloaded, Status
+from smeg.errors import LocalError
+
+_EXIT = "::/0"
+_ADDRESSES = {"dns": "dns_name", "ipv4": "ipv4", "ipv6": "address"}
+
+
+@click.command()
+@click.argument("mesh", type=MESH, required=False)
+@with_settings
+def status(settings: CliSettings, mesh: str | None) -> int:
+    """Show whether smeg-node and its meshes are healthy.
+
+    The command also shows this machine's addresses, how many members are online, an admin, the exit node in use, and
+    the subnets that it shares. Each problem ends with its code, which `smeg-cli manual problems` explains.
+
+    The exit status is 3 if there is a problem. Notes do not count as problems.
+    """
+    try:
+        result = settings.ask(STATUS({"mesh": mesh}))
+    except LocalError as error:
+        if error.problem.code in (*DAEMON_ABSENT, "down"):
+            # This module loads pyroute2, which takes longer than everything else in this command.
+            from smeg.cli.network.kill_switch import warn_if_blocked
+
+            warn_if_blocked()
+        raise
+    if settings.machine_format is not None and result.get("problems"):
+        # Only an unhealthy node needs the catalogue of problems.
+        from smeg.steps.upgrade_status import separate_newly_checked_problems
+
+        result = separate_newly_checked_problems(result)
+    settings.show(result, show_status)
+    return 0 if result.get("healthy") is True else UNHEALTHY
+
+
+def show_status(result: Status) -> None:
+    """A terminal gets the everyday facts first. A pipe keeps the lines and the table of earlier releases in order."""
+    is_terminal = sys.stdout.isatty()
+    head = [("state", "healthy" if result.get("healthy") is True else "not healthy"), *labelled_fields(result, "name")]
+    everyday, daemon = list(_everyday_fields(result, is_terminal)), list(_daemon_fields(result, is_terminal))
+    show_fields([*head, *everyday, *daemon] if is_terminal else [*head, *daemon, *everyday])
+    problems, notes = result.get("problems", []), result.get("notes", [])
+    for found, label, colour in ((problems, "problem", "red"), (notes, "note", "yellow")):
+        for problem in found:
+            code = f" [{problem['code']}]" if problem.get("code") else ""
+            print_labelled(label, cell_text(problem, "message") + code, colour)
+            if problem.get("hint"):
+                print_labelled("hint".rjust(len(label)), cell_text(problem, "hint"), "cyan")
+    if not is_terminal and (rows := result.get("meshes", [])):
+        click.echo()
+        columns: dict[str, Cell[MeshRow]] = {
+            "NAME": "name",
+            "ID": lambda row: short_id(row, "id"),
+            "INTERFACE": "interface",
+            "ADDRESS": "address",
+            "MEMBERS": "members",
+            "ALIVE": "alive",
+            "STATE": "state",
+        }
+        if any(row.get("via") for row in rows):
+            columns["VIA"] = relay_names
+        show_rows(rows, columns)
+    failing = [row for row in result.get("actors", []) if row.get("state") != "running" or row.get("last_error")]
+    if failing:
+        click.echo()
+        show_rows(failing, {"NAME": "name", "STATE": "state", "RESTARTS": "restarts", "LAST ERROR": "last_error"})
+
+
+def _everyday_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:
+    """No label is longer than `version`, because scripts may count on the column in which the values begin."""
+    meshes = result.get("meshes", [])
+    if not meshes:
+        yield "mesh", "none"
+    for row in meshes:
+        state, name = cell_text(row, "state"), cell_text(row, "name")
+        yield "mesh", name if state == "active" else f"{name} ({state})"
+        yield from ((label, cell_text(row, field)) for label, field in _ADDRESSES.items() if row.get(field))
+        if row.get("members"):
+            yield "online", _online_text(row)
+        if is_terminal and row.get("admins"):
+            # While an admin is online, the daemon leaves out those that are offline.
+            yield "admin", f"{', '.join(row['admins'])} (`smeg-cli admin list {name}` lists all)"
+    # An older daemon does not say whether it uses an exit.
+    if "exit" in result:
+        yield "exit", _exit_text(result["exit"])
+    for offer in result.get("offers", []):
+        network = cell_text(offer, "network")
+        label, text = ("offers", "an exit node") if network == _EXIT else ("shares", network)
+        yield label, text if offer.get("active") else f"{text} (not available to the members now)"
+
+
+def _online_text(mesh: MeshRow) -> str:
+    counts = [(mesh.get("online", mesh.get("alive")), mesh["members"], "member")]
+    if mesh.get("devices"):
+        counts.append((mesh.get("devices_online"), mesh["devices"], "device"))
+    return ", ".join(f"{online} of {total} {noun}{'' if total == 1 else 's'}" for online, total, noun in counts)
+
+
+def _exit_text(exit_: ExitStatus | None) -> str:
+    if exit_ is None:
+        return "none"
+    if exit_["paused_until"]:
+        return f"paused until {local_time(exit_['paused_until'])}"
+    if exit_["used"]:
+        return ", ".join(exit_["used"])
+    return f"none is available; set to use {', '.join(exit_['chosen']) or 'any exit node'}"
+
+
+def _daemon_fields(result: Status, is_terminal: bool) -> Iterator[tuple[str, str]]:
+    yield "node", short_id(result, "node") if is_terminal else cell_text(result, "node")
+    yield from labelled_fields(result, "version")
+    yield "uptime", duration_text(result.get("uptime"))
+    if gossip := result.get("gossip"):
+        yield "gossip", _gossip_text(gossip)
+    if dns := result.get("names"):
+        yield "names", _dns_text(dns)
+    for row in result.get("meshes", []):
+        if row.get("role_reason"):
+            yield "role", _role_text(row)
+        if is_terminal and row.get("via"):
+            yield "via", f"{relay_names(row)} in {cell_text(row, 'name')}"
+
+
+def _role_text(mesh: MeshRow) -> str:
+    """The role of this node in a mesh, and the reason for it."""
+    return f"{cell_text(mesh, 'role')} in {cell_text(mesh, 'name')}: {cell_text(mesh, 'role_reason')}"
+
+
+def _gossip_text(gossip: GossipStatus) -> str:
+    """The port and the number of connections. Dropped messages are only in the metrics, because most of them do not
+    indicate a problem."""
+    count = cell_text(gossip, "connections")
+    noun = "connection" if count == "1" else "connections"
+    return f"port {cell_text(gossip, 'port')}, {count} {noun}"
+
+
+def _dns_text(names: DnsStatus) -> str:
+    at = cell_text(names, "served") if names.get("served") else "no address"
+    parts = f"at {at}, {cell_text(names, 'queries')} queries"
+    return f"{parts}, {names['dropped']} dropped" if names.get("dropped") else parts
+
+
+@click.command()
+@with_settings
+def metrics(settings: CliSettings) -> None:
+    """Print the metrics of smeg-node in Prometheus format.
+
+    `smeg-cli manual metrics` explains each metric.
+    """
+    settings.show(settings.ask(METRICS({})), lambda result: click.echo(str(result.get("text", "")), nl=False))
+
+
+@click.command()
+@with_settings
+def reload(settings: CliSettings) -> None:
+    """Apply a changed configuration without dropping tunnels.
+
+    The command lists what changed, and which settings need a restart. If the file has an error, nothing changes.
+    """
+    settings.show(settings.ask(RELOAD({})), _show_reloaded)
+
+
+def _show_reloaded(result: Reloaded) -> None:
+    changed, restart = " ".join(result.get("changed", ())), " ".join(result.get("restart", ()))
+    report("done", f"changed: {changed}" if changed else "nothing has changed")
+    if restart:
+        report("hint", f"run `smeg-cli service restart` to apply {restart}")

@@ -1,0 +1,85 @@
+"""`smeg-cli watch`: prints events as they happen, one on each line.
+
+The command polls the daemon, so the daemon keeps no list of watchers, and none can block it. While the daemon restarts,
+the command waits.
+"""
+
+from __future__ import annotations
+
+import sys
+import time
+
+import click
+import orjson
+
+from smeg.cli.output import EVERYDAY_STATES, clean, coloured, print_message
+from smeg.cli.parameters import MESH
+from smeg.cli.program import report, with_settings
+from smeg.cli.settings import CliSettings, write_yaml
+from smeg.commands.node import EVENTS, EventRow, EventsRequest
+from smeg.edges.system.argument_types import BoundedInt, seconds
+from smeg.errors import LocalError
+
+_DAEMON_GONE = ("daemon-not-running", "daemon-stopped", "daemon-stopping", "down")
+_COLOURS = {
+    "joined": "green", "back": "green", "solved": "green", "mesh-works": "green", "pruned": "red", "evicted": "red",
+    "problem": "red", "daemon-down": "yellow", "quarantined": "yellow", "left": "yellow", "leader": "blue",
+}  # fmt: skip
+
+
+@click.command()
+@click.argument("mesh", type=MESH, required=False)
+@click.option("--last", type=BoundedInt(0, 4096), default=0, show_default=True, metavar="N",
+              help="Start with the last N events.")  # fmt: skip
+@click.option("--count", type=BoundedInt(1), metavar="N", help="Stop after N events.")
+@click.option(
+    "--every", type=seconds, default="0.5", show_default=True, metavar="TIME", help="How often to poll for new events."
+)
+@with_settings
+def watch(settings: CliSettings, mesh: str | None, last: int, count: int | None, every: float) -> None:
+    """Show events as they happen, until you press Ctrl-C.
+
+    An event is a member that joined, left, was evicted, failed or came back, a new leader, a changed route, or a
+    problem. With --json, each event is one line of JSON.
+    """
+    arguments: EventsRequest = {"mesh": mesh, "last": last}
+    shown = 0
+    was_gone = False
+    while True:
+        try:
+            answer = settings.ask(EVENTS(arguments))
+        except LocalError as error:
+            # Wait only for a daemon that has answered before.
+            if error.problem.code not in _DAEMON_GONE or "since" not in arguments:
+                raise
+            if not was_gone:
+                report("away", "smeg-node is not running; waiting for it")
+            was_gone = True
+            time.sleep(every)
+            continue
+        was_gone = False
+        if answer.get("missed"):
+            report("missed", f"{answer['missed']} older events are no longer available")
+        for event in answer.get("events", []):
+            _show(settings, event)
+            shown += 1
+            if shown == count:
+                return
+        arguments = {"mesh": mesh, "run": answer.get("run"), "since": answer.get("next")}
+        time.sleep(every)
+
+
+def _show(settings: CliSettings, event: EventRow) -> None:
+    match settings.machine_format:
+        case "json":
+            click.echo(orjson.dumps(event))
+        case "yaml":
+            write_yaml([event])
+        case _:
+            timestamp = event.get("time")
+            at = time.strftime("%H:%M:%S", time.localtime(timestamp)) if isinstance(timestamp, int) else "-"
+            kind = str(event.get("kind", "-"))
+            text = "  ".join(str(event.get(name)) for name in ("mesh", "name", "text") if event.get(name))
+            word = EVERYDAY_STATES.get(kind, kind) if sys.stdout.isatty() else kind
+            print_message(clean(text), f"{at}  {coloured(clean(word.ljust(11)), _COLOURS.get(kind, 'cyan'))}  ")
+    sys.stdout.flush()

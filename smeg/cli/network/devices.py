@@ -1,0 +1,333 @@
+"""`smeg-cli device`: adds, lists, changes and removes phones and other devices that have WireGuard but no daemon."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import sys
+import time
+from collections.abc import Callable, Mapping
+from contextlib import ExitStack
+from datetime import datetime
+from pathlib import Path
+from typing import Any, TypeVar
+
+import click
+import msgspec
+
+from smeg.cli.output import Cell, ago, cell_text, local_time, show_rows, size_text
+from smeg.cli.parameters import DEVICE, NODE, Duration, mesh_argument, output_option
+from smeg.cli.program import report, shared_options, show_done, with_settings
+from smeg.cli.qr import print_qr_code
+from smeg.cli.settings import CliSettings
+from smeg.commands.devices import (
+    DISABLE_DEVICE,
+    ENABLE_DEVICE,
+    LIST_DEVICES,
+    MAX_DEVICE_MTU,
+    MAX_STATIC_LIFETIME,
+    MIN_DEVICE_MTU,
+    PREPARE_DEVICE,
+    DeviceList,
+    DeviceOptions,
+)
+from smeg.commands.members import DeviceRow
+from smeg.edges.system.user_files import PRIVATE, new_file
+from smeg.model.devices.static_clients import NEVER
+from smeg.steps.device_file_names import MAX_TUNNEL_NAME, SPARE_SUFFIX, is_valid_file_name
+from smeg.steps.devices import NewFiles, new_device, own_device_name, remove_device
+
+_F = TypeVar("_F", bound=Callable[..., None])
+
+
+class _Expiry(Duration):
+    """A duration, or a value from the column EXPIRES: a local time, or `never`. The result for `never` is `NEVER`."""
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        text = str(value).strip()
+        if text.lower() == "never":
+            return NEVER
+        if re.match("[0-9]{4}-", text):
+            try:
+                seconds = round(datetime.fromisoformat(text).timestamp() - time.time())
+            except ValueError:
+                self.fail(f"{text!r} is not a time such as '2030-01-31 18:00'", param, ctx)
+            if seconds < 1:
+                self.fail(f"{text} is in the past", param, ctx)
+            value = f"{seconds}s"
+        return super().convert(value, param, ctx)
+
+
+_FILE_OPTIONS = (
+    output_option("Write a file for the apps of Windows and macOS, such as laptop.conf."),
+    click.option("--qr", is_flag=True, help="Show the QR code even in a pipe, or with --output."),
+    click.option("--exit/--no-exit", default=None, help="Use this node as the device's exit node (full tunnel)."),
+    click.option("--networks", multiple=True, metavar="LIST",
+                 help="More shared subnets for the device's AllowedIPs, separated by commas. The word `ranges` routes "
+                     "this node's IPv4 subnets only by their mapped addresses, and leaves out fd00::/8."),
+    click.option("--endpoint", metavar="HOST[:PORT]",
+                 help="The address or host name at which the device reaches this node."),
+    click.option("--mtu", type=click.IntRange(MIN_DEVICE_MTU, MAX_DEVICE_MTU), metavar="BYTES",
+                 help=f"The MTU of the tunnel. Default for a new device: {MIN_DEVICE_MTU}."),
+    click.option("--dns", multiple=True, metavar="LIST",
+                 help="The device's DNS servers, or `none` to leave its DNS unchanged. Member names resolve only if "
+                     "the word `mesh` comes first, as in mesh,9.9.9.9."),
+    click.option("--spare", type=NODE, metavar="PEER",
+                 help="Create a second WireGuard file for this other peer, as a fallback while this node is down."),
+    click.option("--tag", "tags", multiple=True, metavar="TAG",
+                 help="An ACL tag for the device; can be repeated. Only an admin can assign tags."),
+    click.option("--public-key", metavar="KEY", help="The public key of a key pair generated on the device."),
+    click.option("--expires", type=_Expiry(MAX_STATIC_LIFETIME),
+                 help="When the device expires: a duration such as 12h or 30d, a time as in `device list`, or `never` "
+                     "(the default for a new device)."),
+)  # fmt: skip
+
+
+def _file_options(command: _F) -> _F:
+    for option in reversed(_FILE_OPTIONS):
+        command = option(command)
+    return command
+
+
+@click.group("device")
+@shared_options
+def devices_group() -> None:
+    """Add, change or remove phones and computers with the WireGuard app."""
+
+
+@devices_group.command()
+@mesh_argument
+@click.argument("name")
+@_file_options
+@with_settings
+def add(settings: CliSettings, **options: Any) -> None:
+    """Add a phone or computer that connects to this node with the WireGuard app.
+
+    Run this on a peer that the device can reach, such as a server with a public address. The command shows a QR code on
+    a terminal, and prints the WireGuard file in a pipe. This is the only copy of the private key.
+
+    The device can reach members by name, shared subnets and bridged meshes. `smeg-cli device remove NAME` removes it.
+    """
+    _hand_over(settings, False, **options)
+
+
+@devices_group.command()
+@mesh_argument
+@click.argument("name", type=DEVICE)
+@_file_options
+@click.option("--no-spare", is_flag=True, help="Remove the spare peer, and make no second file.")
+@with_settings
+def renew(settings: CliSettings, no_spare: bool, spare: str | None, **options: Any) -> None:
+    """Create a new key and WireGuard file for a device, and revoke its old key.
+
+    The device keeps its name, its IPv4 address, its expiry, and the options that you do not give again. The value
+    `auto` resets --networks, --endpoint or --dns. If the device has tags, or appears in the access rules, this node
+    must be an admin.
+    """
+    if no_spare and spare:
+        raise click.UsageError("give either --spare or --no-spare")
+    options["name"] = own_device_name(settings.ask, options["mesh"], options["name"])
+    if spare is None and not no_spare:
+        present = settings.ask(PREPARE_DEVICE({"mesh": options["mesh"], "name": options["name"], "renew": True}))
+        spare = present["spare_id"] or None
+    _hand_over(settings, True, spare="" if no_spare else spare, **options)
+
+
+def _hand_over(
+    settings: CliSettings, is_renewal: bool, output: Path | None, qr: bool, public_key: str | None, **options: object
+) -> None:
+    """Make the files of a device, and show or write them. The other `options` are named as in `DeviceOptions`."""
+    if options["expires"] == NEVER:
+        options |= {"expires": None, "never_expires": True}
+    wishes = msgspec.convert({name: value for name, value in options.items() if value not in (None, ())}, DeviceOptions)
+    if qr and public_key is not None:
+        raise click.UsageError(
+            "the WireGuard apps cannot import a QR code without a private key: leave out --qr or --public-key"
+        )
+    has_file, has_spare = output is not None or settings.machine_format is not None, bool(wishes.get("spare"))
+    if has_spare and not (has_file or qr or sys.stdout.isatty()):
+        raise click.UsageError(
+            "a spare peer means two files, which do not fit into one pipe: add --output FILE or --qr"
+        )
+    shows_codes = qr or (not has_file and public_key is None and sys.stdout.isatty())
+    paths = [] if output is None else [output, _spare_path(output)] if has_spare else [output]
+    shown: list[str] = []
+
+    def warn(warnings: list[str]) -> None:
+        if settings.machine_format is None:
+            shown.extend(warnings)
+            _confirm(warnings, asks=shows_codes)
+
+    with ExitStack() as stack:
+        writers = [stack.enter_context(new_file(path, PRIVATE)) for path in paths]
+        made = stack.enter_context(new_device(settings.ask, wishes, public_key, is_renewal, warn))
+        for write, text in zip(writers, _texts(made).values(), strict=False):
+            write(text)
+        settings.show(_with_paths(made, paths), lambda _: _show_files(made, shows_codes, bool(paths)))
+        sys.stdout.flush()
+        if settings.machine_format is None:
+            # Above a code, these lines would scroll out of the window unread.
+            for remark in (each for each in made["remarks"] if each not in shown):
+                report("warning" if remark in made["warnings"] else "note", remark)
+    if settings.machine_format is None:
+        outcome = (
+            ("has a new key, and its old file no longer works; it is")
+            if is_renewal
+            else f"is now in {wishes['mesh']} as"
+        )
+        report("done", f"{made['name']} {outcome} {made['dns_name']}, at {made['ipv4']} and {made['address']}")
+        _explain(made, wishes["mesh"], paths, shows_codes)
+
+
+def _confirm(warnings: list[str], asks: bool) -> None:
+    """Only a person who waits for a code is asked. A script that writes files goes on, even if it has a terminal."""
+    for warning in warnings:
+        report("warning", warning)
+    if asks and all(os.isatty(descriptor) for descriptor in (0, 1, 2)):
+        click.confirm("Continue anyway?", abort=True, err=True)
+
+
+def _spare_path(path: Path) -> Path:
+    """The file beside `path` for the spare peer. Its name is short enough for a tunnel."""
+    return path.parent / f"{path.stem[: MAX_TUNNEL_NAME - len(SPARE_SUFFIX)]}{SPARE_SUFFIX}{path.suffix}"
+
+
+def _texts(made: NewFiles) -> dict[str, str]:
+    """The files, by their headings."""
+    first = {f"the main tunnel, via {made['via']}": made["configuration"]}
+    if "spare_configuration" not in made:
+        return first
+    return {**first, f"the spare tunnel, via {made['spare']}": made["spare_configuration"]}
+
+
+def _with_paths(made: NewFiles, paths: list[Path]) -> Mapping[str, object]:
+    """The result for programs. The text of a file that was written is left out, because it has the private key."""
+    others = {field: value for field, value in made.items() if not (paths and field.endswith("configuration"))}
+    return {**others, **dict(zip(("file", "spare_file"), map(str, paths), strict=False))}
+
+
+def _show_files(made: NewFiles, as_codes: bool, are_written: bool) -> None:
+    texts = _texts(made)
+    for number, (heading, text) in enumerate(texts.items() if as_codes or not are_written else (), 1):
+        if len(texts) > 1:
+            report(f"{number} of {len(texts)}", heading)
+        if as_codes:
+            print_qr_code(text)
+        else:
+            click.echo(text, nl=False)
+
+
+def _explain(made: NewFiles, mesh: str, paths: list[Path], shows_codes: bool) -> None:
+    for path, heading in zip(paths, _texts(made), strict=False):
+        report("note", f"{path} is {heading}" if len(paths) > 1 else f"its file is {path}")
+    if paths and not is_valid_file_name(paths[0].name):
+        report(
+            "warning",
+            f"the apps may refuse the name {paths[0].name} for a tunnel: rename the file to {made['file_name']}",
+        )
+    if not made["has_private_key"]:
+        report("hint", "the private key is missing: in the app, paste the other lines below the device's PrivateKey")
+    elif shows_codes:
+        report("hint", "scan this with the WireGuard app; keep it secret, because it has the private key")
+        if not paths:
+            command = shlex.join(["smeg-cli", "device", "renew", mesh, made["name"], "--output", made["file_name"]])
+            report("hint", f"for a Mac or PC, replace the code with a file: `{command}`")
+    elif paths:
+        report("hint", "import this into the WireGuard app, and delete it here, because it has the private key")
+
+
+@devices_group.command("list")
+@mesh_argument
+@with_settings
+def list_(settings: CliSettings, mesh: str) -> None:
+    """List the devices of all peers, and say which need a new file.
+
+    RECEIVED and SENT count the traffic of this node's own tunnel with a device.
+    """
+    settings.show(settings.ask(LIST_DEVICES({"mesh": mesh})), _show_devices)
+
+
+def _show_devices(result: DeviceList) -> None:
+    rows = sorted(result.get("devices", []), key=lambda row: cell_text(row, "name"))
+    if not rows:
+        report("note", "there are no devices; `smeg-cli device add NAME` adds one")
+        return
+    empty = {title for title, field in _RARE_COLUMNS.items() if not any(row.get(field) for row in rows)}
+    columns = {title: cell for title, cell in _COLUMNS.items() if title not in empty}
+    show_rows(rows, columns, ("ADDRESS", "EXPIRES", "TAGS", "EXIT"))
+    for row in rows:
+        for reason in row.get("outdated", ()):
+            report("note", f"{row['name']} needs a new file: {reason}")
+    if any(row.get("outdated") for row in rows):
+        report("hint", "for a new file, run `smeg-cli device renew NAME` on its peer")
+
+
+def _last_connected(row: DeviceRow) -> str:
+    if row.get("disabled"):
+        return "disabled"
+    if row.get("connected"):
+        return "now"
+    if last := row.get("last_connected"):
+        return ago(max(0, time.time() - last))
+    # A device without its own IPv4 address may be behind a peer of an older release, which does not tell.
+    return "never" if row.get("ipv4") or row.get("state") == "never-connected" else ""
+
+
+_COLUMNS: Mapping[str, Cell[DeviceRow]] = {
+    "DEVICE": "name",
+    "IPV4": "ipv4",
+    "ADDRESS": "address",
+    "VIA": "via",
+    "SPARE": "spare",
+    "EXIT": lambda row: "yes" if row.get("uses_exit") else "",
+    "TAGS": "tags",
+    "CONNECTED": _last_connected,
+    "EXPIRES": lambda row: "never" if row.get("expires") == NEVER else local_time(row.get("expires")),
+    "RECEIVED": lambda row: size_text(row.get("received") or None),
+    "SENT": lambda row: size_text(row.get("sent") or None),
+}
+_RARE_COLUMNS = {"SPARE": "spare", "EXIT": "uses_exit", "TAGS": "tags", "RECEIVED": "received", "SENT": "sent"}
+"""The columns that are left out if no device has their field."""
+
+
+@devices_group.command()
+@mesh_argument
+@click.argument("name", type=DEVICE)
+@with_settings
+def remove(settings: CliSettings, mesh: str, name: str) -> None:
+    """Remove a device.
+
+    Run this on the peer that added the device (VIA in `smeg-cli device list`). On any other admin, the command evicts
+    the device, which bans its key permanently. If several peers have a device of this name, write NAME.PEER.
+    """
+    result = remove_device(settings.ask, mesh, name)
+    show_done(settings, result, f"{name} is no longer in {mesh}")
+    if result["evicted"] and settings.machine_format is None:
+        found = f"{result['name']} ({result.get('address')}) was a device of {result.get('peer')}"
+        report("note", f"{found}, so it is evicted: its key is banned permanently")
+
+
+@devices_group.command()
+@mesh_argument
+@click.argument("name", type=DEVICE)
+@with_settings
+def disable(settings: CliSettings, mesh: str, name: str) -> None:
+    """Suspend a device until `device enable`.
+
+    Run this on the peer that added the device. The device keeps its name, its addresses and its tags.
+    """
+    result = settings.ask(DISABLE_DEVICE({"mesh": mesh, "name": own_device_name(settings.ask, mesh, name)}))
+    show_done(settings, result, f"{name} is disabled" if result["changed"] else f"{name} was disabled already")
+    if result["spare"] and settings.machine_format is None:
+        report("note", f"the spare peer {result['spare']} also closes its tunnel once it receives this change")
+
+
+@devices_group.command()
+@mesh_argument
+@click.argument("name", type=DEVICE)
+@with_settings
+def enable(settings: CliSettings, mesh: str, name: str) -> None:
+    """Let a disabled device connect again, with its existing file."""
+    result = settings.ask(ENABLE_DEVICE({"mesh": mesh, "name": own_device_name(settings.ask, mesh, name)}))
+    show_done(settings, result, f"{name} may connect again" if result["changed"] else f"{name} was not disabled")

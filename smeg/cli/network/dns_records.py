@@ -1,0 +1,237 @@
+"""`smeg-cli name`: the names that admins give, and the outside domains that this host accepts."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+
+import click
+
+from smeg.answers.shared.wording import first_few
+from smeg.cli.network.dns_wait import await_checks, await_given_name
+from smeg.cli.output import Cell, show_rows
+from smeg.cli.parameters import NODE, config_option, mesh_argument
+from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.declaration import Call
+from smeg.commands.names import (
+    ACCEPT_DOMAIN,
+    ADD_NAME,
+    DECLINE_DOMAIN,
+    FORWARD_DOMAIN,
+    LIST_NAMES,
+    NEEDS_ROOT,
+    REMOVE_NAME,
+    ChangedDomain,
+    ChangedName,
+    NameList,
+    NameRow,
+)
+from smeg.config.accepted_domains import with_domain
+from smeg.default_paths import default_config_file
+from smeg.domains import is_within, outside_domain
+from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
+from smeg.edges.disk.keyfiles import store_errors
+from smeg.edges.system.user_files import PUBLIC
+from smeg.errors import LocalError, SmegError
+from smeg.steps.polling import poll_for
+
+_APPLY_SECONDS = 15.0
+_PRIVATE_TOP_LEVEL = ("corp", "example", "home", "internal", "intranet", "lan", "localdomain", "private", "test")
+"""Top-level domains that private networks use, and that the internet does not have."""
+_replace_option = click.option("--replace", is_flag=True, help="Change the target of an existing record.")
+
+
+@click.group("name")
+@shared_options
+def names() -> None:
+    """Manage DNS records and split DNS.
+
+    To change the name of this node, use `smeg-cli rename`.
+    """
+
+
+@names.command()
+@mesh_argument
+@click.argument("name")
+@click.argument("target", type=NODE)
+@click.option("--site", help="The site of the address, if several sites have that address.")
+@_replace_option
+@with_settings
+def add(settings: CliSettings, mesh: str, name: str, target: str, site: str | None, replace: bool) -> None:
+    """Add a DNS record for a member, or an address in a shared subnet.
+
+    A NAME such as wiki means wiki.MESH.smeg. A NAME with a dot is a full name, and may be a wildcard, such as
+    '*.lab.example.org'. Only an admin can add records. The command waits up to five seconds until the name resolves on
+    this host.
+    """
+    result = settings.ask(ADD_NAME({"mesh": mesh, "name": name, "target": target, "site": site, "replace": replace}))
+    warnings = await_given_name(settings, mesh, result["name"])
+    settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is a name of {target}", warnings))
+
+
+@names.command()
+@mesh_argument
+@click.argument("domain")
+@click.argument("server", type=NODE)
+@click.option("--second", type=NODE, metavar="SERVER", help="A fallback DNS server, used when SERVER does not answer.")
+@click.option("--site", help="The site that the answers refer to. Needed if sites overlap, or if SERVER is a member.")
+@_replace_option
+@with_settings
+def forward(
+    settings: CliSettings, mesh: str, domain: str, server: str, second: str | None, site: str | None, replace: bool
+) -> None:
+    """Forward the queries for DOMAIN to a DNS server (split DNS).
+
+    SERVER is a member or an address in a shared subnet, with an optional :PORT. Answers lead to that subnet even if a
+    member's own LAN overlaps it. Only an admin can forward a domain.
+    """
+    result = settings.ask(
+        FORWARD_DOMAIN(
+            {"mesh": mesh, "domain": domain, "target": server, "second": second, "site": site, "replace": replace}
+        )
+    )
+    servers = ", then to ".join(result.get("servers", [server]))
+    warnings = await_given_name(settings, mesh, result["name"])
+    settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is forwarded to {servers}", warnings))
+
+
+def _show_given(result: ChangedName, mesh: str, outcome: str, warnings: list[str]) -> None:
+    report("done", f"in {mesh}, {outcome}")
+    for warning in (*result.get("warnings", ()), *warnings):
+        report("warning", warning)
+    if result["domain"]:
+        command = f"smeg-cli name accept {mesh} {result['domain']}"
+        report(
+            "hint", f"this is outside the mesh's DNS zone, so run `{command}` once on each host that should resolve it"
+        )
+
+
+@names.command()
+@mesh_argument
+@click.argument("name")
+@with_settings
+def remove(settings: CliSettings, mesh: str, name: str) -> None:
+    """Remove a DNS record or a split DNS domain, on all members."""
+    result = settings.ask(REMOVE_NAME({"mesh": mesh, "name": name}))
+    show_done(settings, result, f"{mesh} no longer has the name {result['name']}")
+
+
+@names.command("list")
+@mesh_argument
+@with_settings
+def list_names(settings: CliSettings, mesh: str) -> None:
+    """List the DNS records, and whether this host uses them."""
+    settings.show(settings.ask(LIST_NAMES({"mesh": mesh})), _show_names)
+
+
+def _show_names(result: NameList) -> None:
+    columns: dict[str, Cell[NameRow]] = {
+        "NAME": "name",
+        "TARGET": _target_text,
+        "SITE": "site",
+        "HERE": "state",
+    }
+    show_rows(result["names"], columns)
+    if result["accepted"]:
+        report("note", f"this host accepts names in {', '.join(result['accepted'])}")
+    if older := result["older_members"]:
+        report("note", f"the older version of smegmesh on {first_few(older)} does not support these DNS records")
+    for warning in result.get("warnings", ()):
+        report("warning", warning)
+    _show_notes(result)
+
+
+def _target_text(row: NameRow) -> str:
+    return f"DNS server {', '.join(row.get('servers', [row['target']]))}" if row["forwarded"] else row["target"]
+
+
+def _show_notes(result: NameList) -> None:
+    for note in result["notes"]:
+        report("note", note["message"])
+        report("hint", note["hint"])
+    if any(row["state"] == "not-served" for row in result["names"]):
+        report("note", "none of these names resolves on this host: neither dnsAddress nor hostsFile is set")
+        report("hint", "`smeg-cli manual dns` explains both settings")
+
+
+@names.command()
+@mesh_argument
+@click.argument("domain")
+@config_option
+@with_settings
+def accept(settings: CliSettings, mesh: str, domain: str, config_file: Path | None) -> int:
+    """Let the admins of MESH define DNS names in DOMAIN for this host.
+
+    This applies to this host and its devices, and also to future records. So accept only a domain that belongs to these
+    admins.
+
+    The exit status is 3 if the setting is saved, but this host's resolver does not use it yet.
+    """
+    domain, known = domain.removeprefix("*."), settings.ask(LIST_NAMES({"mesh": mesh}))["mesh"]
+    result = _change(settings, ACCEPT_DOMAIN({"mesh": known["id"], "domain": domain}), known["id"], config_file)
+    for _ in poll_for(settings.timeout_or(_APPLY_SECONDS)):
+        if (listed := settings.ask(LIST_NAMES({"mesh": known["id"]})))["applied"]:
+            listed = await_checks(settings, known["id"])
+            break
+    settings.show({**result, "applied": listed["applied"]}, lambda _: _show_accepted(result["domain"], listed))
+    return 0 if listed["applied"] else UNHEALTHY
+
+
+def _show_accepted(domain: str, listed: NameList) -> None:
+    if listed["applied"]:
+        report("done", f"this host accepts the names that {listed['mesh']['name']} has in {domain}")
+    else:
+        report("problem", f"{domain} is saved as accepted, but its names do not resolve on this host yet")
+        report("hint", "`smeg-cli status` shows the problems of this host")
+    for warning in _doubts(domain, listed):
+        report("warning", f"{warning}; to undo this, run `smeg-cli name decline {domain}`")
+    _show_notes(listed)
+
+
+def _doubts(domain: str, listed: NameList) -> Iterator[str]:
+    """Reasons to believe that another domain was meant."""
+    mesh = listed["mesh"]["name"]
+    if "." not in domain and domain not in _PRIVATE_TOP_LEVEL:
+        yield f"{domain} is a top-level domain, so the admins of {mesh} can redirect every name that ends in .{domain}"
+    elif not any(_has_names_in(row, domain) for row in listed["names"]):
+        yield f"this node knows no DNS record of {mesh} in {domain}"
+
+
+def _has_names_in(row: NameRow, domain: str) -> bool:
+    base = row["name"].removeprefix("*.")
+    has_names_below = row["forwarded"] or base != row["name"]
+    return is_within(base, domain) or (has_names_below and is_within(domain, base))
+
+
+@names.command()
+@click.argument("domain")
+@config_option
+@with_settings
+def decline(settings: CliSettings, domain: str, config_file: Path | None) -> None:
+    """Undo `name accept` for DOMAIN."""
+    result = _change(settings, DECLINE_DOMAIN({"domain": domain.removeprefix("*.")}), None, config_file)
+    show_done(settings, result, f"{result['domain']} is not among the accepted domains of this host")
+
+
+def _change(settings: CliSettings, call: Call[ChangedDomain], mesh: str | None, config: Path | None) -> ChangedDomain:
+    """If the daemon cannot save the change, root saves it here. Neither the path nor the domain is the daemon's."""
+    try:
+        return settings.ask(call)
+    except SmegError as error:
+        if error.problem.code != NEEDS_ROOT or os.geteuid() != 0:
+            raise
+    folder = (config or default_config_file(True, {})).parent
+    with store_errors(f"create the folder {folder}"):
+        folder.mkdir(0o755, exist_ok=True)
+    before = read_accepted(folder)
+    write_accepted(folder, with_domain(before, outside_domain(str(call.arguments["domain"])), mesh), PUBLIC)
+    try:
+        return settings.ask(call)
+    except SmegError as error:
+        if error.problem.code != NEEDS_ROOT:
+            raise
+        write_accepted(folder, before, PUBLIC)
+        hint = "name the configuration file of smeg-node with --config"
+        raise LocalError(NEEDS_ROOT, f"smeg-node does not read {folder / FILE}", hint) from None

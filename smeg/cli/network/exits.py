@@ -1,0 +1,162 @@
+"""`smeg-cli exit`: sends the internet traffic of this host through another member, or offers that to the others."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from smeg.argument_limits import LONGEST_PAUSE
+from smeg.cli.output import EVERYDAY_STATES, local_time, show_table
+from smeg.cli.parameters import NODE, Duration
+from smeg.cli.program import UNHEALTHY, report, report_error, shared_options, show_done, with_settings
+from smeg.cli.settings import DAEMON_ABSENT, CliSettings
+from smeg.commands.exits import EXIT_OFFER, EXIT_USE, EXITS, Advertiser, ExitList
+from smeg.errors import LocalError, Problem
+from smeg.notation import duration_text
+from smeg.steps.exits import EXIT_CHECK_SECONDS, UsedExits, offer_exit, pause_exit, use_exit
+
+_STOP_USING = "smeg-cli exit off"
+_STOP_OFFERING = "smeg-cli exit offer --stop"
+
+
+@click.group("exit")
+@shared_options
+def exit_() -> None:
+    """Use another member as an exit node, or be one for others.
+
+    On the exit node, run `smeg-cli exit offer`. On the machines that use it, run `smeg-cli exit use NODE`.
+    """
+
+
+@exit_.command("list")
+@with_settings
+def list_(settings: CliSettings) -> None:
+    """List the exit nodes, and show which this host uses."""
+    settings.show(settings.ask(EXITS({})), _show_exits)
+
+
+def _show_exits(result: ExitList) -> None:
+    chosen = set(result["uses_exits"])
+
+    def line(row: Advertiser, is_used: bool, remark: str) -> list[str]:
+        use = "in use" if is_used else "chosen" if row["node"] in chosen else ""
+        state = "this machine" if row["state"] == "self" else EVERYDAY_STATES.get(row["state"], row["state"])
+        return [row["name"], row["mesh"], state, use, remark]
+
+    lines = [line(row, row["used"], "" if row["ipv4"] else "carries only IPv6") for row in result["exits"]]
+    lines += [line(row, False, f"not available: {row['reason']}") for row in result["withheld"]]
+    if lines:
+        show_table(("EXIT", "MESH", "STATE", "USE", "REMARK"), sorted(lines), ("MESH",))
+    else:
+        report("note", "no other member is an exit node; to set one up, run `smeg-cli exit offer` on that machine")
+    if result["offers"]:
+        report("note", "this machine is set to be an exit node")
+    if result["paused_until"]:
+        report("note", f"this host uses no exit node until {local_time(result['paused_until'])}")
+    elif result["exits"] and not result["uses"]:
+        report("hint", "this host uses no exit node; `smeg-cli exit use NAME` chooses one")
+
+
+@exit_.command()
+@click.argument("node", type=NODE, required=False)
+@click.option(
+    "--or-direct",
+    is_flag=True,
+    help="No kill switch: use the direct internet connection while no exit node is reachable.",
+)
+@click.option("--local-names", is_flag=True, help="Let queries to the local network's DNS server bypass the exit node.")
+@with_settings
+def use(settings: CliSettings, node: str | None, or_direct: bool, local_names: bool) -> int:
+    """Send the internet traffic of this host through an exit node.
+
+    Without NODE, traffic is load-balanced across all exit nodes. While none is reachable, a kill switch blocks internet
+    traffic. The setting persists across reboots, until `smeg-cli exit off`.
+
+    The command waits up to 20 seconds (or --timeout) for the exit node. If it does not answer, the exit status is 3,
+    and the setting stays.
+    """
+    result = use_exit(settings.ask, node, or_direct, local_names, settings.timeout_or(EXIT_CHECK_SECONDS))
+    settings.show({**result, "undo": _STOP_USING}, lambda _: _show_used(result))
+    return UNHEALTHY if result["works"] is False else 0
+
+
+def _show_used(result: UsedExits) -> None:
+    names = " and ".join(result["exits"])
+    if result["problem"] is None:
+        report("done", f"traffic to the internet goes through {names}")
+    else:
+        report_error(Problem(**result["problem"]))
+        meanwhile = "" if result["or_direct"] else ", and the kill switch blocks direct internet traffic"
+        report("note", f"this host stays set to use {names}{meanwhile}")
+    for note in result["notes"]:
+        report("warning", note["message"])
+        report("hint", note["hint"])
+    if result["or_direct"]:
+        report("note", "the kill switch is off: while no exit node is reachable, traffic leaves directly")
+    if result["local_names"]:
+        report("note", "queries to the LAN's DNS server bypass the exit node, so that server sees them")
+    report("hint", f"to undo this, run `{_STOP_USING}`")
+
+
+@exit_.command()
+@click.option("--for", "seconds", type=Duration(LONGEST_PAUSE), metavar="TIME",
+              help="Pause only for this long, such as 5m.")  # fmt: skip
+@click.option("--config", "file", type=click.Path(path_type=Path), metavar="FILE",
+              help="The configuration file, if smeg-node is not running. Default: the file that smeg-node "
+                   "reads.")  # fmt: skip
+@with_settings
+def off(settings: CliSettings, seconds: int | None, file: Path | None) -> None:
+    """Stop using an exit node, and lift the kill switch.
+
+    Use --for to pause it, for example to sign in to a captive portal. Without --for, the command also works while
+    smeg-node is not running.
+    """
+    if seconds is not None:
+        _pause(settings, seconds)
+        return
+    try:
+        result = settings.ask(EXIT_USE({"use": False}))
+    except LocalError as error:
+        if error.problem.code not in (*DAEMON_ABSENT, "down"):
+            raise
+        # This module loads pyroute2, which takes longer than everything else in this command.
+        from smeg.cli.network.kill_switch import stop_using_exit
+
+        result = {"changed": stop_using_exit(file)}
+    show_done(settings, {"off": True, **result}, "internet traffic leaves this host directly")
+
+
+def _pause(settings: CliSettings, seconds: int) -> None:
+    try:
+        until = pause_exit(settings.ask, seconds)["paused_until"]
+    except LocalError as error:
+        if error.problem.code != "daemon-not-running":
+            raise
+        message = "smeg-node is not running, so nothing would end the pause"
+        hint = "start it with `smeg-cli up`; or run `smeg-cli exit off`, and later `smeg-cli exit use`"
+        raise LocalError(error.problem.code, message, hint) from error
+    message = f"internet traffic leaves this host directly for {duration_text(seconds)}, then uses the exit node again"
+    show_done(settings, {"off": True, "paused_until": until, "changed": True}, message)
+
+
+@exit_.command()
+@click.option("--stop", is_flag=True, help="Stop being an exit node.")
+@with_settings
+def offer(settings: CliSettings, stop: bool) -> None:
+    """Offer this host as an exit node to the other members.
+
+    Unless this host is an admin, first run `smeg-cli grant NODE --exit` on an admin. Members reach the internet through
+    it, but not its LAN. The setting persists across reboots.
+    """
+    if stop:
+        result = settings.ask(EXIT_OFFER({"offer": False}))
+        show_done(settings, {"offers": False, **result}, "this host is no longer an exit node")
+        return
+    changed = offer_exit(settings.ask)
+    settings.show({"offers": True, "undo": _STOP_OFFERING, "changed": changed}, lambda _: _show_offered())
+
+
+def _show_offered() -> None:
+    report("done", "this host is an exit node")
+    report("hint", f"run `smeg-cli exit use` on each machine that should use it; to undo this, run `{_STOP_OFFERING}`")

@@ -1,0 +1,128 @@
+"""`smeg-cli share`, `unshare` and `shares`: networks behind nodes that other members reach."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from functools import partial
+
+import click
+
+from smeg.cli.network_parameters import network
+from smeg.cli.output import Cell, show_rows
+from smeg.cli.parameters import name
+from smeg.cli.program import UNHEALTHY, report, show_done, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.shares import SHARES, UNSHARE, ShareList, ShareRow
+from smeg.errors import Problem
+from smeg.problems.routes import CONTAINERS_BLOCKED
+from smeg.steps.share_warnings import SITE_HAS_LOWER_PRIORITY
+from smeg.steps.sharing import SharedNetwork, share_network
+
+
+@click.command()
+@click.argument("net", type=network, metavar="NETWORK")
+@click.option("--as", "also_as", type=network, metavar="RANGE",
+              help="Also map NETWORK to this subnet (1:1 NAT), in case it overlaps with another site's.")  # fmt: skip
+@click.option("--site", type=name, help="A name for the subnet's location. Default: the name of this node.")
+@click.option("--translate/--no-translate", default=True,
+              help="Source NAT (masquerading), on by default. Without it, machines in NETWORK need a route back to "
+                   "the mesh.")  # fmt: skip
+@click.option("--both-ways", is_flag=True,
+              help="Site-to-site: machines in NETWORK may connect to members and other shared subnets.")  # fmt: skip
+@click.option("--yes", is_flag=True, help="Do not ask, even if this looks like the wrong machine.")
+@with_settings
+def share(
+    settings: CliSettings, net: str, also_as: str | None, site: str | None, translate: bool, both_ways: bool, yes: bool
+) -> int:
+    """Be a subnet router for NETWORK, such as 192.168.1.0/24.
+
+    Run this on a machine in NETWORK. The other machines there need no change. The setting persists across reboots,
+    until `smeg-cli unshare`. Unless this machine is an admin, first run this on an admin:
+
+    smeg-cli grant NODE --prefix NETWORK
+
+    For failover, share NETWORK from two machines with the same --site.
+
+    The command warns if only the default route leads to NETWORK, or if NETWORK overlaps another member's shared subnet.
+    On a terminal, it then asks first. The exit status is 3 if the setting is saved, but members cannot reach the subnet
+    yet.
+    """
+    may_ask = not yes and settings.machine_format is None and all(os.isatty(descriptor) for descriptor in (0, 1, 2))
+    result = share_network(settings.ask, net, site, translate, also_as or "", both_ways, partial(_warn, may_ask))
+    undo = f"smeg-cli unshare {net}"
+    settings.show({**result, "undo": undo}, lambda _: _show_shared(result, undo))
+    return UNHEALTHY if result["problems"] else 0
+
+
+def _warn(may_ask: bool, warnings: Sequence[Problem], is_new: bool) -> None:
+    for warning in warnings:
+        report("note" if warning.code == SITE_HAS_LOWER_PRIORITY else "warning", warning.message)
+        if warning.hint:
+            report("hint", warning.hint)
+    if may_ask and is_new and any(each.code != SITE_HAS_LOWER_PRIORITY for each in warnings):
+        click.confirm("Share it anyway?", abort=True, err=True)
+
+
+def _show_shared(result: SharedNetwork, undo: str) -> None:
+    for problem in result["problems"]:
+        report("problem", str(problem["message"]))
+        report("hint", str(problem["hint"]))
+    # The other warnings were shown before the change.
+    for warning in (each for each in result["warnings"] if each["code"] == CONTAINERS_BLOCKED.code):
+        report("warning", str(warning["message"]))
+        report("hint", str(warning["hint"]))
+    if not result["shares"]:
+        report("note", "the setting is saved, but the members cannot reach the subnet yet")
+    for row in result["shares"]:
+        if result["warnings"]:
+            also = f", mapped to {row['range']}" if row["range"] else ""
+            report("done", f"this machine shares {row['network']} in {row['mesh']}{also}")
+            continue
+        report("done", f"the members of {row['mesh']} reach {row['network']} through this machine")
+        if row["range"]:
+            report(
+                "note", f"members whose own LAN overlaps {row['network']} use the mapped subnet {row['range']} instead"
+            )
+    for route in result["router_routes"]:
+        needed = f"{route['to']} via {route['via'] or 'this machine'}"
+        report("note", f"to reach {route['mesh']}, the subnet's router needs a static route: {needed}")
+    if result["router_routes"]:
+        report("note", "if this machine is that router, no route is needed")
+    report("hint", f"to undo this, run `{undo}`")
+
+
+@click.command()
+@click.argument("net", type=network, metavar="NETWORK")
+@with_settings
+def unshare(settings: CliSettings, net: str) -> None:
+    """Stop sharing NETWORK."""
+    result = settings.ask(UNSHARE({"network": net}))
+    show_done(settings, {"unshared": net, **result}, f"members no longer reach {net} through this machine")
+
+
+@click.command()
+@with_settings
+def shares(settings: CliSettings) -> None:
+    """List the subnets that members share."""
+    settings.show(settings.ask(SHARES({})), _show_shares)
+
+
+def _show_shares(result: ShareList) -> None:
+    columns: dict[str, Cell[ShareRow]] = {
+        "NETWORK": "network",
+        "ALSO AS": "range",
+        "THROUGH": "name",
+        "SITE": "site",
+        "MESH": "mesh",
+        "STATE": "state",
+    }
+    show_rows(result.get("shares", []), columns, ("SITE",))
+    for row in result.get("shares", []):
+        if row.get("both_ways"):
+            report("note", f"{row['network']} at {row['name']} is shared both ways in {row['mesh']}")
+        if row.get("declined"):
+            report("note", f"this node ignores {row['network']} in {row['mesh']}, because of importRoutes")
+    for each in result.get("withheld", []):
+        offer = f"{each['network']} in {each['mesh']}"
+        report("note", f"{each['name']} does not offer {offer} at the moment: {each['reason']}")

@@ -1,0 +1,171 @@
+"""`smeg-cli add`: makes other machines members, over ssh.
+
+It logs in to the machines one by one, so that prompts do not mix, and checks them. If nothing is missing on any of
+them, it creates a mesh if need be (`smeg/cli/over_ssh/local_setup.py`), and works on them in parallel
+(`smeg/steps/remote/adding.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor, as_completed
+from contextlib import ExitStack, closing
+from functools import partial
+from pathlib import Path
+
+import click
+
+from smeg.cli.network.dns_wait import await_names, dns_names
+from smeg.cli.network_parameters import member_ipv4, prefix, tag
+from smeg.cli.over_ssh import common
+from smeg.cli.over_ssh.local_setup import bring_up, needs_up
+from smeg.cli.parameters import name as name_type
+from smeg.cli.parameters import one_of, only_mesh
+from smeg.cli.program import FAILED, report, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.commands.invitations import AdmissionArguments
+from smeg.commands.members import RoleName
+from smeg.edges.ssh.accounts import ssh_accounts
+from smeg.edges.ssh.connection import log_in
+from smeg.edges.ssh.destinations import with_default_port
+from smeg.edges.ssh.settings import Setting, as_options
+from smeg.errors import SmegError
+from smeg.steps.redaction import problem_fields
+from smeg.steps.remote.adding import Addition, AddRequest, mesh_to_add_to
+from smeg.steps.remote.builds import Builds
+from smeg.steps.remote.machine import RemoteMachine
+from smeg.steps.remote.newcomer import Newcomer
+
+_MAX_PARALLEL = 16
+_Results = dict[str, Mapping[str, object]]
+"""The fields for --json, by host."""
+
+
+@click.command()
+@click.argument("hosts", nargs=-1, required=True, metavar="[USER@]HOST[:PORT]...")
+@common.identity_option
+@common.port_option
+@common.mesh_option
+@click.option("--name", type=name_type, metavar="NAME", help="The name of the new member. Default: its host name.")
+@click.option("--ipv4-address", type=member_ipv4, metavar="ADDRESS",
+              help="The IPv4 address of the new member. Only the last two octets count.")  # fmt: skip
+@click.option("--tag", "tags", type=tag, multiple=True, help="An ACL tag for the new members; can be repeated.")
+@click.option(
+    "--role",
+    type=one_of(["peer", "client"]),
+    help="Peers accept connections and relay for others. With client, the new members never do.",
+)
+@click.option("--prefix", "prefixes", type=prefix, multiple=True,
+              help="A subnet that the new members may share or advertise; can be repeated.")  # fmt: skip
+@click.option("--exit", "exit_", is_flag=True, help="Allow the new members to be exit nodes.")
+@click.option("--ephemeral", is_flag=True,
+              help="For short-lived machines: they leave when stopped, and are hidden while offline.")  # fmt: skip
+@common.package_option
+@with_settings
+def add(
+    settings: CliSettings,
+    hosts: tuple[str, ...],
+    keys: list[Setting],
+    port: int | None,
+    mesh: str | None,
+    name: str | None,
+    tags: tuple[str, ...],
+    role: RoleName | None,
+    prefixes: tuple[str, ...],
+    exit_: bool,
+    ephemeral: bool,
+    packages: tuple[Path, ...],
+    ipv4_address: str | None = None,
+) -> int:
+    """Install smegmesh on other machines over ssh, and add them to the mesh.
+
+    USER must be root, or be allowed to use sudo on HOST. Your ssh keys, your agent and ~/.ssh/config apply, also under
+    sudo.
+
+    Like `up --no-invite`, the command first creates a mesh if this machine has none.
+
+    It is safe to run again, and resumes an interrupted run.
+    """
+    if name is not None and len(hosts) > 1:
+        raise click.UsageError("--name is for one host")
+    if ipv4_address is not None and len(hosts) > 1:
+        raise click.UsageError("--ipv4-address is for one host")
+    destinations = {host: with_default_port(host, port) for host in hosts}
+    results: _Results = {host: {} for host in hosts}
+    own = common.own_node(settings)
+    with common.signals_as_interrupts(), closing(Builds(packages)) as builds, ExitStack() as connections:
+        is_first = needs_up(settings, own, mesh)
+        chosen = None if is_first else mesh_to_add_to(own, mesh or only_mesh(own))
+        newcomers = {}
+        for host in results:
+            try:
+                newcomers[host] = _prepare(builds, host, destinations[host], keys, connections)
+            except SmegError as error:
+                results[host] = _failure(host, error)
+        if len(newcomers) == len(results):
+            if chosen is None:
+                bring_up(settings, mesh)
+                chosen = mesh_to_add_to(own, mesh or only_mesh(own))
+            rights = AdmissionArguments(
+                mesh=chosen["id"], tags=list(tags), prefixes=list(prefixes), exit=exit_, ephemeral=ephemeral
+            )
+            if role is not None:
+                rights["role"] = role
+            request = AddRequest(own, chosen, rights, name, ipv4_address)
+            results |= _run_all(request, {host: Addition(request, newcomer) for host, newcomer in newcomers.items()})
+            _await_names(request, [str(fields["name"]) for fields in results.values() if "name" in fields])
+        else:
+            report("note", "no machine was changed")
+    if settings.machine_format is not None:
+        rows = [{"host": host, "changed": False, **fields} for host, fields in results.items()]
+        changed = (is_first and chosen is not None) or any(row["changed"] for row in rows)
+        settings.write({"mesh": chosen, "hosts": rows, "changed": changed})
+    return FAILED if any("error" in fields for fields in results.values()) else 0
+
+
+def _prepare(builds: Builds, host: str, destination: str, keys: list[Setting], connections: ExitStack) -> Newcomer:
+    common.report_about(host, "logging in")
+    connection = connections.enter_context(closing(log_in(ssh_accounts(), destination, as_options(keys))))
+    machine = RemoteMachine(connection)
+    machine.become_root(common.ask_password)
+    return Newcomer(machine, builds, partial(common.report_about, host))
+
+
+def _run_all(request: AddRequest, additions: Mapping[str, Addition]) -> _Results:
+    results: _Results = {}
+    with ThreadPoolExecutor(_MAX_PARALLEL) as pool:
+        try:
+            hosts = {pool.submit(addition.run): host for host, addition in additions.items()}
+            for future in as_completed(hosts):
+                host = hosts[future]
+                try:
+                    results[host] = added = future.result()
+                except SmegError as error:
+                    # The steps before the failure may have changed the machine.
+                    results[host] = {**_failure(host, error), "changed": True}
+                    continue
+                name = dns_names(request.own, request.mesh["id"]).get(added["address"], added["name"])
+                common.report_about(host, f"{name} is a member, and answers at {added['address']}", "done")
+                for problem in added["problems"]:
+                    common.report_about(host, problem, "problem")
+                for note in added["notes"]:
+                    common.report_about(host, note, "note")
+        finally:
+            # After Ctrl-C the pool waits for the threads, which cancel their tokens.
+            for addition in additions.values():
+                addition.interrupt()
+    return results
+
+
+def _await_names(request: AddRequest, names: list[str]) -> None:
+    try:
+        hints = await_names(request.own, names, request.mesh["name"])
+    except SmegError as error:
+        hints = [f"the names of the new members were not tested: {error.problem.message}"]
+    for hint in hints:
+        report("hint", hint)
+
+
+def _failure(host: str, error: SmegError) -> dict[str, object]:
+    common.report_failure(host, error.problem)
+    return {"error": problem_fields(error.problem)}

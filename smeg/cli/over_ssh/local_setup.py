@@ -1,0 +1,55 @@
+"""Lets `smeg-cli add` begin on a machine without a mesh, by taking the steps of `smeg-cli up --no-invite`.
+
+Unlike `up`, it gives no advice about ports: the new members join through ssh, so nobody has to dial this machine.
+"""
+
+from __future__ import annotations
+
+import os
+
+from smeg.cli.parameters import eviction_message
+from smeg.cli.parameters import name as check_name
+from smeg.cli.program import report
+from smeg.cli.settings import AsksDaemon, CliSettings
+from smeg.cli.setup.join_or_create import check_not_evicted, find_or_create_mesh
+from smeg.cli.setup.up import start_daemon
+from smeg.commands.meshes import LIST_MESHES
+from smeg.dns_labels import label_or_text
+from smeg.errors import LocalError
+
+
+def needs_up(settings: CliSettings, own: AsksDaemon, name: str | None) -> bool:
+    """Whether smeg-node is not running, or is in no mesh and was not evicted. Changes nothing, and raises the errors of
+    `bring_up` that are known in advance."""
+    try:
+        if own.ask(LIST_MESHES({})).get("meshes"):
+            return False
+    except LocalError as error:
+        if error.problem.code != "daemon-not-running" or settings.socket is not None:
+            raise
+        if os.geteuid() != 0:
+            hint = "run this command with sudo to start smeg-node"
+            raise LocalError(error.problem.code, error.problem.message, hint) from None
+    else:
+        if eviction_message(settings):
+            return False
+    if name is not None:
+        check_name(name)
+    return True
+
+
+def bring_up(settings: CliSettings, name: str | None) -> None:
+    """Start smeg-node, and create a mesh unless the daemon turns out to have a mesh. Raises `LocalError`."""
+    service = start_daemon(settings, {})
+    if service["started"]:
+        report("step", "started smeg-node on this machine")
+    if not service["at_boot"]:
+        report("note", "smeg-node will not start at boot on this machine: run `smeg-cli up` after every boot")
+    if settings.ask(LIST_MESHES({})).get("meshes"):
+        # A mistyped name must not create a second mesh.
+        name = None
+    else:
+        check_not_evicted(settings)
+    entered = find_or_create_mesh(settings, name and label_or_text(name), None)
+    if entered.get("did") == "made":
+        report("step", f"this machine had no mesh, so it has created the mesh {entered['mesh']['name']}")

@@ -1,0 +1,135 @@
+"""`smeg-cli upgrade`: upgrades one member after another (`smeg/steps/remote/upgrading.py`), until one of them fails."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+
+import click
+
+from smeg.cli.id_prefixes import confirmed_node
+from smeg.cli.over_ssh import common
+from smeg.cli.parameters import NODE, only_mesh
+from smeg.cli.program import FAILED, UNHEALTHY, report, with_settings
+from smeg.cli.settings import AsksDaemon, CliSettings
+from smeg.commands.members import IDENTIFY, MEMBERS, MemberList, MemberRow
+from smeg.edges.ssh.destinations import MAX_PORT
+from smeg.edges.ssh.settings import Setting
+from smeg.errors import LocalError, SmegError
+from smeg.steps.redaction import problem_fields
+from smeg.steps.remote.builds import Builds
+from smeg.steps.remote.member_logins import MemberLogins
+from smeg.steps.remote.members import find_members
+from smeg.steps.remote.upgrading import AUTO_ROLLBACK_NOTE, Outcome, Upgrader
+
+
+@click.command()
+@click.argument("members", nargs=-1, type=NODE, metavar="[MEMBER[:PORT]]...")
+@click.option("--all", "everybody", is_flag=True, help="Upgrade all other members.")
+@click.option("--dry-run", is_flag=True, help="Log in and show what would be done, but change nothing.")
+@click.option("--user", metavar="USER", help="The user for ssh. Default: as for `add`, or from ~/.ssh/config.")
+@common.identity_option
+@common.port_option
+@common.mesh_option
+@common.package_option
+@click.option("--from-source", is_flag=True,
+              help="Build from source on each member, even if its installation has its own Python.")  # fmt: skip
+@with_settings
+def upgrade(
+    settings: CliSettings,
+    members: tuple[str, ...],
+    everybody: bool,
+    dry_run: bool,
+    user: str | None,
+    keys: list[Setting],
+    port: int | None,
+    mesh: str | None,
+    packages: tuple[Path, ...],
+    from_source: bool,
+) -> int:
+    """Upgrade other members to this machine's version, over ssh.
+
+    The members are upgraded one at a time, and their tunnels keep running. At the first new problem the command stops,
+    and rolls that member back.
+
+    The exit status is 3 if ssh did not reach a member, or if a MEMBER that you have named was skipped.
+    """
+    if bool(members) == everybody:
+        raise click.UsageError("name the members to upgrade, or give --all")
+    if from_source and packages:
+        raise click.UsageError("give either --from-source or --package")
+    own = common.own_node(settings)
+    listed = own.ask(MEMBERS({"mesh": mesh or only_mesh(own)}))
+    others = sorted((row for row in listed["members"] if not row["self"]), key=lambda row: row["name"])
+    named = [_without_port(text) for text in members]
+    _check_not_stale(own, listed, [name for name, _ in named])
+    if not dry_run:
+        mesh_id = listed["mesh"]["id"]
+        named = [(confirmed_node(settings, mesh_id, name, "Upgrade {}", daemon=own), at) for name, at in named]
+    chosen = others if everybody else find_members(listed["members"], [name for name, _ in named])
+    ports = {row["node"]: port for row in chosen if port}
+    ports |= {find_members(listed["members"], [name])[0]["node"]: own_port for name, own_port in named if own_port}
+    logins = MemberLogins(own, listed, user, keys, ports)
+    with common.signals_as_interrupts(), closing(Builds(packages, only_sources=from_source)) as builds:
+        upgrader = Upgrader(own, builds, listed["mesh"]["id"], logins.log_in, common.ask_password, dry_run)
+        rows = list(_upgrade_in_turn(upgrader, chosen))
+    states = {row["state"] for row in rows}
+    if not rows:
+        report("note", "the mesh has no other member")
+    if "unreachable" in states:
+        report("hint", "a member's sshd, firewall and access rules must allow ssh through the mesh")
+        report("hint", f"give another login with --user, --port and -i, or in ~/.ssh/config for NAME.{logins.zone}")
+        if not common.has_terminal():
+            report("hint", "ssh can ask about a new host key, or for a password, only at a terminal")
+    if states & {"upgraded", "planned"}:
+        report("note", "a running wireguard-go keeps the tunnels up, and is upgraded only when smeg-node next stops")
+    if settings.machine_format is not None:
+        settings.write({"mesh": listed["mesh"], "members": rows, "changed": "upgraded" in states})
+    if "failed" in states:
+        return FAILED
+    return UNHEALTHY if "unreachable" in states or ("skipped" in states and not everybody) else 0
+
+
+def _without_port(text: str) -> tuple[str, int | None]:
+    """The two parts of `MEMBER[:PORT]`."""
+    name, colon, port = text.partition(":")
+    if not colon:
+        return name, None
+    if not re.fullmatch("[0-9]{1,5}", port) or not 1 <= int(port) <= MAX_PORT:
+        raise click.UsageError(f"{text!r} is not MEMBER or MEMBER:PORT")
+    return name, int(port)
+
+
+def _check_not_stale(own: AsksDaemon, listed: MemberList, texts: Sequence[str]) -> None:
+    """Raises `LocalError` if a text begins an id, but was the name of a former member. Only the daemon knows those."""
+    for text in texts:
+        if find_members(listed["members"], [text])[0]["node"].startswith(text.lower()):
+            try:
+                own.ask(IDENTIFY({"mesh": listed["mesh"]["id"], "node": text}))
+            except LocalError as error:
+                if error.problem.code != "unknown-command":
+                    raise
+
+
+def _upgrade_in_turn(upgrader: Upgrader, members: Sequence[MemberRow]) -> Iterator[dict[str, object]]:
+    """Prints the outcome for each member, and yields its fields for --json. A dry run goes on after a failure."""
+    stopped: Outcome | None = None
+    for member in members:
+        name = member["name"]
+        row = {"name": name, "node": member["node"]}
+        try:
+            outcome = stopped or upgrader.upgrade(member, partial(common.report_about, name))
+        except SmegError as error:
+            common.report_failure(name, error.problem)
+            yield {**row, **Outcome("failed", error.problem.message)._asdict(), "error": problem_fields(error.problem)}
+            stopped = None if upgrader.dry_run else Outcome("untouched", f"the upgrade has stopped at {name}")
+        except KeyboardInterrupt:
+            if not upgrader.dry_run:
+                report("note", AUTO_ROLLBACK_NOTE)
+            raise
+        else:
+            common.report_about(name, outcome.detail, outcome.state)
+            yield {**row, **outcome._asdict()}

@@ -1,0 +1,341 @@
+"""`smeg-cli up`: starts smeg-node, creates or joins a mesh, and tests it. It can be run again at any time.
+
+The steps are: write the options into the configuration (`smeg/cli/daemon/config_update.py`); start the daemon
+(`smeg/cli/daemon/process.py`); join with the invitation, or else find or create a mesh
+(`smeg/cli/setup/join_or_create.py`); ping some members; wait for their names (`smeg/cli/network/dns_wait.py`); and
+print a code for the next machine (`smeg/steps/inviting.py`), with the commands that open the firewall
+(`smeg/steps/doctor.py`).
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import time
+from collections.abc import Mapping
+from functools import partial
+from typing import Any
+
+import click
+
+from smeg.cli.daemon.config_update import update_config
+from smeg.cli.daemon.process import NOT_AT_BOOT, check_may_start, daemon_answers, ensure_running, restart_daemon
+from smeg.cli.diagnostics.connectivity import MAX_PINGED, ping_all
+from smeg.cli.membership.join import read_invitation, report_other_tags
+from smeg.cli.membership.token_cache import forget_token
+from smeg.cli.network.dns_wait import await_names, await_own_name, dns_names
+from smeg.cli.network_parameters import member_ipv4
+from smeg.cli.output import clean, print_message
+from smeg.cli.parameters import FileOrText, one_of
+from smeg.cli.parameters import name as name_type
+from smeg.cli.program import UNHEALTHY, report, with_settings
+from smeg.cli.settings import CliSettings
+from smeg.cli.setup.ipv4_wait import await_address
+from smeg.cli.setup.join_or_create import DEFAULT_MESH, check_not_evicted, find_or_create_mesh, join
+from smeg.cli.sudo import with_sudo
+from smeg.commands.declaration import Ask
+from smeg.commands.members import MEMBERS
+from smeg.commands.meshes import LIST_MESHES
+from smeg.commands.node import RELOAD, STATUS
+from smeg.commands.values import ID_SHOWN, MeshName
+from smeg.config.values import public_endpoint as read_endpoint
+from smeg.dns_labels import label_or_text
+from smeg.edges.serving.control_group import VIEWERS, is_listed
+from smeg.edges.system.down_marker import SOCKET, is_down
+from smeg.edges.system.interfaces import mesh_interfaces
+from smeg.edges.system.sysctls import ipv6_state
+from smeg.edges.underlay.addresses import local_addresses
+from smeg.errors import LocalError
+from smeg.problems.interfaces import without_ipv6
+from smeg.public_addresses import is_public
+from smeg.steps.configuring import load_config
+from smeg.steps.doctor import active_firewall, commands_to_open_ports, lan_only_hint
+from smeg.steps.granting import hint_with_admins
+from smeg.steps.inviting import may_be_admin, new_code, private_address_note
+from smeg.steps.polling import poll_for
+
+_TIMEOUT = 30.0
+"""Seconds to wait for the first answer to a ping, without --timeout."""
+_OTHERS_TIMEOUT = 5.0
+"""Seconds to wait for the other members after the first one has answered."""
+_FIRST_PING_TIMEOUT = 1.0
+"""Seconds to wait for an echo reply. Each further round waits twice as long, because the connection may be slow."""
+_MAX_PING_TIMEOUT = 4.0
+_HEADLINES = {"made": "This machine has created", "joined": "This machine has joined"}
+
+
+def _endpoint(text: str) -> str:
+    try:
+        return str(read_endpoint(text))
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+
+
+@click.command()
+@click.argument("invitation", type=FileOrText(), required=False, metavar="[CODE|FILE]")
+@click.option(
+    "--mesh", type=name_type, metavar="NAME", help=f"The name of the mesh to create. Default: {DEFAULT_MESH}."
+)
+@click.option(
+    "--name", type=name_type, metavar="NAME", help="The name of this machine in its meshes. Default: its host name."
+)
+@click.option("--role", type=one_of(["auto", "peer", "client"]),
+              help="A peer accepts connections and relays for others; a client only connects out. Default: auto, "
+                   "which is peer if others can reach this machine.")  # fmt: skip
+@click.option("--public-endpoint", type=_endpoint, metavar="HOST[:PORT]",
+              help="This machine's public address, if it is behind 1:1 NAT or port forwarding.")  # fmt: skip
+@click.option("--ipv4-address", type=member_ipv4, metavar="ADDRESS",
+              help="This machine's IPv4 address in the mesh. Only the last two octets count.")  # fmt: skip
+@click.option("--no-invite", is_flag=True, help="Do not print a join code for the next machine.")
+@click.option("--no-ping", is_flag=True, help="Do not test whether other members answer.")
+@with_settings
+def up(
+    settings: CliSettings,
+    invitation: str | None,
+    mesh: str | None,
+    name: str | None,
+    role: str | None,
+    no_invite: bool,
+    public_endpoint: str | None = None,
+    no_ping: bool = False,
+    ipv4_address: str | None = None,
+) -> int:
+    """Start smeg-node, create or join a mesh, and test it.
+
+    To join a mesh, give the CODE that `up` or `invite --code` printed on a member, or a FILE with a token (- for
+    standard input). Without either, the command creates a mesh, unless this node is already in one, or has a token in
+    tokenFile or SMEG_TOKEN. With --timeout, it keeps trying for that long while no member answers.
+
+    It is safe to run again: it starts what is not running, and reports whether other members answer. After `down`, it
+    connects the machine again.
+    """
+    if invitation is not None and mesh is not None:
+        raise click.UsageError("--mesh creates a new mesh, and cannot be used with an invitation to an existing one")
+    code_or_token = None if invitation is None else read_invitation(invitation)
+    options = {"name": name, "role": role, "publicEndpoint": public_endpoint}
+    values = {key: value for key, value in options.items() if value is not None}
+    deadline = None if settings.timeout is None else time.monotonic() + settings.timeout
+    if settings.control_socket == SOCKET and is_down():
+        # This module loads pyroute2, which is slow to import.
+        from smeg.cli.setup.down import end_down
+
+        end_down()
+        no_invite = True
+    service = start_daemon(settings, values)
+    if code_or_token is None:
+        membership = find_or_create_mesh(settings, None if mesh is None else label_or_text(mesh), deadline)
+    else:
+        membership = join(settings, code_or_token, deadline)
+    mesh_id = str(membership["mesh"]["id"])
+    chosen: dict[str, Any] = {}
+    if ipv4_address is not None:
+        is_named = code_or_token is not None or mesh is not None
+        service["changed"] |= _set_address(settings, membership["mesh"], is_named, ipv4_address)
+        chosen = await_address(settings, mesh_id, ipv4_address)
+    has_joined = membership.get("did") == "joined"
+    try:
+        reached, silent = ([], []) if no_ping else _ping_members(settings, mesh_id, has_joined, deadline)
+    except LocalError as error:
+        if error.problem.code == "unknown-mesh":
+            check_not_evicted(settings)
+        raise
+    if code_or_token is not None and (reached or not silent):
+        forget_token(code_or_token)
+    name_hints = await_names(settings, reached, str(membership["mesh"]["name"]))
+    await_own_name(settings, mesh_id)
+    names = dns_names(settings, mesh_id)
+    others = _other_members(settings, mesh_id) if names else {}
+    result = {
+        **membership,
+        **service,
+        **chosen,
+        "changed": service["changed"] or not membership.get("already"),
+        "dns_name": names.get(str(membership.get("address"))),
+        "reached": reached,
+        "reached_as": [names.get(others.get(each, ""), each) for each in reached],
+        "silent": silent,
+        "problems": settings.ask(STATUS({"mesh": mesh_id})).get("problems", []) if silent and not reached else [],
+        **(_without_code(settings) if no_invite else _next_steps(settings, mesh_id)),
+        "namesake": _name_conflict(settings),
+        "name_hints": name_hints,
+        "confined": lan_only_hint(settings.ask, mesh_id, str(membership["mesh"]["name"]), has_joined),
+        "left": membership.get("left", []),
+        "alone": _other_empty_meshes(settings, mesh_id) if has_joined else [],
+        "viewer": _user_needing_sudo(),
+    }
+    settings.show(result, partial(_show_result, invites=not no_invite, ask=settings.ask))
+    return UNHEALTHY if silent and not reached else 0
+
+
+def start_daemon(settings: CliSettings, values: Mapping[str, str]) -> dict[str, Any]:
+    """Make sure that smeg-node runs and has these values in its configuration."""
+    if not daemon_answers(settings):
+        check_may_start()
+        _check_ipv6(is_running=False)
+        update_config(values)
+        return ensure_running(settings)
+    if settings.socket is None:
+        _check_ipv6(is_running=True)
+    is_updated = bool(values) and _reconfigure(settings, values)
+    service = ensure_running(settings)
+    return {**service, "changed": service["changed"] or is_updated}
+
+
+def _set_address(settings: CliSettings, mesh: MeshName, is_named: bool, address: str) -> bool:
+    """Set `ipv4Address` for this mesh alone. Returns whether that changes the configuration."""
+    names = [row.get("name") for row in settings.ask(LIST_MESHES({})).get("meshes", [])]
+    if len(names) > 1 and not is_named:
+        raise click.UsageError("this machine is in several meshes, so --ipv4-address needs --mesh NAME")
+    name = mesh["name"] if names.count(mesh["name"]) == 1 else mesh["id"]
+    return _reconfigure(settings, {"ipv4Address": address}, {"id": mesh["id"], "name": name})
+
+
+def _reconfigure(settings: CliSettings, values: Mapping[str, str], mesh: MeshName | None = None) -> bool:
+    """Make a running smeg-node use these values. Returns whether its configuration had to be changed."""
+    is_updated = update_config(values, mesh)
+    if is_updated:
+        reloaded = settings.ask(RELOAD({}))
+        if reloaded.get("restart"):
+            restart_daemon(settings)
+        elif not reloaded.get("changed"):
+            hint = "change the setting in that file, then run `smeg-cli reload`"
+            raise LocalError("other-configuration", "smeg-node is running with another configuration file", hint)
+    return is_updated
+
+
+def _check_ipv6(is_running: bool) -> None:
+    """Raises `LocalError` if a mesh could not work on this host. Its owner may have turned IPv6 on for the mesh's
+    interface alone, so a member is refused only when its daemon has shown otherwise."""
+    state = ipv6_state()
+    if state == "on" or any(ipv6_state(interface) == "on" for interface in mesh_interfaces()):
+        return
+    config = load_config(None)
+    if config.has_interfaces and (is_running or state == "absent" or not any(config.state_dir.glob("meshes/*"))):
+        problem = without_ipv6(is_absent=state == "absent")
+        raise LocalError(problem.code, problem.message, problem.hint)
+
+
+def _other_empty_meshes(settings: CliSettings, joined: str) -> list[str]:
+    """The ids of other meshes in which this node is the only member. `up` creates such a mesh if it is run without a
+    code by mistake."""
+    rows = settings.ask(LIST_MESHES({})).get("meshes", [])
+    return [str(row["id"]) for row in rows if row.get("members") == 1 and row["id"] != joined]
+
+
+def _name_conflict(settings: CliSettings) -> str:
+    """The note from `status` if another member has the same name as this machine. New machines often share a default
+    name."""
+    notes = settings.ask(STATUS({})).get("notes", [])
+    return next((f"{note['message']}: {note['hint']}" for note in notes if note.get("code") == "name-shared"), "")
+
+
+def _ping_members(
+    settings: CliSettings, mesh: str, others_exist: bool, deadline: float | None
+) -> tuple[list[str], list[str]]:
+    """Ping some members. Returns the names of those that answer, and of those that do not.
+
+    With `others_exist`, this also waits while the daemon does not know any other member yet.
+    """
+    reached: list[str] = []
+    timeout = _FIRST_PING_TIMEOUT
+    others_deadline = math.inf
+    for _ in poll_for(_TIMEOUT if deadline is None else max(deadline - time.monotonic(), _OTHERS_TIMEOUT)):
+        others = _other_members(settings, mesh)
+        if not others and not others_exist:
+            return [], []
+        reached += ping_all({name: address for name, address in others.items() if name not in reached}, timeout)
+        timeout = min(2 * timeout, _MAX_PING_TIMEOUT)
+        if reached:
+            # The paths to the other members may take longer to set up.
+            others_deadline = min(others_deadline, time.monotonic() + _OTHERS_TIMEOUT)
+            if len(reached) >= len(others) or time.monotonic() >= others_deadline:
+                break
+    return reached, [name for name in others if name not in reached]
+
+
+def _next_steps(settings: CliSettings, mesh: str) -> dict[str, Any]:
+    """The command for the next machine if this node may invite, a note about it, and commands that open the
+    firewall."""
+    if not may_be_admin(settings.ask, mesh):
+        return _without_code(settings)
+    try:
+        code = new_code(settings.ask, {"mesh": mesh}, settings.socket)
+    except LocalError as error:
+        return _without_code(settings, "" if error.problem.code == "not-an-admin" else str(error))
+    closed = commands_to_open_ports(settings.ask, (code.inner or code.endpoint).port)
+    return {"next": f"smeg-cli up {code}", "note": private_address_note(settings.ask, code), "closed": closed}
+
+
+def _without_code(settings: CliSettings, note: str = "") -> dict[str, Any]:
+    return {"next": "", "note": note, "closed": commands_to_open_ports(settings.ask) if _has_public_address() else []}
+
+
+def _has_public_address() -> bool:
+    """Whether machines on the internet may be able to connect to this one. Only the first address counts: home networks
+    often have public IPv6 addresses behind a router that blocks connections."""
+    return bool(load_config(None).public_endpoint) or any(map(is_public, local_addresses()[:1]))
+
+
+def _other_members(settings: CliSettings, mesh: str) -> dict[str, str]:
+    """The addresses of other members by name. Only live members are included, if there are any."""
+    rows = [row for row in settings.ask(MEMBERS({"mesh": mesh})).get("members", []) if row.get("self") is not True]
+    alive = [row for row in rows if row.get("state") == "alive"]
+    return {str(row.get("name")): str(row.get("address")) for row in (alive or rows)[:MAX_PINGED]}
+
+
+def _user_needing_sudo() -> str:
+    """The user who ran this with sudo, unless that user has read-only access already. Otherwise empty."""
+    user = os.environ.get("SUDO_USER", "") if os.geteuid() == 0 else ""
+    return "" if user == "root" or is_listed(user, VIEWERS) else user
+
+
+def _show_result(result: Mapping[str, Any], invites: bool, ask: Ask) -> None:
+    mesh = str(result["mesh"]["name"])
+    headline = "This machine is in" if result.get("already") else _HEADLINES[result["did"]]
+    ending = f" as {clean(result['dns_name'])}.\n" if result["dns_name"] else ". "
+    print_message(f"{headline} the mesh {clean(mesh)}{ending}Its address is {clean(str(result.get('address')))}")
+    if result.get("ipv4"):
+        print_message(clean(f"Its IPv4 address is {result['ipv4']}"))
+    if result.get("ipv4_refusal"):
+        report("problem", clean(result["ipv4_refusal"]))
+    if result["reached"]:
+        print_message(clean(f"{', '.join(result['reached_as'])} answered."))
+    if result["silent"]:
+        advice = "" if result["problems"] else "; run `smeg-cli doctor` to find out why"
+        report("silent", f"{', '.join(result['silent'])} did not answer{advice}")
+    for problem in result["problems"]:
+        report("problem", clean(problem["message"]))
+        report("hint", clean(problem["hint"]))
+    report_other_tags(mesh, result.get("other_tags"), ask)
+    if result["confined"]:
+        report("hint", clean(result["confined"]))
+    if result["namesake"]:
+        report("hint", result["namesake"])
+    for hint in result["name_hints"]:
+        report("hint", clean(hint))
+    for mesh_left in result["left"]:
+        keys = f"; its keys are kept in {mesh_left['keys']}" if mesh_left.get("keys") else ""
+        report("hint", clean(f"this machine has left another mesh called {mesh_left['name']}, which was empty{keys}"))
+    for mesh_id in result["alone"]:
+        leave = f"smeg-cli leave-mesh {mesh_id[:ID_SHOWN]}"
+        report("hint", f"this machine is also in a mesh without other members; `{leave}` removes it from that one")
+    if not result["at_boot"]:
+        report("hint", NOT_AT_BOOT)
+    if result["closed"]:
+        commands = "\n".join(f"    {with_sudo(command)}" for command in result["closed"])
+        firewall, how_to_persist = active_firewall(result["closed"])
+        print_message(f"\n{firewall} is active on this machine. To allow the other members to connect:\n\n{commands}")
+        if how_to_persist:
+            report("hint", how_to_persist)
+    if result["next"]:
+        print_message(f"\nOn the next machine, within ten minutes:\n\n    {with_sudo(result['next'])}\n")
+        print_message(f"`{with_sudo('smeg-cli invite --code')}` creates a code for one more.")
+    if user := result["viewer"]:
+        report("hint", f"`smeg-cli service allow {user}` lets {user} see status and members without sudo")
+    if result.get("did") == "made":
+        print_message("To join an existing mesh instead, run the command that `up` prints on a member.")
+    if result["note"]:
+        report("hint", result["note"])
+    elif invites and not result["next"]:
+        advice = f"To add another machine, run `{with_sudo('smeg-cli invite --code')}` on an admin's machine."
+        print_message(hint_with_admins(ask, str(result["mesh"]["id"]), advice))
