@@ -153,7 +153,7 @@ class TunnelMonitor:
                 self._moved_at = now if message.has_moved else self._moved_at
             case m.RttsMeasured():
                 self._margin.learn(message.tunnels, message.least)
-            case m.PeersLate():
+            case m.PeerLagChanged():
                 self._margin.set_peer_lag(message.seconds)
             case m.RestartTunnel() if self._interface.can_dial(message.wireguard):
                 view = self._planner.view

@@ -77,7 +77,7 @@ class LivenessReports:
         """Report the longest lag of a peer when its whole seconds change."""
         lag = min(MAX_LAG, max((measured_lag(peer.lag) for peer in peers if peer.lag), default=0.0))
         before, self._peer_lag = self._peer_lag, int(lag)
-        return [m.PeersLate(self._mesh, int(lag))] if int(lag) != before else []
+        return [m.PeerLagChanged(self._mesh, int(lag))] if int(lag) != before else []
 
     def liveness(
         self, leader: NodeKey | None, silent_peers: frozenset[NodeKey], hidden: frozenset[NodeKey]

@@ -373,10 +373,10 @@ def test_a_client_reports_how_late_its_peer_is_but_not_that_its_heartbeats_are_r
     client = OneCore(known.rings.clients[0], known, Detection())
     for each in (0.0, lag, lag, 0.0):
         client.receive(beat(lag=each), known.rings.peers[0])
-    assert [each.seconds for each in client.emitted if isinstance(each, m.PeersLate)] == expected
+    assert [each.seconds for each in client.emitted if isinstance(each, m.PeerLagChanged)] == expected
 
 
 def test_a_late_client_is_no_late_peer() -> None:
     peer = Peer(3)
     peer.hear(peer.clients, beat(lag=5.0))
-    assert [each.seconds for each in peer.emitted if isinstance(each, m.PeersLate)] == [0]
+    assert [each.seconds for each in peer.emitted if isinstance(each, m.PeerLagChanged)] == [0]

@@ -98,7 +98,7 @@ def test_two_clients_that_talk_get_a_direct_path_and_leave_it_when_it_is_idle(bo
 
 def test_only_a_lasting_flow_asks_lagging_relays_for_a_direct_path() -> None:
     mesh = Mesh()
-    mesh.send_all(m.PeersLate(MESH.id, 2))
+    mesh.send_all(m.PeerLagChanged(MESH.id, 2))
     mesh.talk(7.0)
     assert mesh.messages == 0
     mesh.talk(4.0)

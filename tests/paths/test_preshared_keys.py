@@ -32,7 +32,7 @@ def test_a_tunnel_in_use_has_a_key_within_seconds_and_another_after_an_hour(clie
 def test_a_key_waits_while_peers_lag_but_is_in_time_for_the_second_handshake() -> None:
     couple = Couple(client=True)
     for end in couple.ends:
-        end.send(m.PeersLate(MESH.id, 30))
+        end.send(m.PeerLagChanged(MESH.id, 30))
     couple.run(55.0)
     assert [end.messages for end in couple.ends] == [0, 0]
     couple.run(SOON)

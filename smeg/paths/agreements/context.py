@@ -75,7 +75,7 @@ class PathContext:
                 self.relays = Relays(self.members, self.pruned, self.down)
             case m.RttsMeasured():
                 self.margin.learn(message.members, message.least)
-            case m.PeersLate():
+            case m.PeerLagChanged():
                 self.margin.set_peer_lag(message.seconds)
             case m.LivenessChanged():
                 self.pruned = message.pruned

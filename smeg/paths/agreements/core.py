@@ -100,7 +100,7 @@ class Paths(Scheduled):
                 self._context.note_returns(message, now)
                 self._context.update(message)
                 return doubts
-            case m.RttsMeasured() | m.PeersLate() | m.TunnelsPolled() | m.TcpTunnels() | m.PathsMeasured():
+            case m.RttsMeasured() | m.PeerLagChanged() | m.TunnelsPolled() | m.TcpTunnels() | m.PathsMeasured():
                 self._context.update(message)
             case m.HostsReached() | m.HearingChanged():
                 self._context.update(message)
