@@ -115,7 +115,7 @@ class Heartbeat(Scheduled):
                 return self._judge(message, now)
             case m.MembersChanged():
                 self._set_members(message, now)
-                return [] if message.arrival.is_awaited else self._hiding.documents_complete(now)
+                return [] if message.initial_sync.is_awaited else self._hiding.documents_complete(now)
             case m.RttsMeasured():
                 self._probes.margin.learn(message.members, message.least)
             case m.DigestChanged():

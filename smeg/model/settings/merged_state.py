@@ -170,7 +170,7 @@ class MergedState:
         return self.top > self.disputed and all(each.change_id == self.winner.change.id for each in tops)
 
 
-def standings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, MergedState]:
+def merge_settings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, MergedState]:
     """The standing of each setting, by its name."""
     listed = list(documents)
     removals = [each for each in listed if isinstance(each, AdminChange) and not each.appoints]
@@ -180,4 +180,4 @@ def standings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOC
 def merged_state_of(name: str, documents: Iterable[AdminDocument]) -> MergedState:
     """The standing of one setting, also if it was never signed."""
     relevant = (each for each in documents if not isinstance(each, SettingPart) or each.setting == name)
-    return standings(relevant).get(name) or MergedState(name, (), (), NO_CLOCK)
+    return merge_settings(relevant).get(name) or MergedState(name, (), (), NO_CLOCK)

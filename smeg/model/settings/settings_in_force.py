@@ -15,7 +15,7 @@ from smeg.model.addressing import ipv4
 from smeg.model.devices.evictions import evicted_by_settings
 from smeg.model.settings import enforced_rules, forwardings, name_merging, tags
 from smeg.model.settings.dns_records import DnsRecords
-from smeg.model.settings.merged_state import MergedState, SettingsClock, merged_state_of, standings
+from smeg.model.settings.merged_state import MergedState, SettingsClock, merge_settings, merged_state_of
 from smeg.model.storage.manifest import Loss
 
 
@@ -28,13 +28,13 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     """Set while this node lacks documents that it has had."""
 
     @cached_property
-    def standings(self) -> Mapping[str, MergedState]:
+    def merged_states(self) -> Mapping[str, MergedState]:
         """The settings that were ever signed, by name."""
-        return standings(self.documents.values(), self.clock)
+        return merge_settings(self.documents.values(), self.clock)
 
     def merged_state(self, name: str) -> MergedState:
         """The standing of one setting, also if it was never signed."""
-        return self.standings.get(name) or MergedState(name, (), (), self.clock)
+        return self.merged_states.get(name) or MergedState(name, (), (), self.clock)
 
     @property
     def rules(self) -> MergedState:
@@ -75,4 +75,4 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
         return tags.tag_documents(self.documents.values())
 
     def tags_of(self, member: Member) -> frozenset[str]:
-        return tags.merged_tags(member, self.standings).tags if self.tag_documents else tags.NONE
+        return tags.merged_tags(member, self.merged_states).tags if self.tag_documents else tags.NONE
