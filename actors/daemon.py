@@ -44,7 +44,7 @@ from smeg.edges.underlay.used_networks import used_ipv4
 from smeg.edges.wireguard.backends import open_backend
 from smeg.edges.wireguard.underlay import Underlay
 from smeg.errors import LocalError, Problem
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.messages import Leftovers, Reload, Shutdown
 
 LEFT_BY_SIGNAL = {

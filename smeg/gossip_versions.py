@@ -119,7 +119,7 @@ class Since:
     TWINS: Final = 8
     """Older members are not asked to pass greetings between two daemons with one key:
     `smeg/local/identity/reflectors.py`. An older daemon answers no greeting, so only its documents show that it is a
-    twin: `smeg/local/publishing.py`."""
+    twin: `smeg/local/publisher.py`."""
     GIVEN_NAMES: Final = 8
     """Older members pass on the names that admins give, but do not use them. `smeg/answers/names/dns_records.py` says
     so."""

@@ -10,7 +10,7 @@ from smeg.control_protocol import Command
 from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret
 from smeg.local.codes.short_codes import ActiveCode, Code
-from smeg.local.settings import Keys, Origin
+from smeg.local.startup import Keys, Origin
 from smeg.model.membership.key_rotation import KeptKey, PlannedKey
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import InterfaceSpec

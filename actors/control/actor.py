@@ -44,7 +44,7 @@ from smeg.edges.serving.control import ControlServer
 from smeg.edges.system.own_process import own_process
 from smeg.edges.system.sd_notify import Watchdog
 from smeg.errors import LocalError, Problem
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.problems.catalogue import is_problem
 from smeg.problems.daemon import ACTOR_STUCK
 from smeg.problems.kind import USUAL

@@ -35,7 +35,7 @@ from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries, RedirectedQuery
 from smeg.edges.serving.tcp_server import Address
 from smeg.errors import LocalError, Problem
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.model.host_setup.kernel_routing import Network, Packet
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts

@@ -50,8 +50,8 @@ from smeg.edges.underlay.resolver import Resolver
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.liveness.member_rtts import MemberRtts
 from smeg.liveness.watched_links import Outcome, WatchedLinks
-from smeg.local.own.interruptions import Interruptions
-from smeg.local.settings import Keys
+from smeg.local.connectivity.suspend_and_roaming import Interruptions
+from smeg.local.startup import Keys
 from smeg.membership.address_book import AddressBook
 from smeg.replacing import replace
 from smeg.schedule import Schedule

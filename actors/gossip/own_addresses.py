@@ -9,7 +9,7 @@ from smeg.core import Message
 from smeg.edges.netlink.host_watch import AddressWatch
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.underlay.addresses import local_addresses
-from smeg.local.connectivity.address_discovery import Discovery
+from smeg.local.connectivity.address_discovery import AddressDiscovery
 from smeg.membership.address_book import AddressBook
 
 REFRESH_EVERY = 30.0
@@ -25,7 +25,7 @@ class OwnAddresses:
         self._address_book = address_book
         self._watch = AddressWatch()
         self.descriptors = self._watch.descriptors
-        self.discovery = Discovery()
+        self.discovery = AddressDiscovery()
         self.local = local_addresses()
         self.refresh_at = now + REFRESH_EVERY
         self._reported: tuple[tuple[str, ...], tuple[str, ...]] = self.local, ()

@@ -42,7 +42,7 @@ from actors.runtimes.wiring import Directory
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.problems.members import REPLACED, SECOND_DAEMON
 from smeg.replacing import replace

@@ -16,8 +16,8 @@ from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import Problem, RemoteError
-from smeg.local.identity.duplicate_identity import Absence, Twins
-from smeg.local.settings import Keys
+from smeg.local.identity.duplicate_identity import DuplicateDetector, Pause
+from smeg.local.startup import Keys
 from smeg.problems.members import SECOND_DAEMON
 from smeg.schedule import Schedule
 
@@ -35,14 +35,14 @@ class GivingWay:
         self._supervisor = supervisor
         self._meshes = meshes
         self._configured_join = configured_join
-        self._twins = Twins(keys, runtime.random("twins"), runtime.now())
+        self._twins = DuplicateDetector(keys, runtime.random("twins"), runtime.now())
         self._has_disconnected = False
         self._set_aside_at = 0.0
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
             case m.WitnessesChosen():
-                self._twins.set_witnesses(message)
+                self._twins.set_reflectors(message)
             case m.LinkRestored(mesh):
                 self._twins.link_restored(mesh)
             case m.MeshStopped(mesh):
@@ -56,8 +56,8 @@ class GivingWay:
 
     def act(self, schedule: Schedule) -> list[Message]:
         out = self._twins.act(schedule)
-        absence, meshes = self._twins.absence, self._meshes
-        if absence is None:
+        pause, meshes = self._twins.pause, self._meshes
+        if pause is None:
             if meshes.pause_reason is not None:
                 self._runtime.log("info", "the other daemon no longer answers, so this daemon resumes")
                 meshes.resume()
@@ -65,14 +65,14 @@ class GivingWay:
         if meshes.pause_reason is None:
             self._runtime.log("warning", "an earlier daemon has the keys of this node, so this daemon pauses")
             self._has_disconnected = False
-            return [*out, *meshes.pause(self._problem(absence), schedule.now)]
+            return [*out, *meshes.pause(self._problem(pause), schedule.now)]
         if any(entry.phase is not MeshPhase.PAUSED for entry in meshes.values()):
             return out
         if not self._has_disconnected:
             # Members would go on using their connections with this daemon for what they send to the node.
             self._has_disconnected = True
             self._supervisor.replace((ActorKind.GOSSIP, ""), schedule.now)
-        has_lasted = absence.answered_at >= absence.since + NEW_MEMBER_AFTER
+        has_lasted = pause.answered_at >= pause.since + NEW_MEMBER_AFTER
         if has_lasted and self._may_become_new_member() and schedule.is_due(self._set_aside_at):
             self._set_aside_at = schedule.now + SET_ASIDE_RETRY
             out.append(m.SetStateAside())
@@ -86,10 +86,10 @@ class GivingWay:
         return self._configured_join.has_unexpired_token() and not self._has_authority()
 
     def problems(self) -> list[Problem]:
-        return [] if self._twins.absence is None else [self._problem(self._twins.absence)]
+        return [] if self._twins.pause is None else [self._problem(self._twins.pause)]
 
-    def _problem(self, absence: Absence) -> Problem:
-        mesh = self._meshes.names().get(absence.mesh, absence.mesh)
+    def _problem(self, pause: Pause) -> Problem:
+        mesh = self._meshes.names().get(pause.mesh, pause.mesh)
         message = (
             f"another daemon with the keys of this node answers in {mesh}, so this daemon has stopped its tunnels and "
             "publishes nothing"

@@ -21,7 +21,7 @@ from smeg.edges.disk.configured_token import NoRejoinMarkers
 from smeg.gossip_versions import VERSION
 from smeg.interface.interface import OpenBackend
 from smeg.interface.underlay import Underlay
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.membership.document_store import DocumentStore
 from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
 

@@ -27,7 +27,7 @@ from smeg.documents.tokens import Token
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.detection import Detection
 from smeg.local.core import Mesh
-from smeg.local.settings import Keys, Origin
+from smeg.local.startup import Keys, Origin
 from smeg.membership.core import Membership
 from smeg.membership.recovery import Recovery
 from smeg.model.host_setup.forwarding import Mode

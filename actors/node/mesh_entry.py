@@ -17,7 +17,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.tokens import Token
 from smeg.errors import Problem
-from smeg.local.settings import Origin
+from smeg.local.startup import Origin
 from smeg.model.storage.stored_mesh import Ended, StoredMesh
 
 

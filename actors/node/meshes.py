@@ -27,7 +27,7 @@ from smeg.documents.tokens import Token
 from smeg.errors import LocalError, Problem
 from smeg.interface.interface_names import interface_name
 from smeg.local import authority
-from smeg.local.settings import Keys, Origin
+from smeg.local.startup import Keys, Origin
 from smeg.model.addressing.ipv4 import derived_network
 from smeg.model.storage.stored_mesh import Ended, StoredMesh
 from smeg.problems.members import AUTHORITY_KEPT

@@ -23,7 +23,7 @@ from smeg.documents.keys import node_key
 from smeg.edges.disk import short_names_file
 from smeg.edges.system.late_imports import late_imports
 from smeg.host.dry_run import DryRunRulesTable
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.model.addressing.ipv4 import mapped
 
 

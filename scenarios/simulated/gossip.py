@@ -17,7 +17,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.member_rtts import MemberRtts
-from smeg.local.own.interruptions import Interruptions
+from smeg.local.connectivity.suspend_and_roaming import Interruptions
 from smeg.membership.address_book import AddressBook
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.wire import PayloadKind, pack

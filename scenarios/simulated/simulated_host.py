@@ -27,7 +27,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.errors import LocalError
 from smeg.host.dry_run import DryRunRulesTable
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.membership.document_store import DocumentStore
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import Backend, InterfaceSpec

@@ -29,7 +29,7 @@ from smeg.documents.keys import NodeKey, new_secret, node_key, x25519_public
 from smeg.documents.verifier import Verifier
 from smeg.edges.wireguard.dry_run import DryRunBackend
 from smeg.errors import LocalError, Problem
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.membership.document_store import DocumentStore
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.tunnels.interface import Backend, InterfaceSpec

@@ -1,8 +1,8 @@
 """This node's own annexes in one mesh. An annex is a signed document beside the record, with a label and a body.
 
-Behaviours `set` the bodies, and the Routing core supplies the advertisements. `revise` signs the annexes that differ,
-and `publishing` commits them. Nothing is signed before the first `AdvertisementsChanged`. After a restart the node
-waits a little longer: it does not know yet everything that it can advertise, and would withdraw the rest.
+Behaviours `set` the bodies, and the Routing core supplies the advertisements. `sign_if_changed` signs the annexes that
+differ, and `publisher` commits them. Nothing is signed before the first `AdvertisementsChanged`. After a restart the
+node waits a little longer: it does not know yet everything that it can advertise, and would withdraw the rest.
 
 Annexes share the counter of the node's record. A withdrawn annex is kept as an empty one. When there are too many of
 these, the record's floor is raised above all annexes, and the annexes with contents are signed again above it.
@@ -31,13 +31,13 @@ MIN_INTERVAL = 0.1
 AFTER_CONFLICT = 1.0
 """Seconds to wait after other members turned out to know newer annexes of this node. There may be a second daemon with
 a copy of the state, and the two must not race each other."""
-MAX_WITHDRAWN = 64
+MAX_TOMBSTONES = 64
 """The most withdrawn labels that are kept. If there are more, the floor is raised above them."""
-MAX_WITH_BODY = MAX_ANNEXES - MAX_WITHDRAWN
+MAX_WITH_BODY = MAX_ANNEXES - MAX_TOMBSTONES
 """The most labels with contents. With the withdrawn labels, that makes as many as other nodes keep."""
 
 
-def bodies_beside_routes(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
+def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
     """The bodies, by label, for everything in the message but the advertised routes."""
     bodies = {
         ipv4.LABEL: ipv4.body(advertised.number) if advertised.number else b"",
@@ -63,7 +63,7 @@ class OwnAnnexes:
         self._replicated: Mapping[str, Annex] = {}
         """This node's annexes in the replica, which the other members know, too."""
         self.has_changes = False
-        """Whether anything has changed since the last `revise`."""
+        """Whether anything has changed since the last `sign_if_changed`."""
         self._publish_at = 0.0
         self._left_out = 0
         """How many advertisements there was no room for."""
@@ -79,7 +79,7 @@ class OwnAnnexes:
         self._advertised = message
         self.has_changes = True
 
-    def adapt_to_replica(self, message: m.FactsChanged, now: float) -> bool:
+    def merge_replica(self, message: m.FactsChanged, now: float) -> bool:
         """Returns whether other members have newer annexes of this node than it has signed itself."""
         before = self._replicated
         self._replicated = message.facts.annexes.get(self._node, {})
@@ -113,28 +113,28 @@ class OwnAnnexes:
 
     @property
     def has_unsigned_bodies(self) -> bool:
-        """Whether the next `revise` has to sign a body that was `set`."""
+        """Whether the next `sign_if_changed` has to sign a body that was `set`."""
         writer = self._writer
         if writer is None or self.next_revision_at() is None:
             return False
         return any(body != writer.body(label) for label, body in self._bodies.items())
 
     def next_revision_at(self) -> float | None:
-        """When to call `revise`. None if nothing has changed."""
+        """When to call `sign_if_changed`. None if nothing has changed."""
         return self._publish_at if self.has_changes and self._advertised is not None else None
 
-    def revise(self, now: float) -> tuple[bytes, ...]:
+    def sign_if_changed(self, now: float) -> tuple[bytes, ...]:
         """Sign the annexes that differ from the published ones."""
         advertised = self._advertised
         assert self._writer is not None and advertised is not None
         self.has_changes = False
-        bodies = {label: body for label, body in self._bodies.items() if body} | bodies_beside_routes(advertised)
+        bodies = {label: body for label, body in self._bodies.items() if body} | non_route_bodies(advertised)
         chosen = select_advertisements(
             self._mesh, advertised.advertisements, advertised.foreign_proofs, MAX_WITH_BODY - len(bodies)
         )
         self._left_out = chosen.left_out
         bodies |= bodies_of_advertisements(self._mesh, chosen.advertisements, chosen.foreign_proofs, self._identity)
-        documents = self._writer.set_wanted(bodies)
+        documents = self._writer.sign_changes(bodies)
         if documents:
             self._publish_at = now + MIN_INTERVAL
         return documents
@@ -182,7 +182,7 @@ class AnnexWriter:
                 has_newer = True
         return has_newer
 
-    def set_wanted(self, bodies: Mapping[str, bytes]) -> tuple[bytes, ...]:
+    def sign_changes(self, bodies: Mapping[str, bytes]) -> tuple[bytes, ...]:
         """The annexes to publish, in this order, so that exactly `bodies` are in effect. Empty if they are already.
         `bodies` has at most `MAX_WITH_BODY` labels."""
         assert len(bodies) <= MAX_WITH_BODY
@@ -190,7 +190,7 @@ class AnnexWriter:
         withdrawn = {label for label, annex in self._newest.items() if label not in wanted and not annex.body}
         gone = [label for label, annex in self._newest.items() if label not in wanted and annex.body]
         documents = [self._write(label, b"") for label in sorted(gone)]
-        rewrite_all = len(withdrawn) + len(gone) > MAX_WITHDRAWN
+        rewrite_all = len(withdrawn) + len(gone) > MAX_TOMBSTONES
         if rewrite_all:
             # Other nodes drop annexes below the floor when they get the record that raises it. That record is published
             # after the annexes that are written here.

@@ -19,7 +19,7 @@ RETRY_AFTER_SECONDS = 30.0
 Step = Callable[[Schedule], list[Message]]
 
 
-class UnaskedWork:
+class BackgroundTasks:
     def __init__(self, mesh_name: str) -> None:
         self._mesh_name = mesh_name
         self._failures: dict[Step, tuple[Problem, float]] = {}

@@ -43,7 +43,7 @@ class _Candidate(Struct):
     certificates: dict[bytes, Certificate] = field(default_factory=dict)
 
 
-class ViaSearch:
+class BootstrapSearch:
     """`curve` is this node's public CURVE key."""
 
     def __init__(self, token: Token, curve: bytes, verifier: Verifier, now: float) -> None:
@@ -114,7 +114,7 @@ class ViaSearch:
         """False while certificates are missing. Raises `RemoteError` if the host is no peer."""
         kind, items = unpack(payload)
         if kind is PayloadKind.REFUSED and len(items) == 3:
-            raise RemoteError("refused", readable(items[1]))
+            raise RemoteError("refused", sanitise_text(items[1]))
         if kind is not PayloadKind.CREDENTIAL:
             return False
         is_last = items[-1:] == [b""]
@@ -143,7 +143,7 @@ class ViaSearch:
             self.failures[endpoint] = reason
 
 
-def readable(raw: bytes) -> str:
+def sanitise_text(raw: bytes) -> str:
     """Text from a stranger, made safe for a terminal and a log: without control characters, and at most 500 characters
     long."""
     text = raw.decode("utf-8", "replace")[:500]

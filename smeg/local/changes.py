@@ -1,6 +1,6 @@
 """The one way in which this node changes anything in a mesh: on disk first, then on the wire.
 
-A command or a timer describes what it wants as a `Change`. `Saving.commit` does the rest, always in this order:
+A command or a timer describes what it wants as a `Change`. `Committer.commit` does the rest, always in this order:
 
 1. The Store actor writes the change (`SaveMesh` if the mesh's files change, otherwise `SaveOwn`).
 2. The Membership actor gets the documents in a `Publish`, and treats them like those of any other node: they count on
@@ -11,10 +11,10 @@ So a counter never goes back, even after a crash. If the change cannot be writte
 problem. If the store does not answer, the change is sent again, which is harmless.
 
 The files of a mesh change one at a time, so timers that change them wait (`is_writing_files`). Commands wait until all
-earlier changes have taken these steps (`holds_commands`).
+earlier changes have taken these steps (`blocks_commands`).
 
 Most fields of this node's record, and its annexes, need no `Change` of their own. A behaviour only sets the new value,
-and `publishing` commits the next document.
+and `publisher` commits the next document.
 """
 
 from __future__ import annotations
@@ -43,13 +43,13 @@ class Change(Struct, Generic[R], frozen=True, kw_only=True):
     """Signed documents to save and publish."""
     files: StoredMesh | None = None
     """The new contents of the mesh's files."""
-    answer: R | None = None
+    response: R | None = None
     """The result of the command. None if another actor reports the success."""
     waits_for_annexes: bool = False
     """Whether the command has changed an annex. Then it is answered when the next annexes are on disk."""
     retry: bool = False
     """Whether a failed write is repeated until it succeeds, instead of undoing the change."""
-    holds_commands: bool = True
+    blocks_commands: bool = True
     """False for routine documents that no command reads. A stream of those must not keep commands waiting."""
     on_saved: Callable[[float], list[Message]] = lambda now: []
     on_failed: Callable[[Problem, float], list[Message]] = lambda problem, now: []
@@ -65,7 +65,7 @@ class _PendingChange(Struct):
     """Why the store could not write the change so far."""
 
 
-class Saving:
+class Committer:
     def __init__(self, stored: StoredMesh) -> None:
         self.stored = stored
         """The contents of the mesh's files, including a change that is being written."""
@@ -83,11 +83,11 @@ class Saving:
         return any(each.change.files is not None and not each.change.retry for each in self._pending.values())
 
     @property
-    def holds_commands(self) -> bool:
+    def blocks_commands(self) -> bool:
         """Whether a change that commands have to see is on its way into the directory. A change that the store has
         refused does not count, because the disk may stay full for days."""
         being_written = (each.change for each in self._pending.values() if each.failure is None)
-        return bool(self._being_published) or any(change.holds_commands for change in being_written)
+        return bool(self._being_published) or any(change.blocks_commands for change in being_written)
 
     @property
     def has_failed_changes(self) -> bool:
@@ -105,14 +105,14 @@ class Saving:
 
     def commit(self, change: Change[Any], ticket: int | None = None) -> None:
         """Save, publish and answer. `ticket` identifies the request of a user, if there is one."""
-        self._add(change, [m.Reply(ticket, change.answer)] if ticket is not None else [])
+        self._add(change, [m.Reply(ticket, change.response)] if ticket is not None else [])
 
-    def commit_annexes(self, documents: tuple[bytes, ...], holds_commands: bool = True) -> None:
+    def commit_annexes(self, documents: tuple[bytes, ...], blocks_commands: bool = True) -> None:
         """Commit the next annexes, and answer the commands that wait for them."""
-        self._add(Change(documents=documents, retry=True, holds_commands=holds_commands), self._replies_after_annexes)
+        self._add(Change(documents=documents, retry=True, blocks_commands=blocks_commands), self._replies_after_annexes)
         self._replies_after_annexes = []
 
-    def answer_without_annexes(self) -> None:
+    def reply_without_annexes(self) -> None:
         """Answer the commands that wait for the next annexes, because those on disk are up to date."""
         self._ready_replies += self._replies_after_annexes
         self._replies_after_annexes = []
@@ -169,7 +169,7 @@ class Saving:
         # Membership passes a reply on once the documents count, because the user's next command may need them.
         publish = [m.Publish(self.stored.id, documents, reply) for reply in replies]
         publish = publish or [m.Publish(self.stored.id, documents)]
-        if pending.change.holds_commands:
+        if pending.change.blocks_commands:
             self._being_published.add(number)
             publish[-1] = replace(publish[-1], number=number)
         return [*publish, *following]

@@ -14,32 +14,32 @@ from smeg.local.changes import Change
 from smeg.local.context import MeshContext
 
 _Owner = TypeVar("_Owner")
-Function = Callable[[_Owner, A], Change[R]]
-FUNCTIONS: dict[Command[Any, Any], Function[MeshContext, Any, Any]] = {}
-METHODS: dict[Command[Any, Any], Function[Any, Any, Any]] = {}
+Handler = Callable[[_Owner, A], Change[R]]
+FUNCTIONS: dict[Command[Any, Any], Handler[MeshContext, Any, Any]] = {}
+METHODS: dict[Command[Any, Any], Handler[Any, Any, Any]] = {}
 
 
-def carries_out(command: Command[A, R]) -> Callable[[Function[MeshContext, A, R]], Function[MeshContext, A, R]]:
+def handles(command: Command[A, R]) -> Callable[[Handler[MeshContext, A, R]], Handler[MeshContext, A, R]]:
     """Mark a plain function, whose first argument is the `MeshContext`."""
 
-    def register(function: Function[MeshContext, A, R]) -> Function[MeshContext, A, R]:
+    def register(function: Handler[MeshContext, A, R]) -> Handler[MeshContext, A, R]:
         FUNCTIONS[command] = function
         return function
 
     return register
 
 
-def method_carries_out(command: Command[A, R]) -> Callable[[Function[_Owner, A, R]], Function[_Owner, A, R]]:
+def method_handles(command: Command[A, R]) -> Callable[[Handler[_Owner, A, R]], Handler[_Owner, A, R]]:
     """Mark a method. Its object has to be listed in `Behaviours.with_commands`."""
 
-    def register(method: Function[_Owner, A, R]) -> Function[_Owner, A, R]:
+    def register(method: Handler[_Owner, A, R]) -> Handler[_Owner, A, R]:
         METHODS[command] = method
         return method
 
     return register
 
 
-def function_for(command: Command[A, R], context: MeshContext, objects: Iterable[object]) -> Callable[[A], Change[R]]:
+def handler_for(command: Command[A, R], context: MeshContext, objects: Iterable[object]) -> Callable[[A], Change[R]]:
     """The marked function with the context, or the marked method with its object. Raises `LookupError` if nothing is
     marked for the command, or unless exactly one of the `objects` has the method."""
     if command in FUNCTIONS:

@@ -1,6 +1,6 @@
 """Carries out the commands that a user gives to this node in one mesh.
 
-The function of a command is marked as `command_handlers.py` describes. It returns a `Change`, which `saving` writes,
+The function of a command is marked as `command_handlers.py` describes. It returns a `Change`, which `committer` writes,
 publishes and answers.
 
 Commands take turns. A command begins only when all earlier changes of this node are on disk and in the directory, or
@@ -20,17 +20,17 @@ from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.local.admin import admins, evicting, invitations, ipv4_setting
 from smeg.local.behaviours import Behaviours
-from smeg.local.command_handlers import function_for
+from smeg.local.command_handlers import handler_for
 from smeg.local.joining import join_again
 from smeg.schedule import Schedule
 
-TOPICS = (admins, evicting, invitations, ipv4_setting)
+HANDLER_MODULES = (admins, evicting, invitations, ipv4_setting)
 """The modules with such functions that no behaviour imports."""
 MAX_WAITING = 256
 """Requests that wait for their turn."""
 
 
-class Requests:
+class CommandQueue:
     """Carries out the requests of users in the order of their arrival."""
 
     def __init__(self, behaviours: Behaviours) -> None:
@@ -48,13 +48,13 @@ class Requests:
     def is_next_due(self, schedule: Schedule) -> bool:
         """Whether it is the turn of a request. A node that is not active refuses requests without delay."""
         context = self._context
-        if not self._waiting or (context.progress.active and self._has_to_wait(self._waiting[0], schedule)):
+        if not self._waiting or (context.lifecycle.active and self._has_to_wait(self._waiting[0], schedule)):
             return False
         # This makes the core act once more after the request.
         return schedule.is_due(schedule.now)
 
     def _has_to_wait(self, request: m.Request, schedule: Schedule) -> bool:
-        if self._context.is_change_on_its_way(schedule.now):
+        if self._context.has_pending_change(schedule.now):
             return True
         return request.command == LEAVE_MESH.name and self._behaviours.leaving.has_to_wait(schedule)
 
@@ -66,12 +66,12 @@ class Requests:
             return [m.Reply(request.ticket, problem=error.problem)]
 
     def _run(self, request: m.Request, now: float) -> list[Message]:
-        progress, saving = self._context.progress, self._context.saving
-        if not progress.active:
-            raise LocalError("mesh-not-ready", f"{saving.stored.name} is {progress.state.value}", "try again soon")
+        lifecycle, committer = self._context.lifecycle, self._context.committer
+        if not lifecycle.active:
+            raise LocalError("mesh-not-ready", f"{committer.stored.name} is {lifecycle.state.value}", "try again soon")
         command = find(request.command, request.arguments)
         if "documents" in command.needs and self._context.directory.is_catching_up:
-            message = f"this node is still receiving the documents of {saving.stored.name}"
+            message = f"this node is still receiving the documents of {committer.stored.name}"
             raise LocalError("mesh-not-ready", message, "try again in a few seconds")
         node = self._behaviours
         # These two commands talk to other members, and send their own replies.
@@ -79,6 +79,6 @@ class Requests:
             return node.role.test_ports(request, now)
         if command is JOIN_MESH:
             return join_again(node.context, node.role, node.alarms, node.contacts, request)
-        function = function_for(command, node.context, node.with_commands)
-        saving.commit(function(request.arguments), request.ticket)
+        function = handler_for(command, node.context, node.with_commands)
+        committer.commit(function(request.arguments), request.ticket)
         return []

@@ -36,17 +36,17 @@ LONGEST_INTRODUCTION_INTERVAL = 8.0
 class StoredContacts(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._directory = context.directory
-        self._saving = context.saving
+        self._committer = context.committer
         self._refresh_at: float | None = None
         self._refreshed_at = -MIN_REFRESH_INTERVAL
 
     def report_code_endpoints(self) -> list[Message]:
         """Report the endpoints at which the short codes of members were answered."""
-        return [m.MembersFoundAt(self._saving.stored.id, self._code_endpoints())]
+        return [m.MembersFoundAt(self._committer.stored.id, self._code_endpoints())]
 
     def add(self, contact: Contact) -> list[Message]:
         """Save a contact at the top of the list."""
-        others = (each for each in self._saving.stored.contacts if each.curve != contact.curve)
+        others = (each for each in self._committer.stored.contacts if each.curve != contact.curve)
         return self._save((contact, *others)[:MAX_CONTACTS])
 
     def update(self, message: Message, now: float) -> None:
@@ -55,18 +55,20 @@ class StoredContacts(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Save the current contacts if they have changed."""
-        if self._saving.is_writing_files or not schedule.is_due(self._refresh_at):
+        if self._committer.is_writing_files or not schedule.is_due(self._refresh_at):
             return []
         self._refresh_at = None
         self._refreshed_at = schedule.now
         contacts = self._directory.contacts(MAX_CONTACTS, self._code_endpoints())
-        return self._save(contacts) if contacts and contacts != self._saving.stored.contacts else []
+        return self._save(contacts) if contacts and contacts != self._committer.stored.contacts else []
 
     def _code_endpoints(self) -> dict[bytes, Endpoint]:
-        return {contact.curve: contact.found for contact in self._saving.stored.contacts if contact.found is not None}
+        return {
+            contact.curve: contact.found for contact in self._committer.stored.contacts if contact.found is not None
+        }
 
     def _save(self, contacts: tuple[Contact, ...]) -> list[Message]:
-        self._saving.commit(Change(files=replace(self._saving.stored, contacts=contacts)))
+        self._committer.commit(Change(files=replace(self._committer.stored, contacts=contacts)))
         return self.report_code_endpoints()
 
 

@@ -12,12 +12,12 @@ from smeg.documents.keys import Entropy, node_key
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
 from smeg.local.authority import Authority
-from smeg.local.changes import Saving
+from smeg.local.changes import Committer
 from smeg.local.directory import MemberDirectory
-from smeg.local.lifecycle import Progress
-from smeg.local.publishing import Publishing
+from smeg.local.lifecycle import Lifecycle
+from smeg.local.publisher import Publisher
 from smeg.local.setting_signer import SettingSigner
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.enforced_rules import SETTING as RULES
@@ -42,21 +42,21 @@ class MeshContext:
         self.entropy = entropy
         self.wall = wall
         """Returns seconds since 1970."""
-        self.progress = Progress()
+        self.lifecycle = Lifecycle()
         self.directory = MemberDirectory(node_key(keys.identity), stored.id, stored.name)
         self.authority = Authority(stored, verifier, entropy, wall, keys.identity)
         self.settings = SettingSigner(stored.id, self.authority, self.directory, wall)
         self.settings.continue_above(RULES, stored.manifest.rules_version)
-        self.saving = Saving(stored)
-        self.publishing = Publishing(self.directory, keys.identity, self.saving)
-        self.as_spare: tuple[StaticClient, ...] = ()
+        self.committer = Committer(stored)
+        self.publisher = Publisher(self.directory, keys.identity, self.committer)
+        self.backup_devices: tuple[StaticClient, ...] = ()
         """The devices of other peers for which this node is the spare. `devices/served_devices.py` sets it."""
         self.waiting_requests: deque[m.Request] = deque()
         """The commands that wait for their turn (`smeg/control_protocol.py`)."""
 
-    def is_change_on_its_way(self, now: float) -> bool:
+    def has_pending_change(self, now: float) -> bool:
         """Whether the directory is about to show a change of this node that commands have to see."""
-        return self.saving.holds_commands or self.publishing.is_about_to_sign_annexes(now)
+        return self.committer.blocks_commands or self.publisher.is_about_to_sign_annexes(now)
 
     @property
     def facts(self) -> MeshFacts:

@@ -1,6 +1,6 @@
 """The core of this node's own part in one mesh. It enters the mesh, and then runs the behaviours and the commands.
 
-It is a state machine over the states in `progress`. `MeshStarted` says that the node is a member and its record is on
+It is a state machine over the states in `lifecycle`. `MeshStarted` says that the node is a member and its record is on
 disk. `MeshStopped` says that the mesh has ended on this node, and why. Then the Node actor stops the mesh's actors.
 """
 
@@ -18,19 +18,19 @@ from smeg.documents.records import RECORD_TERM_SECONDS, CertifiedNode
 from smeg.documents.tokens import MAX_CONTACTS, Token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
-from smeg.local.background_tasks import UnaskedWork
+from smeg.local.background_tasks import BackgroundTasks
 from smeg.local.behaviours import Behaviours
 from smeg.local.changes import Change
-from smeg.local.command_queue import Requests
+from smeg.local.command_queue import CommandQueue
 from smeg.local.connectivity.own_relay import OwnRelay
 from smeg.local.contacts import Introduction
 from smeg.local.context import MeshContext
-from smeg.local.identity.backup_recovery import Restored
+from smeg.local.identity.backup_recovery import BackupRecovery
 from smeg.local.joining import Joining, JoinKeys, JoinResult
 from smeg.local.lifecycle import State
-from smeg.local.persisted_state import about, remember
+from smeg.local.persisted_state import documents_mentioning, load_persisted_state
 from smeg.local.record import OwnRecordWriter
-from smeg.local.settings import Keys, Origin
+from smeg.local.startup import Keys, Origin
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.model.storage.stored_mesh import StoredMesh
@@ -58,14 +58,14 @@ class Mesh(Scheduled):
         token: Token | None = None,
     ) -> None:
         # A large mesh has many documents. Nearly all are about other nodes, and not needed here.
-        stored = replace(stored, documents=about(node_key(keys.identity), stored.documents))
+        stored = replace(stored, documents=documents_mentioning(node_key(keys.identity), stored.documents))
         context = self._context = MeshContext(stored, keys, verifier, random, entropy, wall)
-        self._progress = context.progress
-        self._saving = context.saving
-        self._publishing = context.publishing
+        self._lifecycle = context.lifecycle
+        self._committer = context.committer
+        self._publisher = context.publisher
         self._origin = origin
         self._token = token
-        self._joining: Joining | None = None
+        self._handshake: Joining | None = None
         self._join_began_at = inf
         self._early_links: list[m.LinkFailed | m.LinkAccepted] = []
         """The results of the first dial that arrived before the device was ready."""
@@ -74,10 +74,10 @@ class Mesh(Scheduled):
 
         self._introduction = Introduction(context.directory.own)
         self._relay = OwnRelay(context.directory.own)
-        self._restored = Restored(context)
+        self._recovery = BackupRecovery(context)
         self._behaviours = Behaviours(context, settings)
-        self._unasked = UnaskedWork(stored.name)
-        self._requests = Requests(self._behaviours)
+        self._background = BackgroundTasks(stored.name)
+        self._requests = CommandQueue(self._behaviours)
 
     def begin(self, now: float) -> list[Message]:
         if self._token is None or not self._token.contacts:
@@ -87,7 +87,7 @@ class Mesh(Scheduled):
         return [m.Dial(self._context.mesh, first.curve, first.dial_endpoints)]
 
     def handle(self, message: Message, now: float) -> list[Message]:
-        match self._progress.state, message:
+        match self._lifecycle.state, message:
             case State.WAITING, m.InterfaceReady():
                 self._update(message, now)
                 return self._interface_ready(message, now)
@@ -95,27 +95,27 @@ class Mesh(Scheduled):
                 return self._end(message.problem)
             case State.WAITING, m.LinkFailed() | m.LinkAccepted() if self._token is not None:
                 self._early_links.append(message)
-            case State.JOINING, m.Received(channel=m.Channel.WELCOME) if self._joining is not None:
+            case State.JOINING, m.Received(channel=m.Channel.WELCOME) if self._handshake is not None:
                 try:
-                    self._joining.receive(message, now)
+                    self._handshake.receive(message, now)
                 except RemoteError as error:
                     return self._end(error.problem)
-            case State.JOINING, m.LinkFailed() | m.LinkAccepted() if self._joining is not None:
-                self._joining.link_changed(message, now)
-            case State.JOINING, m.ContactReached() if self._joining is not None:
-                self._joining.contact_reached(message)
-            case State.JOINING, m.KeyQueried() if self._joining is not None:
-                self._joining.key_queried(message, now)
+            case State.JOINING, m.LinkFailed() | m.LinkAccepted() if self._handshake is not None:
+                self._handshake.link_changed(message, now)
+            case State.JOINING, m.ContactReached() if self._handshake is not None:
+                self._handshake.contact_reached(message)
+            case State.JOINING, m.KeyQueried() if self._handshake is not None:
+                self._handshake.key_queried(message, now)
             case _, m.Received(channel=m.Channel.DIAL_BACK) | m.DialledBack():
                 return self._behaviours.role.handle_dial_back(message, now)
             case State.ACTIVE, m.StoppedForGood():
-                self._saving.commit(self._behaviours.leaving.leave({"mesh": self._context.mesh}))
+                self._committer.commit(self._behaviours.leaving.leave({"mesh": self._context.mesh}))
             case _, m.Saved():
-                return self._saving.saved(message.ticket, now)
+                return self._committer.saved(message.ticket, now)
             case _, m.SaveFailed():
-                return self._saving.failed(message.ticket, message.problem, now)
+                return self._committer.failed(message.ticket, message.problem, now)
             case _, m.Published():
-                self._saving.published(message.number)
+                self._committer.published(message.number)
             case _, m.FactsChanged():
                 before, self._snapshot = self._snapshot, message
                 out: list[Message] = []
@@ -134,20 +134,20 @@ class Mesh(Scheduled):
         self._context.directory.update(message)
         self._context.authority.update(message)
         self._relay.update(message)
-        self._restored.update(message, now)
-        self._publishing.update(message, now)
+        self._recovery.update(message, now)
+        self._publisher.update(message, now)
         for behaviour in self._behaviours.in_order:
             behaviour.update(message, now)
 
     def _members_changed(self, message: m.MembersChanged, now: float) -> list[Message]:
-        if self._behaviours.alarms.removed and self._progress.is_member:
+        if self._behaviours.alarms.removed and self._lifecycle.is_member:
             return self._end(self._behaviours.alarms.why_removed())
         if not self._context.directory.is_alone():
             if message.initial_sync is InitialSync.INTERRUPTED:
                 self._introduction.interrupted(self._context.directory.contacts(MAX_CONTACTS), now)
             else:
-                self._introduction.members_changed(message.members, self._saving.stored.contacts)
-        if self._progress.state is State.SETTLING and self._has_first_members():
+                self._introduction.members_changed(message.members, self._committer.stored.contacts)
+        if self._lifecycle.state is State.SYNCING and self._has_first_members():
             self._activate_at = now
         return []
 
@@ -157,42 +157,42 @@ class Mesh(Scheduled):
         return directory.own in directory.members if self._origin is Origin.FOUNDED else not directory.is_alone()
 
     def act(self, schedule: Schedule) -> list[Message]:
-        progress = self._progress
+        lifecycle = self._lifecycle
         out = self._advance(schedule)
-        if progress.active:
+        if lifecycle.active:
             for behaviour in self._behaviours.in_order:
-                out += self._unasked.run(behaviour.act, schedule)
+                out += self._background.run(behaviour.act, schedule)
         # The behaviours have acted on the last command. They act on the next command before anything is published.
         if self._requests.is_next_due(schedule):
             return out + self._requests.run_next(schedule.now)
-        if progress.state is State.OVER:
+        if lifecycle.state is State.STOPPED:
             return out
         # A member publishes its documents even while it still waits for the other members' records.
-        if progress.is_member:
-            out += self._unasked.run(self._publish, schedule)
-        return out + self._saving.act(schedule)
+        if lifecycle.is_member:
+            out += self._background.run(self._publish, schedule)
+        return out + self._committer.act(schedule)
 
     def _publish(self, schedule: Schedule) -> list[Message]:
-        out = self._introduction.poll(self._saving.stored, self._publishing.record, schedule)
+        out = self._introduction.poll(self._committer.stored, self._publisher.record, schedule)
         self._behaviours.role.update_record()
-        self._relay.update_record(self._publishing.writer, schedule)
-        self._publishing.act(schedule)
+        self._relay.update_record(self._publisher.writer, schedule)
+        self._publisher.act(schedule)
         return out
 
     def problems(self) -> Iterator[Problem]:
         for behaviour in self._behaviours.in_order:
             yield from behaviour.problems()
-        yield from self._publishing.problems()
-        yield from self._unasked.problems()
+        yield from self._publisher.problems()
+        yield from self._background.problems()
 
     def _advance(self, schedule: Schedule) -> list[Message]:
         """Go on to the next state, if it is time."""
-        if self._progress.is_member and (problem := self._restored.why_replaced()) is not None:
+        if self._lifecycle.is_member and (problem := self._recovery.why_replaced()) is not None:
             return self._end(problem)
-        match self._progress.state:
-            case State.JOINING if self._joining is not None:
-                return self._continue_joining(self._joining, schedule)
-            case State.SETTLING if not self._restored.is_waiting(schedule) and schedule.is_due(self._activate_at):
+        match self._lifecycle.state:
+            case State.JOINING if self._handshake is not None:
+                return self._continue_joining(self._handshake, schedule)
+            case State.SYNCING if not self._recovery.is_waiting(schedule) and schedule.is_due(self._activate_at):
                 return self._activate()
             case State.LEAVING if self._behaviours.leaving.is_over(schedule):
                 return self._end(None)
@@ -201,11 +201,11 @@ class Mesh(Scheduled):
     # Entering the mesh, in this order.
 
     def _interface_ready(self, ready: m.InterfaceReady, now: float) -> list[Message]:
-        stored = replace(self._saving.stored, interface=ready.interface)
+        stored = replace(self._committer.stored, interface=ready.interface)
         # While another program occupies the mesh's own port, the port that replaces it is not saved.
         if ready.occupied_port != stored.listen_port or not ready.occupied_port:
             stored = replace(stored, listen_port=ready.listen_port)
-        self._saving.stored = stored
+        self._committer.stored = stored
         if self._token is None:
             return self._resume(now)
         self._begin_joining(self._token, now)
@@ -214,7 +214,7 @@ class Mesh(Scheduled):
     def _resume(self, now: float) -> list[Message]:
         """Continue with the certificates on disk: this node has created the mesh, or was a member before."""
         context = self._context
-        on_disk = remember(self._saving.stored, context.directory.own, context.verifier)
+        on_disk = load_persisted_state(self._committer.stored, context.directory.own, context.verifier)
         self._behaviours.alarms.has_left = on_disk.left
         self._behaviours.role.resume(on_disk.record)
         self._behaviours.known.resume(on_disk.record)
@@ -225,22 +225,22 @@ class Mesh(Scheduled):
         elif self._origin is Origin.RESUMED:
             writer.resume_without_record(context.random)
             _set_first_end(writer, max(context.wall(), on_disk.certified.admitted_at))
-        self._publishing.begin(writer, on_disk.annexes, now)
-        self._behaviours.renewing.resume(on_disk.annexes)
-        self._restored.begin(now)
+        self._publisher.begin(writer, on_disk.annexes, now)
+        self._behaviours.renewer.resume(on_disk.annexes)
+        self._recovery.begin(now)
         return self._save_first_record(now)
 
     def _begin_joining(self, token: Token, now: float) -> None:
         context = self._context
-        self._progress.enter(State.JOINING)
+        self._lifecycle.enter(State.JOINING)
         self._join_began_at = now
-        keys = JoinKeys(context.directory.own, self._saving.stored.wireguard, context.keys.curve)
+        keys = JoinKeys(context.directory.own, self._committer.stored.wireguard, context.keys.curve)
         grant = self._behaviours.role.wanted_grant(token.invite.grant)
         # A node can join although its clock is years behind, as before NTP has set it, or years ahead.
         wall = plausible_time(context.wall(), token.invite.serial, token.invite.deadline)
-        self._joining = Joining(token, keys, grant, context.verifier, now, wall)
+        self._handshake = Joining(token, keys, grant, context.verifier, now, wall)
         for link in self._early_links:
-            self._joining.link_changed(link, now)
+            self._handshake.link_changed(link, now)
 
     def _continue_joining(self, joining: Joining, schedule: Schedule) -> list[Message]:
         out = joining.poll(schedule)
@@ -249,15 +249,15 @@ class Mesh(Scheduled):
         return out if joining.result is None else self._joined(joining.result, schedule.now)
 
     def _joined(self, result: JoinResult, now: float) -> list[Message]:
-        self._joining = None
-        self._saving.stored = replace(self._saving.stored, admission=result.admission, contacts=result.contacts)
+        self._handshake = None
+        self._committer.stored = replace(self._committer.stored, admission=result.admission, contacts=result.contacts)
         writer = self._new_writer(result.certified)
         _set_first_end(writer, result.certified.admitted_at)
         if result.earlier_counter:
             # Everything that this node published in its earlier membership is void.
             writer.raise_counter(result.earlier_counter)
             writer.raise_floor(result.earlier_counter + 1)
-        self._publishing.begin(writer, (), now)
+        self._publisher.begin(writer, (), now)
         return self._save_first_record(now, result.rules)
 
     def _new_writer(self, certified: CertifiedNode) -> OwnRecordWriter:
@@ -267,14 +267,14 @@ class Mesh(Scheduled):
 
     def _save_first_record(self, now: float, rules: tuple[bytes, ...] = ()) -> list[Message]:
         """Save the mesh's files, this node's certificates and record, and the documents with the mesh's rules."""
-        self._progress.enter(State.SAVING)
+        self._lifecycle.enter(State.SAVING)
         self._behaviours.presence.begin(now)
         self._behaviours.role.update_record()
-        writer, stored = self._publishing.writer, self._saving.stored
+        writer, stored = self._publisher.writer, self._committer.stored
         record_on_disk = writer.record
-        if record_on_disk is None or not self._publishing.paused:
-            writer.revise()
-        documents = (*stored.admission, *rules, self._publishing.record.raw)
+        if record_on_disk is None or not self._publisher.paused:
+            writer.sign_if_changed()
+        documents = (*stored.admission, *rules, self._publisher.record.raw)
 
         # A full disk must not end a mesh that worked before. If the record is new, the write is repeated until it
         # succeeds. Otherwise everything is on disk already.
@@ -284,43 +284,43 @@ class Mesh(Scheduled):
             return self._end(problem)
 
         retry = self._origin is Origin.RESUMED and writer.record is not record_on_disk
-        self._saving.commit(
+        self._committer.commit(
             Change(files=stored, documents=documents, retry=retry, on_saved=self._first_record_saved, on_failed=failed)
         )
         return self._behaviours.contacts.report_code_endpoints()
 
     def _first_record_saved(self, now: float) -> list[Message]:
-        self._progress.enter(State.SETTLING)
+        self._lifecycle.enter(State.SYNCING)
         if self._origin is not Origin.RESUMED:
             self._activate_at = now + MEMBERS_TIMEOUT
-        self._publishing.first_record_saved(now)
+        self._publisher.first_record_saved(now)
         # If there are members on disk, they know this node, and a repair brings what it has missed. If thousands of
         # nodes started at once and each asked for everything, that would move gigabytes.
         if self._context.directory.is_alone():
             self._introduction.begin(now, self._origin is Origin.JOINED, now - self._join_began_at)
-        out: list[Message] = [m.MayAdmit(self._context.mesh, self._publishing.record.credential)]
+        out: list[Message] = [m.MayAdmit(self._context.mesh, self._publisher.record.credential)]
         if self._behaviours.alarms.removed and self._origin is Origin.RESUMED:
             out += self._end(self._behaviours.alarms.why_removed())
         return out
 
     def _activate(self) -> list[Message]:
-        self._progress.enter(State.ACTIVE)
-        self._restored.finish()
-        self._behaviours.rekeying.publish_request()
-        stored = self._saving.stored
-        ephemeral = self._publishing.certified.grant.ephemeral
-        address, known_at = str(self._publishing.address), self._behaviours.known.endpoints
+        self._lifecycle.enter(State.ACTIVE)
+        self._recovery.finish()
+        self._behaviours.key_rotation.publish_request()
+        stored = self._committer.stored
+        ephemeral = self._publisher.certified.grant.ephemeral
+        address, known_at = str(self._publisher.address), self._behaviours.known.endpoints
         started = m.MeshStarted(stored.id, stored.name, address, stored.interface, ephemeral, known_at)
         return [started, m.OwnCertificates(stored.id, stored.admission), *self._behaviours.static_clients.announce()]
 
     def _end(self, problem: Problem | None) -> list[Message]:
-        if self._progress.state is State.OVER:
+        if self._lifecycle.state is State.STOPPED:
             return []
-        self._progress.enter(State.OVER)
+        self._lifecycle.enter(State.STOPPED)
         return [m.MeshStopped(self._context.mesh, problem)]
 
 
 def _set_first_end(writer: OwnRecordWriter, time: int) -> None:
     """Give the record of an ephemeral member its end. `time` is in seconds since 1970."""
     if writer.certified.grant.ephemeral:
-        writer.set_upkeep(time + RECORD_TERM_SECONDS)
+        writer.set_expiry_and_tally(time + RECORD_TERM_SECONDS)

@@ -130,15 +130,15 @@ class MemberDirectory:
             if not is_private(endpoint.host) or all(endpoint.host != each.host for each in published):
                 first.append(Contact(curve, published, endpoint))
         listed = {contact.curve for contact in first}
-        in_order = chain(self._living_peers(), self._peers(lambda member: not self._seems_alive(member)))
+        in_order = chain(self._live_peers(), self._peers(lambda member: not self._seems_alive(member)))
         peers = (contact for contact in in_order if contact.curve not in listed)
         return (*first, *islice(peers, limit - len(first)))
 
-    def living_contacts(self, limit: int) -> tuple[Contact, ...]:
+    def live_contacts(self, limit: int) -> tuple[Contact, ...]:
         """The contacts of at most `limit` peers that are not thought dead."""
-        return tuple(islice(self._living_peers(), limit))
+        return tuple(islice(self._live_peers(), limit))
 
-    def _living_peers(self) -> Iterator[Contact]:
+    def _live_peers(self) -> Iterator[Contact]:
         """Ephemeral peers come last, because they may be gone within the hour."""
         yield from self._peers(lambda member: not member.is_ephemeral and self._seems_alive(member))
         yield from self._peers(lambda member: member.is_ephemeral and self._seems_alive(member))
@@ -181,7 +181,7 @@ class MemberDirectory:
     def is_pruned(self, node: NodeKey) -> bool:
         return node in self._pruned
 
-    def everybody(self) -> dict[NodeKey, Member]:
+    def all_members(self) -> dict[NodeKey, Member]:
         """All members, hidden or not, and the nodes in quarantine."""
         return {**self.with_hidden, **self.quarantined}
 
@@ -202,10 +202,10 @@ class MemberDirectory:
 
     def holder(self, admin: AdminCertificate) -> Member | None:
         """The member that holds the key of this admin; None if no member does."""
-        everybody = self.everybody()
-        if admin.key in everybody:
-            return everybody[admin.key]
-        found = [member for member in everybody.values() if is_founder(member.certified, admin)]
+        all_members = self.all_members()
+        if admin.key in all_members:
+            return all_members[admin.key]
+        found = [member for member in all_members.values() if is_founder(member.certified, admin)]
         # Another admin could sign such a certificate for any node. So certificates that this admin signed itself take
         # precedence.
         found = [member for member in found if member.certified.admin in self.certificates_of(admin)] or found

@@ -26,17 +26,17 @@ SAVE_INTERVAL_SECONDS = 1.0
 SAVED_PER_SECOND = 50
 """Entries that are written a second, on average. So a long list is saved less often."""
 MAX_SAVED = 20_000
-MAX_SAVED_WITNESSED = 5_000
+MAX_SAVED_OBSERVED = 5_000
 
 
-class DeadSince(Behaviour):
+class FailureTimes(Behaviour):
     """Keeps `directory.dead_since` and `directory.dead_before_start` up to date."""
 
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
-        self._directory.dead_before_start = dict(context.saving.stored.dead_since)
-        self._witnessed = set(context.saving.stored.witnessed_deaths)
+        self._directory.dead_before_start = dict(context.committer.stored.dead_since)
+        self._witnessed = set(context.committer.stored.witnessed_deaths)
         self._pruned: frozenset[NodeKey] = frozenset()
         self._grace_ends_at: float | None = None
         self._save_at: float | None = None
@@ -71,7 +71,7 @@ class DeadSince(Behaviour):
             self._witnessed -= directory.dead_before_start.keys()
             directory.dead_before_start = {}
             self._save_at = schedule.now
-        if not self._context.saving.is_writing_files and schedule.is_due(self._save_at):
+        if not self._context.committer.is_writing_files and schedule.is_due(self._save_at):
             self._save(schedule.now)
         if directory.dead_since is self._announced:
             return []
@@ -79,11 +79,11 @@ class DeadSince(Behaviour):
         return [m.DeathsDated(self._context.mesh, directory.dead_since, frozenset(self._witnessed))]
 
     def _save(self, now: float) -> None:
-        directory, saving = self._directory, self._context.saving
+        directory, committer = self._directory, self._context.committer
         times = directory.dead_before_start | {node[:PREFIX_BYTES]: at for node, at in directory.dead_since.items()}
         oldest = tuple(sorted(times.items(), key=lambda entry: entry[::-1])[:MAX_SAVED])
         self._save_at = None
         self._no_save_before = now + max(SAVE_INTERVAL_SECONDS, len(oldest) / SAVED_PER_SECOND)
-        witnessed = tuple(prefix for prefix, _ in oldest if prefix in self._witnessed)[-MAX_SAVED_WITNESSED:]
-        if (oldest, witnessed) != (saving.stored.dead_since, saving.stored.witnessed_deaths):
-            saving.commit(Change(files=replace(saving.stored, dead_since=oldest, witnessed_deaths=witnessed)))
+        witnessed = tuple(prefix for prefix, _ in oldest if prefix in self._witnessed)[-MAX_SAVED_OBSERVED:]
+        if (oldest, witnessed) != (committer.stored.dead_since, committer.stored.witnessed_deaths):
+            committer.commit(Change(files=replace(committer.stored, dead_since=oldest, witnessed_deaths=witnessed)))

@@ -38,7 +38,7 @@ from smeg.documents.signing import Document
 from smeg.documents.tokens import MAX_CONTACTS, Contact, Token, read_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.local.bootstrap_search import ViaSearch, readable
+from smeg.local.bootstrap_search import BootstrapSearch, sanitise_text
 from smeg.local.connectivity.own_role import OwnRole
 from smeg.local.contacts import StoredContacts, introduce
 from smeg.local.context import MeshContext
@@ -237,7 +237,7 @@ class Joining:
         self._keys = keys
         self._verifier = verifier
         self._attempts = ContactAttempts(token, now)
-        self._search = ViaSearch(token, x25519_public(keys.curve), verifier, now)
+        self._search = BootstrapSearch(token, x25519_public(keys.curve), verifier, now)
         term = token.invite.term
         self._grant = replace(grant, expires=min(grant.expires, wall + term)) if term else grant
         self._serial = wall
@@ -304,7 +304,7 @@ class Joining:
             return
         kind, items = unpack(message.payload)
         if kind is PayloadKind.REFUSED and len(items) == 3:
-            self._refused(Problem(*map(readable, items)), now)
+            self._refused(Problem(*map(sanitise_text, items)), now)
         elif kind is PayloadKind.ADMITTED:
             for raw in items:
                 self._add_document(raw)
@@ -376,15 +376,15 @@ def join_again(
     """Use a token of a mesh that this node is already in. If all members have new addresses, the token says where
     one of them is now."""
     alarms.check_member()
-    stored, publishing, arguments = context.saving.stored, context.publishing, request.arguments
+    stored, publisher, arguments = context.committer.stored, context.publisher, request.arguments
     token = read_token(str(arguments.get("token", "")), str(arguments.get("given_at", "")))
-    _check_same_rights(stored.name, publishing.certified.grant, role.wanted_grant(token.invite.grant))
-    out = introduce(stored, publishing.record, token.contacts)
+    _check_same_rights(stored.name, publisher.certified.grant, role.wanted_grant(token.invite.grant))
+    out = introduce(stored, publisher.record, token.contacts)
     if token.contacts and token.contacts[0].found is not None:
         out += contacts.add(token.contacts[0])
-    answer: JoinedMesh = {
+    response: JoinedMesh = {
         "mesh": {"name": stored.name, "id": stored.id},
-        "address": str(publishing.address),
+        "address": str(publisher.address),
         "interface": stored.interface,
         "already": True,
         "changed": False,
@@ -395,8 +395,8 @@ def join_again(
         settings = context.directory.facts.settings.merged_states
         kept, offered = merged_tags(member, settings).tags, tags_of_invitation(token.invite.document.hash, settings)
         if kept != offered:
-            answer["other_tags"] = {"node": node_id(member.key), "member": sorted(kept), "token": sorted(offered)}
-    return [*out, m.Reply(request.ticket, answer)]
+            response["other_tags"] = {"node": node_id(member.key), "member": sorted(kept), "token": sorted(offered)}
+    return [*out, m.Reply(request.ticket, response)]
 
 
 def _check_same_rights(mesh: str, present: Grant, offered: Grant) -> None:

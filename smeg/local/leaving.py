@@ -10,10 +10,10 @@ from smeg.commands.meshes import LEAVE_MESH, PARTING, LeftMesh, Losses, LossesRe
 from smeg.commands.values import InMesh, problem_row
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
-from smeg.local.admin.certificate_renewal import Renewing
+from smeg.local.admin.certificate_renewal import CertificateRenewer
 from smeg.local.authority import Authority
 from smeg.local.changes import Change
-from smeg.local.command_handlers import method_carries_out
+from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.lifecycle import State
@@ -30,10 +30,10 @@ EXTRA_RECIPIENTS = 4
 never pass it on."""
 
 
-class Leaving:
-    def __init__(self, context: MeshContext, renewing: Renewing) -> None:
+class LeaveCommands:
+    def __init__(self, context: MeshContext, renewer: CertificateRenewer) -> None:
         self._context = context
-        self._renewing = renewing
+        self._renewer = renewer
         self._waits_until: float | None = None
         self._over_at: float | None = None
 
@@ -41,16 +41,18 @@ class Leaving:
         """Whether a leave that is next in line has to wait. The offers of an admin end with its membership."""
         if self._waits_until is None:
             self._waits_until = schedule.now + WAIT_FOR_OFFERS
-        may_adopt = any(self._context.directory.is_up(each.key) for each in self._renewing.members_with_old_rights())
+        may_adopt = any(
+            self._context.directory.is_up(each.key) for each in self._renewer.members_with_old_permissions()
+        )
         return may_adopt and not schedule.is_due(self._waits_until)
 
-    @method_carries_out(LEAVE_MESH)
+    @method_handles(LEAVE_MESH)
     def leave(self, arguments: InMesh) -> Change[LeftMesh]:
         """If the leave succeeds, the Node actor answers the request, once the mesh has stopped."""
         context = self._context
-        context.progress.enter(State.LEAVING)
+        context.lifecycle.enter(State.LEAVING)
         self._waits_until = None
-        documents = (context.publishing.writer.leave(context.wall()).raw,)
+        documents = (context.publisher.writer.leave(context.wall()).raw,)
 
         def saved(now: float) -> list[Message]:
             self._over_at = now + LINGER_AFTER_LEAVE
@@ -59,7 +61,7 @@ class Leaving:
             return [m.Spread(context.mesh, m.Channel.MEMBERSHIP, peers, payload) for payload in payloads]
 
         def failed(problem: Problem, now: float) -> list[Message]:
-            context.progress.enter(State.ACTIVE)
+            context.lifecycle.enter(State.ACTIVE)
             return []
 
         return Change(documents=documents, on_saved=saved, on_failed=failed)
@@ -68,26 +70,26 @@ class Leaving:
         """Whether this node has left, and the news has had time to spread."""
         return schedule.is_due(self._over_at)
 
-    @method_carries_out(PARTING)
+    @method_handles(PARTING)
     def list_losses(self, arguments: LossesRequest) -> Change[Losses]:
         """Answer with what the mesh would lose together with a member: its last admin, the root key, or the changes of
         rights that only this node offers."""
         losses = _losses(self._context.directory, self._context.authority, arguments.get("node"))
-        if arguments.get("node") is None and (members := self._renewing.members_with_old_rights()):
+        if arguments.get("node") is None and (members := self._renewer.members_with_old_permissions()):
             names = ", ".join(sorted(member.record.name for member in members))
             message = (
                 f"the changed permissions of {names} are not in force yet, and the change is lost if this node leaves"
             )
             hint = "wait until `smeg-cli show NAME` shows the new permissions, or repeat the change on another admin"
             losses.append(Problem("rights-not-adopted", message, hint))
-        return Change(answer={"losses": [problem_row(problem) for problem in losses]})
+        return Change(response={"losses": [problem_row(problem) for problem in losses]})
 
 
 def _losses(directory: MemberDirectory, authority: Authority, text: str | None) -> list[Problem]:
     """The warnings for the member that `text` names. Without `text`, for this node."""
-    everybody, mesh = directory.everybody(), directory.mesh_name
+    all_members, mesh = directory.all_members(), directory.mesh_name
     try:
-        target = find_member(directory, text) if text is not None else everybody.get(directory.own)
+        target = find_member(directory, text) if text is not None else all_members.get(directory.own)
         if text is not None:
             authority.admin()  # Only an admin can remove another member.
     except LocalError:
@@ -95,7 +97,7 @@ def _losses(directory: MemberDirectory, authority: Authority, text: str | None) 
         return []
     if text is not None and target is not None and target.key == directory.own:
         return []
-    if target is None or all(key == target.key for key in everybody):
+    if target is None or all(key == target.key for key in all_members):
         return []
     name = target.record.name
     losses = []

@@ -12,32 +12,32 @@ class State(Enum):
     WAITING = "waiting for the device"
     JOINING = "joining"
     SAVING = "saving"
-    SETTLING = "waiting for the others' records"
+    SYNCING = "waiting for the others' records"
     ACTIVE = "active"
     LEAVING = "leaving"
-    OVER = "over"
+    STOPPED = "over"
 
 
 NEXT: Mapping[State, frozenset[State]] = {
-    State.WAITING: frozenset({State.JOINING, State.SAVING, State.OVER}),
-    State.JOINING: frozenset({State.SAVING, State.OVER}),
-    State.SAVING: frozenset({State.SETTLING, State.OVER}),
-    State.SETTLING: frozenset({State.ACTIVE, State.OVER}),
-    State.ACTIVE: frozenset({State.LEAVING, State.OVER}),
-    State.LEAVING: frozenset({State.ACTIVE, State.OVER}),
-    State.OVER: frozenset(),
+    State.WAITING: frozenset({State.JOINING, State.SAVING, State.STOPPED}),
+    State.JOINING: frozenset({State.SAVING, State.STOPPED}),
+    State.SAVING: frozenset({State.SYNCING, State.STOPPED}),
+    State.SYNCING: frozenset({State.ACTIVE, State.STOPPED}),
+    State.ACTIVE: frozenset({State.LEAVING, State.STOPPED}),
+    State.LEAVING: frozenset({State.ACTIVE, State.STOPPED}),
+    State.STOPPED: frozenset(),
 }
 """Only a joiner has to ask another member before it saves. A leave that cannot be saved leads back to `ACTIVE`."""
 
 
-class Progress:
+class Lifecycle:
     def __init__(self) -> None:
         self.state = State.WAITING
 
     @property
     def is_member(self) -> bool:
         """Whether this node is a member and publishes its own documents."""
-        return self.state in (State.SETTLING, State.ACTIVE)
+        return self.state in (State.SYNCING, State.ACTIVE)
 
     @property
     def active(self) -> bool:

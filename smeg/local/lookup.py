@@ -13,7 +13,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.local.changes import Change
-from smeg.local.command_handlers import carries_out
+from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.membership.device_names import Devices, describe_device, named_devices
@@ -39,7 +39,7 @@ class _Rank(IntEnum):
     GONE = 3
 
 
-def nodes_called(directory: MemberDirectory, text: str) -> list[NodeKey]:
+def matching_nodes(directory: MemberDirectory, text: str) -> list[NodeKey]:
     """All nodes that a text may mean, also forgotten and former ones. The key of an admin counts like a node's.
     Raises `LocalError` for the name of a former member that begins another id."""
     found = Naming(_named_nodes(directory)).meanings(text)
@@ -48,8 +48,8 @@ def nodes_called(directory: MemberDirectory, text: str) -> list[NodeKey]:
 
 
 def find_node(directory: MemberDirectory, text: str) -> NodeKey:
-    """The only one of `nodes_called`. Raises `LocalError`."""
-    found = nodes_called(directory, text)
+    """The only one of `matching_nodes`. Raises `LocalError`."""
+    found = matching_nodes(directory, text)
     _check_unique(directory, text, found, {})
     return found[0]
 
@@ -69,14 +69,14 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
     return client.first_peer or serving, client
 
 
-@carries_out(IDENTIFY)
+@handles(IDENTIFY)
 def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[Identified]:
     directory, text = context.directory, arguments["node"]
     node = find_node_or_device(context, text) if arguments.get("devices") else find_node(directory, text)
     if isinstance(node, tuple) or node == directory.own or _is_called(directory, node, text):
-        return Change(answer={"by_prefix": None})
-    member = directory.everybody().get(node) or directory.forgotten.get(node)
-    return Change(answer={"by_prefix": {"node": node_id(node), "name": member.record.name if member else ""}})
+        return Change(response={"by_prefix": None})
+    member = directory.all_members().get(node) or directory.forgotten.get(node)
+    return Change(response={"by_prefix": {"node": node_id(node), "name": member.record.name if member else ""}})
 
 
 def find_member(directory: MemberDirectory, text: str) -> Member:
@@ -90,19 +90,19 @@ def member_at(context: MeshContext, text: str) -> Member | None:
         address = ip_address(text)
     except ValueError:
         return None
-    members = context.directory.everybody().values()
+    members = context.directory.all_members().values()
     return next((each for each in members if address in (each.address, context.facts.shown_ipv4(each.key))), None)
 
 
 def as_member(directory: MemberDirectory, text: str, node: NodeKey) -> Member:
     """The member that was found for a text. Raises `LocalError` if the node is no longer a member."""
-    member = directory.everybody().get(node)
+    member = directory.all_members().get(node)
     if member is None:
         raise directory.former_members.explain(node_id(node), directory.mesh_name) or unknown_node(text)
     return member
 
 
-def check_is_other(directory: MemberDirectory, node: NodeKey) -> None:
+def check_not_self(directory: MemberDirectory, node: NodeKey) -> None:
     if node == directory.own:
         raise LocalError("evict-self", "this is the node itself", "use `smeg-cli leave-mesh`")
 
@@ -143,7 +143,7 @@ def _check_unique(
         names = (name for each in known for name in each.names)
         raise directory.former_members.explain(text, directory.mesh_name) or unknown_node(text, names=names)
     if len(found) > 1:
-        nodes = {**directory.forgotten, **directory.everybody()}
+        nodes = {**directory.forgotten, **directory.all_members()}
         raise ambiguous(text, [_describe(directory, nodes, devices, each) for each in found])
 
 

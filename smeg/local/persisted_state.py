@@ -18,7 +18,7 @@ from smeg.membership.chain import Chain
 from smeg.model.storage.stored_mesh import StoredMesh
 
 
-class Remembered(Struct, frozen=True):
+class PersistedState(Struct, frozen=True):
     certified: CertifiedNode
     record: Record | None
     """The newest record of this node. None if there is none yet, or if the database was lost."""
@@ -28,14 +28,14 @@ class Remembered(Struct, frozen=True):
     """Whether this node has signed that it leaves, in its latest membership."""
 
 
-def about(node: NodeKey, documents: Iterable[bytes]) -> tuple[bytes, ...]:
-    """The documents that contain the key of a node, which include all that it has signed itself. `remember` needs no
-    others. They are found without parsing."""
+def documents_mentioning(node: NodeKey, documents: Iterable[bytes]) -> tuple[bytes, ...]:
+    """The documents that contain the key of a node, which include all that it has signed itself. `load_persisted_state`
+    needs no others. They are found without parsing."""
     name = base64(node).encode()
     return tuple(raw for raw in documents if name in raw)
 
 
-def remember(stored: StoredMesh, node: NodeKey, verifier: Verifier) -> Remembered:
+def load_persisted_state(stored: StoredMesh, node: NodeKey, verifier: Verifier) -> PersistedState:
     """Read what is on disk about `node` in its mesh. Raises `RemoteError` if its admission proves nothing."""
     certified = verify_admission(stored.id, stored.admission, verifier)
     own = [
@@ -46,7 +46,7 @@ def remember(stored: StoredMesh, node: NodeKey, verifier: Verifier) -> Remembere
     records = [statement for statement in own if isinstance(statement, Record)]
     annexes = tuple(statement for statement in own if isinstance(statement, Annex))
     newest = max(records, key=lambda record: record.order, default=None)
-    return Remembered(certified, newest, annexes, _has_left(own, certified))
+    return PersistedState(certified, newest, annexes, _has_left(own, certified))
 
 
 def _has_left(own: Iterable[Record | Remove | Annex], certified: CertifiedNode) -> bool:

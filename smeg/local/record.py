@@ -1,7 +1,7 @@
 """Writes this node's own record in one mesh. Nothing else writes it, and its counter never goes back.
 
-Behaviours set the fields that they own. `revise` signs the next record if the contents have changed, and `publishing`
-decides when to call it.
+Behaviours set the fields that they own. `sign_if_changed` signs the next record if the contents have changed, and
+`publisher` decides when to call it.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from smeg.errors import LocalError
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
-LOST_STEP = 2**20
+COUNTER_JUMP = 2**20
 """After a loss of the database, the counter is raised by a random multiple of this, far above anything published
 before."""
 
@@ -55,10 +55,10 @@ def contents_of(record: Record) -> OwnRecord:
     )
 
 
-def resigned_far_ahead(record: Record, identity: Secret, random: Random) -> Document:
+def sign_with_counter_jump(record: Record, identity: Secret, random: Random) -> Document:
     """The same record with a counter far above any that its node may have used since. `identity` is the node's secret
     key."""
-    counter = record.counter + LOST_STEP * random.randint(1, 1000)
+    counter = record.counter + COUNTER_JUMP * random.randint(1, 1000)
     return seal_record(record.mesh, contents_of(record), counter, record.credential, identity, record.node)
 
 
@@ -106,7 +106,7 @@ class OwnRecordWriter:
 
     def resume_without_record(self, random: Random) -> None:
         """Continue without a record, although there was one before the database was lost."""
-        self.counter = LOST_STEP * random.randint(1, 1000)
+        self.counter = COUNTER_JUMP * random.randint(1, 1000)
 
     @property
     def floor(self) -> int:
@@ -139,7 +139,7 @@ class OwnRecordWriter:
         """Whether the newest record names a relay that this node no longer uses."""
         return self.record is not None and self.record.via[:1] not in ((), self._wanted.via[:1])
 
-    def revise(self) -> Document | None:
+    def sign_if_changed(self) -> Document | None:
         """The next record, if the contents have changed."""
         if not self.has_news():
             return None
@@ -151,7 +151,7 @@ class OwnRecordWriter:
         self.record = read_record(document)
         return document
 
-    def adapt_to_members(self, members: Members) -> bool:
+    def merge_members(self, members: Members) -> bool:
         """Adapt to the records that others know: a newer record of this node, or a member with a lower key at the same
         address. Returns whether there is a newer record that this daemon has neither written nor seen before."""
         own = members.get(self.certified.node)
@@ -163,7 +163,7 @@ class OwnRecordWriter:
             self.raise_counter(own.record.counter)
             self._written = None
             self._last_foreign_hash = own.record.hash
-            self.set_upkeep(own.record.ends, own.record.tally or None)
+            self.set_expiry_and_tally(own.record.ends, own.record.tally or None)
         self.raise_floor(own.record.floor)
         if members.at(own.address) != self.certified.node:
             self._wanted = replace(self._wanted, collision=min(own.record.collision + 1, MAX_COLLISION))
@@ -203,7 +203,7 @@ class OwnRecordWriter:
         """Set the members that had the name of this node before it did."""
         self._wanted = replace(self._wanted, earlier_holders=earlier_holders)
 
-    def set_upkeep(self, ends: int, tally: bytes | None = None) -> None:
+    def set_expiry_and_tally(self, ends: int, tally: bytes | None = None) -> None:
         """Set the end of the record, which never goes back, and the tally unless it is None."""
         wanted = self._wanted
         self._wanted = replace(wanted, ends=max(wanted.ends, ends), tally=wanted.tally if tally is None else tally)

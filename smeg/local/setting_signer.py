@@ -23,7 +23,7 @@ from smeg.model.settings.setting_versions import Version, highest, seen_in
 from smeg.replacing import replace
 
 
-class Signed(Struct, frozen=True):
+class SignedVersion(Struct, frozen=True):
     number: int
     documents: tuple[bytes, ...]
 
@@ -53,7 +53,7 @@ class SettingSigner:
         value: Callable[[int], bytes],
         confirms: SettingChange | None = None,
         trial_begins: int | None = None,
-    ) -> Signed:
+    ) -> SignedVersion:
         """Sign a person's change. `value` gets its number. It replaces all versions that are known here, but one that
         `confirms` a trial replaces only what the trial did. `trial_begins` is a result of `time`."""
         number = self._next_number(state, lasts=trial_begins is None)
@@ -71,7 +71,7 @@ class SettingSigner:
         signed = seal_setting(self._mesh, name, 1, value, admin.document, seed, self.time(), CausalContext({}), token)
         return tuple(document.raw for document in signed)
 
-    def copy(self, state: MergedState) -> Signed:
+    def copy(self, state: MergedState) -> SignedVersion:
         """Sign the winner again. This ends all trials that do not win."""
         winner = state.winner
         original = self._with_admin(winner.change) if winner is not None else None
@@ -79,7 +79,7 @@ class SettingSigner:
         value = winner.setting.value if winner is not None else b""
         return self._sign(state.name, self._next_number(state, repeats=original), value, causal_context)
 
-    def merged(self, state: MergedState, value: bytes) -> Signed:
+    def merged(self, state: MergedState, value: bytes) -> SignedVersion:
         """Sign the result of merging the rivals. Only release 3 uses it."""
         causal_context = CausalContext(seen_in(state.versions), is_copy=True)
         return self._sign(state.name, self._next_number(state), value, causal_context)
@@ -90,14 +90,14 @@ class SettingSigner:
 
     def _sign(
         self, name: str, number: int, value: bytes, causal_context: CausalContext, at: int | None = None
-    ) -> Signed:
+    ) -> SignedVersion:
         admin, seed = self._authority.admin()
         at = self.time() if at is None else at
         signed = seal_setting(self._mesh, name, number, value, admin.document, seed, at, causal_context)
         self._last[name] = number
-        return Signed(number, (admin.document.raw, *(document.raw for document in signed)))
+        return SignedVersion(number, (admin.document.raw, *(document.raw for document in signed)))
 
-    def forget_arrived(self, merged_states: Mapping[str, MergedState]) -> None:
+    def forget_replicated(self, merged_states: Mapping[str, MergedState]) -> None:
         """Forget the numbers of the versions that the replica has now."""
         tops = {name: merged_states[name].top for name in self._last if name in merged_states}
         self._last = {name: number for name, number in self._last.items() if tops.get(name, 0) < number}

@@ -22,7 +22,7 @@ class Readable(Struct, frozen=True):
 
 
 class SleptOrMoved(Struct, frozen=True):
-    """This host has slept or moved, so its evidence is outdated (`smeg/local/own/interruptions.py`)."""
+    """This host has slept or moved, so its evidence is outdated (`smeg/local/connectivity/suspend_and_roaming.py`)."""
 
     has_slept: bool
     """Whether the host was suspended, or the daemon has stood still for long."""

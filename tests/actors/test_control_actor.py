@@ -24,7 +24,7 @@ from smeg.core import Message
 from smeg.edges.system.sockets import discard_waiting
 from smeg.errors import Problem
 from smeg.interface.desired_state import desired_state
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.model.membership.members import Members
 from smeg.paths.view import View
 from smeg.replacing import replace

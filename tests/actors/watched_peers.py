@@ -21,7 +21,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
 from smeg.edges.gossip.zmq_sockets import Limits
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.model.membership.members import Members
 from tests.edges.transports import HOST, fill
 from tests.helpers.builders import MadeMesh, Node, NodeLedger

@@ -8,7 +8,7 @@ import pytest
 
 from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import NodeKey
-from smeg.local.record import LOST_STEP
+from smeg.local.record import COUNTER_JUMP
 from smeg.membership.core import Membership
 from smeg.replacing import replace
 from tests.daemons.simulated import HB, all_see, core, cut, digests, world
@@ -30,7 +30,7 @@ def test_a_lost_database_comes_back_by_the_contacts_and_the_counter_goes_on_abov
     assert made.run(20.0, lambda: len(digests(made.hosts)) == 1)
     after = core(other, "membership@", Membership).store.replica.clock()[NodeKey(victim.key)]
     assert after > before
-    assert after >= LOST_STEP
+    assert after >= COUNTER_JUMP
     made.run(5.0)
     assert all_see(made.hosts, "alive", made.hosts)
 

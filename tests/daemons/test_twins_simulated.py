@@ -11,7 +11,7 @@ from scenarios.simulated.simulation import Host, World
 from smeg.documents.keys import Secret
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
-from smeg.local.identity.duplicate_identity import RETURN_AFTER
+from smeg.local.identity.duplicate_identity import RESUME_AFTER
 from smeg.replacing import replace
 from smeg.wire import PayloadKind
 from tests.daemons.simulated import HB, problems
@@ -90,7 +90,7 @@ def test_a_clone_returns_when_the_original_is_gone_and_then_keeps_its_place(role
     assert gives_way(copy)
     world.run(30.0)
     original.crash()
-    assert world.run(RETURN_AFTER[1] + 2.0, lambda: states(copy) == {"active"})
+    assert world.run(RESUME_AFTER[1] + 2.0, lambda: states(copy) == {"active"})
     world.run(20.0)
     assert set(admin.members("demo").values()) == {"alive"}
     assert "second-daemon" not in problems(copy)

@@ -332,7 +332,7 @@ def test_of_two_members_with_one_wireguard_key_the_lower_keeps_it_and_nobody_has
 
 def writer(node: Node) -> OwnRecordWriter:
     made = OwnRecordWriter(MESH.id, node.identity, OwnRecord(node.label), members()[node.key].certified)
-    assert made.revise() is not None
+    assert made.sign_if_changed() is not None
     return made
 
 
@@ -344,12 +344,12 @@ def test_the_higher_key_moves_away_from_a_taken_address_and_the_lower_stays() ->
     for key, own in ((low.key, staying), (high.key, moving)):
         assert own.record is not None
         known[key] = replace(known[key], record=own.record)
-    staying.adapt_to_members(Members.of(known))
-    moving.adapt_to_members(Members.of(known))
+    staying.merge_members(Members.of(known))
+    moving.merge_members(Members.of(known))
     assert not staying.has_news()
     assert moving.has_news()
     assert moving.wanted.collision == 1
-    assert moving.revise() is not None
+    assert moving.sign_if_changed() is not None
 
 
 def test_a_collision_count_has_an_end() -> None:
@@ -358,7 +358,7 @@ def test_a_collision_count_has_an_end() -> None:
     last = replace(known[high.key].record, collision=255)
     known[high.key] = replace(known[high.key], address=known[low.key].address, record=last)
     moving = writer(high)
-    moving.adapt_to_members(Members.of(known))
+    moving.merge_members(Members.of(known))
     assert moving.wanted.collision == 255
 
 
@@ -368,8 +368,8 @@ def test_a_node_that_sees_a_newer_record_of_its_own_continues_above_it() -> None
     ahead = replace(known[own.key].record, counter=77)
     known[own.key] = replace(known[own.key], record=ahead)
     made = writer(own)
-    made.adapt_to_members(Members.of(known))
-    assert made.revise() is not None
+    made.merge_members(Members.of(known))
+    assert made.sign_if_changed() is not None
     assert made.counter == 78
 
 

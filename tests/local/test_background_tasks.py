@@ -8,14 +8,14 @@ from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.local.admin import invitations
 from smeg.local.admin.invitations import TokenExpiry
-from smeg.local.admin.member_confirmation import Confirming
-from smeg.local.background_tasks import RETRY_AFTER_SECONDS, UnaskedWork
-from smeg.local.publishing import Publishing
+from smeg.local.admin.member_confirmation import MemberConfirmer
+from smeg.local.background_tasks import RETRY_AFTER_SECONDS, BackgroundTasks
+from smeg.local.publisher import Publisher
 from smeg.schedule import Schedule
 from tests.local.worlds import codes, quick_mesh, started_world
 
 
-@pytest.mark.parametrize("worker", [TokenExpiry, Confirming, Publishing])
+@pytest.mark.parametrize("worker", [TokenExpiry, MemberConfirmer, Publisher])
 def test_an_error_is_a_problem_until_the_work_succeeds(worker: type, monkeypatch: pytest.MonkeyPatch) -> None:
     failures: list[float] = []
     act = worker.act
@@ -38,7 +38,7 @@ def test_an_error_is_a_problem_until_the_work_succeeds(worker: type, monkeypatch
 
 def test_a_bug_is_not_hidden() -> None:
     with pytest.raises(IndexError):
-        UnaskedWork("demo").run(lambda schedule: [][0], Schedule(0.0))
+        BackgroundTasks("demo").run(lambda schedule: [][0], Schedule(0.0))
 
 
 @pytest.mark.parametrize(("leaving", "is_ended"), [(2, True), (0, False)])

@@ -8,8 +8,8 @@ from smeg import messages as m
 from smeg.documents.keys import node_key
 from smeg.errors import LocalError, Problem
 from smeg.local.behaviours import Behaviours
-from smeg.local.changes import RETRY_AFTER, Change, Saving
-from smeg.local.command_queue import Requests
+from smeg.local.changes import RETRY_AFTER, Change, Committer
+from smeg.local.command_queue import CommandQueue
 from smeg.local.lifecycle import State
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
@@ -27,67 +27,70 @@ FULL = Problem("store-failed", "the disk is full")
 
 
 def test_a_change_that_cannot_be_written_is_undone() -> None:
-    saving = Saving(STORED)
-    saving.commit(Change(files=replace(STORED, statics=(PHONE,)), answer={}), ticket=7)
-    assert saving.is_writing_files
-    assert saving.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
-    assert saving.stored == STORED
-    assert not saving.is_writing_files
+    committer = Committer(STORED)
+    committer.commit(Change(files=replace(STORED, statics=(PHONE,)), response={}), ticket=7)
+    assert committer.is_writing_files
+    assert committer.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
+    assert committer.stored == STORED
+    assert not committer.is_writing_files
 
 
 def test_an_unanswered_change_is_repeated_and_its_documents_are_published_once() -> None:
-    saving = Saving(STORED)
-    saving.commit(Change(documents=(b"record",)))
-    (sent,) = saving.act(Schedule(0.0))
-    assert saving.has_unpublished_documents
-    assert saving.act(Schedule(RETRY_AFTER - 0.1)) == []
-    assert saving.act(Schedule(RETRY_AFTER)) == [sent]
-    assert saving.saved(1, RETRY_AFTER) == [m.Publish(MESH.id, (b"record",), number=1)]
-    assert saving.saved(1, RETRY_AFTER) == []
-    assert not saving.has_unpublished_documents
+    committer = Committer(STORED)
+    committer.commit(Change(documents=(b"record",)))
+    (sent,) = committer.act(Schedule(0.0))
+    assert committer.has_unpublished_documents
+    assert committer.act(Schedule(RETRY_AFTER - 0.1)) == []
+    assert committer.act(Schedule(RETRY_AFTER)) == [sent]
+    assert committer.saved(1, RETRY_AFTER) == [m.Publish(MESH.id, (b"record",), number=1)]
+    assert committer.saved(1, RETRY_AFTER) == []
+    assert not committer.has_unpublished_documents
 
 
 def test_a_repeated_change_does_not_overwrite_a_later_one() -> None:
-    saving = Saving(STORED)
-    saving.commit(Change(files=replace(STORED, restored=5), retry=True))
-    saving.act(Schedule(0.0))
-    saving.failed(1, FULL, 0.0)
-    saving.commit(Change(files=replace(saving.stored, statics=(PHONE,))))
-    saving.act(Schedule(1.0))
-    saving.saved(2, 1.0)
-    assert saving.act(Schedule(RETRY_AFTER)) == [m.SaveMesh(replace(STORED, restored=5, statics=(PHONE,)), 1)]
+    committer = Committer(STORED)
+    committer.commit(Change(files=replace(STORED, restored=5), retry=True))
+    committer.act(Schedule(0.0))
+    committer.failed(1, FULL, 0.0)
+    committer.commit(Change(files=replace(committer.stored, statics=(PHONE,))))
+    committer.act(Schedule(1.0))
+    committer.saved(2, 1.0)
+    assert committer.act(Schedule(RETRY_AFTER)) == [m.SaveMesh(replace(STORED, restored=5, statics=(PHONE,)), 1)]
 
 
 def test_a_command_that_waits_behind_a_failed_change_has_it_repeated_immediately() -> None:
-    saving = Saving(STORED)
-    saving.commit(Change(answer={}, waits_for_annexes=True), ticket=7)
-    saving.commit_annexes((b"annex",))
-    (sent,) = saving.act(Schedule(0.0))
-    (refused,) = saving.failed(1, FULL, 0.0)
+    committer = Committer(STORED)
+    committer.commit(Change(response={}, waits_for_annexes=True), ticket=7)
+    committer.commit_annexes((b"annex",))
+    (sent,) = committer.act(Schedule(0.0))
+    (refused,) = committer.failed(1, FULL, 0.0)
     assert (refused.ticket, refused.problem.code) == (7, FULL.code)
     with pytest.raises(LocalError, match="full"):
-        saving.check_written()
-    saving.commit(Change(answer={}, waits_for_annexes=True), ticket=8)
-    assert saving.act(Schedule(1.0)) == [sent]
-    assert saving.saved(1, 1.0) == [m.Publish(MESH.id, (b"annex",), number=1)], "the first command has its answer"
-    saving.check_written()
+        committer.check_written()
+    committer.commit(Change(response={}, waits_for_annexes=True), ticket=8)
+    assert committer.act(Schedule(1.0)) == [sent]
+    assert committer.saved(1, 1.0) == [m.Publish(MESH.id, (b"annex",), number=1)], "the first command has its answer"
+    committer.check_written()
 
 
 def test_a_command_waits_for_the_change_before_it_and_sees_whether_that_was_undone() -> None:
     context = context_of(MESH, OWN, root_seed=MESH.root)
     context.progress.state = State.ACTIVE
-    requests, saving = Requests(Behaviours(context, MeshSettings("own", RoleSetting.PEER, ()))), context.saving
+    requests, committer = (
+        CommandQueue(Behaviours(context, MeshSettings("own", RoleSetting.PEER, ()))),
+        context.committer,
+    )
     for ticket in (7, 8):
         requests.add(m.Request(ticket, "root-forget", {}))
     requests.run_next(0.0)
-    assert [type(message) for message in saving.act(Schedule(0.0))] == [m.SaveMesh]
+    assert [type(message) for message in committer.act(Schedule(0.0))] == [m.SaveMesh]
     assert not requests.is_next_due(Schedule(0.0))
-    assert saving.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
+    assert committer.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
     assert requests.is_next_due(Schedule(0.0))
     requests.run_next(0.0)
-    (second,) = saving.act(Schedule(0.0))
+    (second,) = committer.act(Schedule(0.0))
     assert second.forget_root
-    assert saving.saved(2, 0.0) == [m.Reply(8, {"mesh": "home", "changed": True})]
+    assert committer.saved(2, 0.0) == [m.Reply(8, {"mesh": "home", "changed": True})]
 
 
 def test_simultaneous_commands_all_take_effect_and_failed_ones_leave_no_trace() -> None:

@@ -129,7 +129,7 @@ class Node:
         context = context_of(MESH, OWN)
         context.directory.update(self._members)
         self.contacts = StoredContacts(context)
-        self.saving = context.saving
+        self.committer = context.committer
 
     def members_change(self, now: float) -> None:
         self.contacts.update(self._members, now)
@@ -138,9 +138,9 @@ class Node:
         """The contacts that go to the disk at this time."""
         self.schedule = Schedule(now)
         self.contacts.act(self.schedule)
-        saves = self.saving.act(self.schedule)
+        saves = self.committer.act(self.schedule)
         for save in saves:
-            self.saving.saved(save.ticket, now)
+            self.committer.saved(save.ticket, now)
         return [save.mesh.contacts for save in saves]
 
 

@@ -19,7 +19,7 @@ from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
 from smeg.local.core import Mesh
 from smeg.local.joining import LONGEST_JOIN, SERIAL_STEPS, Joining, JoinKeys
-from smeg.local.settings import Keys, Origin
+from smeg.local.startup import Keys, Origin
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.round_trip import RoundTrip

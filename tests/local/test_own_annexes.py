@@ -15,7 +15,7 @@ from smeg.documents.annexes import MAX_ANNEXES, Annex, read_annex
 from smeg.documents.records import OwnRecord, Record
 from smeg.documents.signing import read
 from smeg.local import annexes as own_annexes
-from smeg.local.annexes import AFTER_CONFLICT, MAX_WITH_BODY, MAX_WITHDRAWN, MIN_INTERVAL, AnnexWriter, OwnAnnexes
+from smeg.local.annexes import AFTER_CONFLICT, MAX_TOMBSTONES, MAX_WITH_BODY, MIN_INTERVAL, AnnexWriter, OwnAnnexes
 from smeg.local.record import OwnRecordWriter
 from smeg.membership.replica import Replica
 from smeg.model.membership.members import Members
@@ -58,13 +58,13 @@ class Author:
         self.record.resume_without_record(random)
         self.own = AnnexWriter(MESH.id, NODE.identity, self.record)
         self.write_record()
-        self.record.adapt_to_members(Members.of({NODE.key: replace(MEMBER, record=self.elsewhere.records[NODE.key])}))
+        self.record.merge_members(Members.of({NODE.key: replace(MEMBER, record=self.elsewhere.records[NODE.key])}))
         self.write_record()
         self.own.merge(self.elsewhere.sorted_annexes(NODE.key))
         self.disk += self.elsewhere.sorted_annexes(NODE.key)
 
     def write_record(self) -> None:
-        document = self.record.revise()
+        document = self.record.sign_if_changed()
         if document is not None:
             self.records.append(record_of(document))
             self.counters.append(self.records[-1].counter)
@@ -72,7 +72,7 @@ class Author:
 
     def want(self, bodies: Mapping[str, bytes]) -> list[Annex]:
         kept = {label: body for label, body in self.bodies.items() if bodies.get(label) == body}
-        written = [read_annex(read(raw)) for raw in self.own.set_wanted(bodies)]
+        written = [read_annex(read(raw)) for raw in self.own.sign_changes(bodies)]
         for annex in written:
             self.disk.append(annex)
             self.counters.append(annex.counter)
@@ -98,7 +98,7 @@ def test_the_wanted_annexes_survive_restarts_lost_disks_and_floors(
 ) -> None:
     author = Author()
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(own_annexes, "MAX_WITHDRAWN", 3)
+        patch.setattr(own_annexes, "MAX_TOMBSTONES", 3)
         for event in events:
             match event:
                 case "restart":
@@ -127,11 +127,11 @@ def test_only_what_differs_is_written() -> None:
 
 def test_many_withdrawals_raise_the_floor_and_leave_only_the_annexes_with_a_body() -> None:
     author = Author()
-    for number in range(MAX_WITHDRAWN):
+    for number in range(MAX_TOMBSTONES):
         author.want({"stays": b"1", f"label {number}": b"1"})
     author.want({"stays": b"1"})
     assert not author.record.has_news()
-    assert len(author.elsewhere.sorted_annexes(NODE.key)) == 1 + MAX_WITHDRAWN
+    assert len(author.elsewhere.sorted_annexes(NODE.key)) == 1 + MAX_TOMBSTONES
     author.want({"stays": b"1", "last": b"1"})
     author.want({"stays": b"1"})
     assert author.record.has_news()
@@ -197,7 +197,7 @@ OLD = read_annex(NODE.annex("offer:2001:db8:9::/48", 7))
 
 def test_nothing_is_published_before_it_is_known_what_to_offer() -> None:
     made, _ = advertisements(OLD)
-    made.adapt_to_replica(replica_with(OLD, read_annex(NODE.annex("unheard of", 9))), 1.0)
+    made.merge_replica(replica_with(OLD, read_annex(NODE.annex("unheard of", 9))), 1.0)
     assert made.next_revision_at() is None
 
 
@@ -205,7 +205,7 @@ def test_offers_are_published_and_stale_annexes_withdrawn_after_a_moment() -> No
     made, record = advertisements(OLD)
     made.set_advertisements(ADVERTISED)
     assert made.next_revision_at() == AFTER_START
-    assert labels(made.revise(AFTER_START)) == {OLD.label: False, f"offer:{PREFIX}": True}
+    assert labels(made.sign_if_changed(AFTER_START)) == {OLD.label: False, f"offer:{PREFIX}": True}
     assert record.counter == OLD.counter + 2
     assert made.next_revision_at() is None
 
@@ -214,20 +214,20 @@ def test_the_first_publication_is_immediate_and_later_ones_are_spaced() -> None:
     made, _ = advertisements(now=5.0)
     made.set_advertisements(ADVERTISED)
     assert made.next_revision_at() == 5.0
-    assert labels(made.revise(5.0)) == {f"offer:{PREFIX}": True}
+    assert labels(made.sign_if_changed(5.0)) == {f"offer:{PREFIX}": True}
     made.set_advertisements(NOTHING)
     assert made.next_revision_at() == pytest.approx(5.0 + MIN_INTERVAL)
-    assert labels(made.revise(5.0 + MIN_INTERVAL)) == {f"offer:{PREFIX}": False}
+    assert labels(made.sign_if_changed(5.0 + MIN_INTERVAL)) == {f"offer:{PREFIX}": False}
 
 
 def test_an_unchanged_offer_is_not_published_again() -> None:
     made, _ = advertisements()
     made.set_advertisements(ADVERTISED)
-    documents = made.revise(0.0)
-    made.adapt_to_replica(replica_with(*(read_annex(read(raw)) for raw in documents)), 0.1)
+    documents = made.sign_if_changed(0.0)
+    made.merge_replica(replica_with(*(read_annex(read(raw)) for raw in documents)), 0.1)
     assert made.next_revision_at() is None
     made.set_advertisements(ADVERTISED)
-    assert made.revise(1.0) == ()
+    assert made.sign_if_changed(1.0) == ()
 
 
 @pytest.mark.parametrize("early", [True, False])
@@ -235,14 +235,14 @@ def test_a_node_that_lost_its_database_withdraws_the_annexes_that_others_still_h
     made = OwnAnnexes(MESH.id, NODE.key, NODE.identity)
     record = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), CERTIFIED)
     if early:
-        made.adapt_to_replica(replica_with(OLD), 0.0)
+        made.merge_replica(replica_with(OLD), 0.0)
     made.begin(record, (), 0.0)
     made.set_advertisements(ADVERTISED)
     if not early:
-        made.revise(0.0)
-    made.adapt_to_replica(replica_with(OLD), 1.0)
+        made.sign_if_changed(0.0)
+    made.merge_replica(replica_with(OLD), 1.0)
     assert made.next_revision_at() == (AFTER_START if early else 1.0 + AFTER_CONFLICT)
-    withdrawn = labels(made.revise(10.0))
+    withdrawn = labels(made.sign_if_changed(10.0))
     assert withdrawn[OLD.label] is False
     assert record.counter > OLD.counter
 
@@ -252,10 +252,10 @@ def test_an_annex_that_cannot_be_published_is_reported() -> None:
     made.set_advertisements(
         m.AdvertisementsChanged(MESH.id, ADVERTISED.advertisements, {(MESH.id, NODE.key): (bytes(8000),)})
     )
-    assert labels(made.revise(0.0)) == {f"offer:{PREFIX}": True}
+    assert labels(made.sign_if_changed(0.0)) == {f"offer:{PREFIX}": True}
     assert problem_codes(made) == ["annex-too-large"]
     made.set_advertisements(ADVERTISED)
-    made.revise(1.0)
+    made.sign_if_changed(1.0)
     assert problem_codes(made) == []
 
 
@@ -267,9 +267,9 @@ def test_more_than_there_is_room_for_is_reported_and_the_rest_is_published() -> 
         made.set_advertisements(
             m.AdvertisementsChanged(MESH.id, {prefix: Advertisement(prefix, paths) for prefix in behind[turn:]}, {}),
         )
-        published = labels(made.revise(float(turn)))
+        published = labels(made.sign_if_changed(float(turn)))
         assert problem_codes(made) == ["too-many-offers"]
         assert turn or 0 < len(published) <= MAX_WITH_BODY
     made.set_advertisements(ADVERTISED)
-    made.revise(2.0)
+    made.sign_if_changed(2.0)
     assert problem_codes(made) == []

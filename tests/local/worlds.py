@@ -13,7 +13,7 @@ from smeg.documents.keys import node_key
 from smeg.documents.tokens import Contact, read_token, write_token
 from smeg.errors import LocalError, Problem
 from smeg.local.context import MeshContext
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.model.storage.stored_mesh import StoredMesh
 from tests.helpers.builders import VERIFIER, WALL, MadeMesh, Node
 

@@ -60,7 +60,7 @@ class Peer:
         for payload in chunks(PayloadKind.DOCUMENTS, documents):
             self.tell(m.Received(self.node.mesh, m.Channel.MEMBERSHIP, None, b"", payload))
 
-    def revise(self, **fields: object) -> None:
+    def sign_if_changed(self, **fields: object) -> None:
         """Publish the next record."""
         record = self.store.replica.records[self.node.key]
         raw = self.node.record(record.counter + 1, replace(contents_of(record), **fields)).raw
@@ -155,7 +155,7 @@ class Fleet:
                         peer.disk.pop(digest, None)
                     peer.disk |= {document_hash(raw): raw for raw in documents}
                 case m.RecordUpkeep(tally=tally) if tally is not None:
-                    peer.revise(tally=tally)
+                    peer.sign_if_changed(tally=tally)
                 case m.SendMember() | m.SendStranger():
                     self._send(peer, [message.to], message.channel, message.payload)
                 case m.Spread():

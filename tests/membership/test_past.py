@@ -215,7 +215,9 @@ def test_a_false_count_puts_nobody_into_quarantine() -> None:
     honest, liar = fleet.peers
     job = fleet.start_job(honest)
     counts = honest.store.past.count(fleet.wall + 1).counts
-    liar.revise(tally=Tally(fleet.wall, {key: count._replace(uses=99) for key, count in counts.items()}).pack())
+    liar.sign_if_changed(
+        tally=Tally(fleet.wall, {key: count._replace(uses=99) for key, count in counts.items()}).pack()
+    )
     fleet.run(HOUR)
     assert job.key in honest.store.roster.members
 

@@ -18,7 +18,7 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey, node_key
 from smeg.documents.signing import document_hash
 from smeg.errors import Problem
-from smeg.local.annexes import bodies_beside_routes
+from smeg.local.annexes import non_route_bodies
 from smeg.model.membership.members import Members
 from smeg.model.routes.advertised_routes import Advertisement
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
@@ -160,7 +160,7 @@ class Meshes:
         found = annex_bodies(
             message.mesh, message.advertisements, message.foreign_proofs, secret(f"person/{daemon.label}")
         )
-        found |= bodies_beside_routes(message)
+        found |= non_route_bodies(message)
         before = self.annexes[message.mesh].get(daemon.key, {})
         if {label: annex.body for label, annex in before.items()} == found:
             return False

@@ -38,7 +38,7 @@ from smeg.edges.disk.mesh_description import encode
 from smeg.edges.disk.mesh_folder import BACKED_UP, MeshFolder
 from smeg.edges.disk.restored_name import write_name
 from smeg.errors import LocalError, RemoteError
-from smeg.local.persisted_state import about, remember
+from smeg.local.persisted_state import documents_mentioning, load_persisted_state
 from smeg.replacing import replace
 
 MESHES = "meshes"
@@ -173,8 +173,8 @@ def _mark_restored(folder: Path) -> Iterator[tuple[str, str]]:
     for path in sorted((folder / MESHES).iterdir()):
         try:
             stored = MeshFolder(path).read([])
-            documents = about(node, documents_by_mesh.get(stored.id, ()))
-            record = remember(replace(stored, documents=documents), node, Verifier()).record
+            documents = documents_mentioning(node, documents_by_mesh.get(stored.id, ()))
+            record = load_persisted_state(replace(stored, documents=documents), node, Verifier()).record
         except (ValueError, RemoteError):
             # This mesh was left, or it was damaged already. The daemon reports that.
             continue

@@ -37,14 +37,14 @@ from smeg.errors import LocalError
 from smeg.local.admin.retained_documents import MAX_STILL_VALID, documents_in_use
 from smeg.local.authority import Authority
 from smeg.local.changes import Change
-from smeg.local.command_handlers import carries_out
+from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.local.lookup import as_member, find_member, find_node
 from smeg.replacing import replace
 
 
-@carries_out(ADMIN_LIST)
+@handles(ADMIN_LIST)
 def list_admins(context: MeshContext, arguments: InMesh) -> Change[AdminList]:
     directory = context.directory
     rows: list[AdminRow] = []
@@ -60,7 +60,7 @@ def list_admins(context: MeshContext, arguments: InMesh) -> Change[AdminList]:
                 "self": holder is not None and holder.key == directory.own,
             }
         )
-    return Change(answer={"mesh": context.mesh, "admins": rows, "root": context.authority.has_root()})
+    return Change(response={"mesh": context.mesh, "admins": rows, "root": context.authority.has_root()})
 
 
 def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
@@ -70,20 +70,20 @@ def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
 # Adding.
 
 
-@carries_out(ADMIN_ADD)
+@handles(ADMIN_ADD)
 def add_admin(context: MeshContext, arguments: MemberArguments) -> Change[AddedAdmin]:
     context.authority.root()  # Raises if the root key is not here.
     target = find_member(context.directory, arguments["node"])
-    answer: AddedAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
+    response: AddedAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
     if target.key in context.directory.admin_nodes():
-        return Change(answer={**answer, "already": True, "changed": False})
+        return Change(response={**response, "already": True, "changed": False})
     # If the member was an admin before, admin changes have ended its earlier certificates. The new one needs a higher
     # serial.
     changes = ((change, context.verifier.read(change.admin)) for change in context.directory.documents(AdminChange))
     ended = [each.serial for each, about in changes if isinstance(about, AdminCertificate) and about.key == target.key]
     serial = max(context.wall(), max(ended, default=0) + 1)
     grant = Grant(Role.PEER, EVERYWHERE, True, context.wall() + LIFETIME)
-    return Change(documents=_appoint(context, target.key, serial, grant, at=0), answer=answer)
+    return Change(documents=_appoint(context, target.key, serial, grant, at=0), response=response)
 
 
 def renew_admins(context: MeshContext) -> None:
@@ -95,7 +95,7 @@ def renew_admins(context: MeshContext) -> None:
         if 2 * (admin.grant.expires - wall) < LIFETIME:
             # The serial says since when a node has been an admin, so it stays the same.
             grant = replace(admin.grant, expires=wall + LIFETIME)
-            context.saving.commit(Change(documents=_appoint(context, admin.key, admin.serial, grant, at=wall)))
+            context.committer.commit(Change(documents=_appoint(context, admin.key, admin.serial, grant, at=wall)))
 
 
 def _appoint(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: int) -> tuple[bytes, ...]:
@@ -108,7 +108,7 @@ def _appoint(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: 
 # Removing.
 
 
-@carries_out(ADMIN_REMOVE)
+@handles(ADMIN_REMOVE)
 def remove_admin(context: MeshContext, arguments: RemoveAdminRequest) -> Change[RemovedAdmin]:
     """Remove an admin, and void what it has signed in the last `undo` seconds."""
     directory, text = context.directory, arguments["node"]
@@ -118,9 +118,9 @@ def remove_admin(context: MeshContext, arguments: RemoveAdminRequest) -> Change[
         raise LocalError("last-admin", f"{text} is the only admin", hint)
     holder = directory.holder(admin)
     name, node = (holder.record.name, node_id(holder.key)) if holder else ("", "")
-    answer: RemovedAdmin = {"removed": name, "node": node, "key": node_id(admin.key), "changed": True}
+    response: RemovedAdmin = {"removed": name, "node": node, "key": node_id(admin.key), "changed": True}
     documents, left_out = _sign_removal(context, admin, arguments.get("undo") or 0)
-    return Change(documents=documents, answer={**answer, "left_out": left_out} if left_out else answer)
+    return Change(documents=documents, response={**response, "left_out": left_out} if left_out else response)
 
 
 def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
@@ -157,7 +157,7 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
     certificates = directory.certificates_of(admin)
     in_use = documents_in_use(directory, certificates, wall - undo if undo else inf)
     still_valid = frozenset(in_use[:MAX_STILL_VALID])
-    own = directory.everybody().get(directory.own)
+    own = directory.all_members().get(directory.own)
     if own is not None and any(
         certified.admin in certificates and certified.signed_by_admin[:PREFIX_BYTES] not in still_valid
         for certified in own.certified.with_ancestors()
@@ -171,9 +171,9 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
 # The root key.
 
 
-@carries_out(ROOT_USE)
+@handles(ROOT_USE)
 def use_root_key(context: MeshContext, arguments: UseRootRequest) -> Change[RootKeyMoved]:
-    root, stored = _parse_key(arguments["root"]), context.saving.stored
+    root, stored = _parse_key(arguments["root"]), context.committer.stored
     if node_key(root) != stored.root:
         raise LocalError(
             "wrong-root", f"this is not the root key of {stored.name}", "give the root key file of that mesh"
@@ -181,22 +181,24 @@ def use_root_key(context: MeshContext, arguments: UseRootRequest) -> Change[Root
     return set_root_key(context, root)
 
 
-@carries_out(ROOT_FORGET)
+@handles(ROOT_FORGET)
 def forget_root_key(context: MeshContext, arguments: InMesh) -> Change[RootKeyMoved]:
     return set_root_key(context, None)
 
 
 def set_root_key(context: MeshContext, root: Secret | None) -> Change[RootKeyMoved]:
     """Save the root key on this node. None deletes it."""
-    stored = context.saving.stored
+    stored = context.committer.stored
     if root == stored.root_seed:
-        return Change(answer={"mesh": stored.name, "already": True, "changed": False})
+        return Change(response={"mesh": stored.name, "already": True, "changed": False})
 
     def saved(now: float) -> list[Message]:
         context.authority.set_root_key(root)
         return []
 
-    return Change(files=replace(stored, root_seed=root), answer={"mesh": stored.name, "changed": True}, on_saved=saved)
+    return Change(
+        files=replace(stored, root_seed=root), response={"mesh": stored.name, "changed": True}, on_saved=saved
+    )
 
 
 def _parse_key(text: str) -> Secret:

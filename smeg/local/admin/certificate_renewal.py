@@ -1,5 +1,5 @@
 """An admin's daemon signs new certificates for members: after half of their term, when a member asks for another
-WireGuard key (`rekeying`), and when an admin changes a member's rights (`granting`).
+WireGuard key (`key_rotation`), and when an admin changes a member's rights (`granting`).
 
 It offers the certificates in one annex, a few at a time. A member that finds a newer certificate of its own there
 adopts it (`own_certificate`), and names it in its next record. Then the certificate leaves the annex.
@@ -71,7 +71,7 @@ def _changes_rights(certificate: NodeCertificate, member: Member) -> bool:
     return member.certified.grant != replace(certificate.grant, expires=member.certified.expires)
 
 
-class Renewing(Behaviour):
+class CertificateRenewer(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
@@ -144,23 +144,23 @@ class Renewing(Behaviour):
             self._pending = {}
             self._check_at = schedule.now + MAX_INTERVAL
         offered = [certificate.document.raw for certificate in self._pending.values()]
-        self._context.publishing.annexes.set(LABEL, pack(PayloadKind.DOCUMENTS, offered) if offered else b"")
+        self._context.publisher.annexes.set(LABEL, pack(PayloadKind.DOCUMENTS, offered) if offered else b"")
         return []
 
     def _sign_due(self, now: float, renews_from: float) -> None:
         """Update the pending certificates, and set the time of the next check."""
         admin, _ = self._authority.admin()
-        everybody = self._directory.everybody()
+        all_members = self._directory.all_members()
         self._pending = {
             node: certificate
             for node, certificate in self._pending.items()
-            if node in everybody and self._is_still_needed(everybody[node], certificate)
+            if node in all_members and self._is_still_needed(all_members[node], certificate)
         }
-        self._sign_for_new_keys(admin, everybody)
+        self._sign_for_new_keys(admin, all_members)
         renew_admins(self._context)
         if now >= renews_from:
             self._renew_expiring(admin)
-        self._check_at = now + self._interval(everybody.get(self._directory.own))
+        self._check_at = now + self._interval(all_members.get(self._directory.own))
         if now < renews_from:
             self._check_at = min(self._check_at, renews_from)
 
@@ -182,10 +182,10 @@ class Renewing(Behaviour):
         pending = self._pending.get(member.key)
         return member.certified.grant if pending is None else pending.grant
 
-    def members_with_old_rights(self) -> list[Member]:
+    def members_with_old_permissions(self) -> list[Member]:
         """The other members that have not adopted the changed rights that this node offers them."""
-        everybody = self._directory.everybody()
-        offers = ((everybody[node], each) for node, each in self._pending.items() if node in everybody)
+        all_members = self._directory.all_members()
+        offers = ((all_members[node], each) for node, each in self._pending.items() if node in all_members)
         return [
             member
             for member, certificate in offers
@@ -246,15 +246,15 @@ class Renewing(Behaviour):
             return False
         return _changes_rights(certificate, member) or self._directory.is_up(member.key)
 
-    def _sign_for_new_keys(self, admin: AdminCertificate, everybody: Mapping[NodeKey, Member]) -> None:
+    def _sign_for_new_keys(self, admin: AdminCertificate, all_members: Mapping[NodeKey, Member]) -> None:
         """Sign certificates for members that ask for another key. Sign a pending certificate again if it names the
         wrong key."""
-        nodes = sorted(node for node in (self._pending.keys() | self._key_requests.keys()) if node in everybody)
+        nodes = sorted(node for node in (self._pending.keys() | self._key_requests.keys()) if node in all_members)
         if not nodes:
             return
         is_responsible_for = self._responsibility()
         for node in nodes:
-            member, pending = everybody[node], self._pending.get(node)
+            member, pending = all_members[node], self._pending.get(node)
             request = self._key_request(member)
             if pending is None and (request is None or not is_responsible_for(node)):
                 continue

@@ -21,9 +21,9 @@ from smeg.documents.signed_settings import LONGEST
 from smeg.documents.version_vectors import ChangeId
 from smeg.domains import MAX_DOMAINS, USUAL_ZONE, closest
 from smeg.errors import LocalError
-from smeg.local.admin.name_targets import TargetFinder, refused_askers
+from smeg.local.admin.name_targets import TargetFinder, members_denied_access
 from smeg.local.changes import Change
-from smeg.local.command_handlers import method_carries_out
+from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.settings import forwardings
@@ -44,12 +44,12 @@ class HostZones(TypedDict):
     """The zones of all meshes of this node."""
 
 
-class NameGiver:
+class DnsRecordCommands:
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
 
-    @method_carries_out(ADD_NAME)
+    @method_handles(ADD_NAME)
     def add(self, arguments: AddRecordRequest) -> Change[ChangedName]:
         name = self._finder(arguments).name(self._key(arguments["name"], arguments), arguments["target"])
         if name.is_outside and name.is_exact and "." not in name.base:
@@ -58,31 +58,31 @@ class NameGiver:
             message = f"{name.base} is the endpoint of a member, which must resolve without the mesh"
             raise LocalError("name-taken", message, "choose another name")
         change, zone = self._give(name, arguments), _zones(arguments)["zone"]
-        assert change.answer is not None
-        change.answer["warnings"] = list(incomplete_name(self._context.facts, name, self._directory.mesh_name, zone))
+        assert change.response is not None
+        change.response["warnings"] = list(incomplete_name(self._context.facts, name, self._directory.mesh_name, zone))
         return change
 
-    @method_carries_out(FORWARD_DOMAIN)
+    @method_handles(FORWARD_DOMAIN)
     def forward(self, arguments: ForwardDomainRequest) -> Change[ChangedName]:
         key = self._key(arguments["domain"].strip().removesuffix(".") + ".", arguments)
         if key.startswith(WILDCARD) or not key.endswith("."):
             message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
             raise LocalError("bad-argument", message, "give a domain such as office.lan")
         name = self._finder(arguments).forwarded_domain(key, arguments["target"], arguments.get("second"))
-        context, members = self._context, self._directory.everybody()
+        context, members = self._context, self._directory.all_members()
         servers = {each: each.text(lambda node: members[node].record.name) for each in name.servers}
-        refused = {each: refused_askers(context, each) for each in servers}
+        refused = {each: members_denied_access(context, each) for each in servers}
         change = self._give(name, arguments)
-        assert change.answer is not None
-        change.answer["servers"] = list(servers.values())
-        change.answer["refused"] = list(dict.fromkeys(asker for askers in refused.values() for asker in askers))
-        change.answer["warnings"] = [
+        assert change.response is not None
+        change.response["servers"] = list(servers.values())
+        change.response["refused"] = list(dict.fromkeys(asker for askers in refused.values() for asker in askers))
+        change.response["warnings"] = [
             *(kept_from_server(askers, servers[each], each.port) for each, askers in refused.items() if askers),
             *older_members(context.facts, [name]),
         ]
         return change
 
-    @method_carries_out(REMOVE_NAME)
+    @method_handles(REMOVE_NAME)
     def remove(self, arguments: RecordArguments) -> Change[ChangedName]:
         key, decisions = self._key(arguments["name"], arguments), self._directory.facts.settings.merged_names.decisions
         # A forwarded domain may have a single label, such as `lan`.
@@ -122,9 +122,9 @@ class NameGiver:
         return self._decide(name.key, name, arguments)
 
     def _check_is_unused(self, key: str) -> None:
-        members = self._directory.everybody()
+        members = self._directory.all_members()
         # After `rename`, the record with the new name may not be signed yet.
-        if key == self._context.publishing.writer.wanted.name:
+        if key == self._context.publisher.writer.wanted.name:
             raise LocalError("name-taken", f"{key} already resolves to the member {key}", "choose another name")
         for node, member in members.items():
             if key in (node_id(node), *names_of(member)):
@@ -139,7 +139,7 @@ class NameGiver:
         """A decision that counts already is signed again only to settle a conflict."""
         signer, merged = self._context.settings, self._directory.facts.settings.merged_names
         before = merged.decisions.get(key)
-        answer = ChangedName(
+        response = ChangedName(
             name=self._full_name(key, arguments),
             domain=name.base if name is not None and name.is_outside else None,
             refused=[],
@@ -147,8 +147,8 @@ class NameGiver:
             warnings=[],
             changed=before is None or before.name != name or key in merged.lost,
         )
-        if not answer["changed"]:
-            return Change(answer=answer)
+        if not response["changed"]:
+            return Change(response=response)
         admin = self._context.authority.admin()[0].document.hash
         # Whatever the clocks say, a decision is later than the decision that it replaces.
         at = min(max(signer.time(), before.at + 1 if before is not None else 0), MAX_TIME)
@@ -164,10 +164,10 @@ class NameGiver:
 
         signed = signer.change(self._directory.setting(SETTING), value)
         if name is None or name.forwarding == Forwarding():
-            return Change(documents=signed.documents, answer=answer)
+            return Change(documents=signed.documents, response=response)
         # The details come first, so that members rarely have the domain without them.
         documents = *self._sign_forwarding(name, (admin, signed.number)), *signed.documents
-        return Change(documents=tuple(dict.fromkeys(documents)), answer=answer)
+        return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
     def _sign_forwarding(self, name: DnsRecord, change: ChangeId) -> tuple[bytes, ...]:
         directory, state = self._directory, self._directory.setting(forwardings.SETTING)

@@ -25,19 +25,19 @@ from smeg.documents.records import MAX_ADMITTED, CertifiedNode, Member
 from smeg.documents.removes import LastingEviction, NodeEviction, key_prefixes, read_as_eviction, seal_evict
 from smeg.errors import LocalError
 from smeg.local.admin.admins import remove_if_admin
-from smeg.local.admin.evicting_devices import evict_static_client
+from smeg.local.admin.evicting_devices import evict_device
 from smeg.local.admin.invitations import usable_tokens
-from smeg.local.admin.stale_references import leftovers
+from smeg.local.admin.stale_references import stale_reference_warnings
 from smeg.local.changes import Change
-from smeg.local.command_handlers import carries_out
+from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.lookup import as_member, check_is_other, find_node_or_device
+from smeg.local.lookup import as_member, check_not_self, find_node_or_device
 
 MAX_REASON_BYTES = 200
 
 
-@carries_out(EVICT)
+@handles(EVICT)
 def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     """Evict the node or static client with the name, alias or id `node`. A node that is an admin is removed as one.
 
@@ -49,27 +49,27 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     with_admitted = arguments.get("with_guests") is True
     node = find_node_or_device(context, name)
     if isinstance(node, tuple):
-        return evict_static_client(context, *node, reason)
+        return evict_device(context, *node, reason)
     target = _target(directory, name, node, may_be_gone=with_admitted)
     named = [target] if target is not None else []
     if with_admitted:
-        named += admitted_below(directory.everybody(), node, directory.own)
+        named += admitted_below(directory.all_members(), node, directory.own)
     evictions = _evictions(directory, named)
     documents: list[bytes] = []
     for effects in evictions:
         documents += [*_sign(context, effects, reason), *remove_if_admin(context, effects.target)]
     invites = {effects.target.certified.joined_with for effects in evictions}
     removed = [each for effects in evictions for each in (effects.target, *effects.removed)]
-    answer: Evicted = {
+    response: Evicted = {
         "evicted": target.record.name if target is not None else name,
         "node": node_id(node),
         "tunnels": [wireguard_text(effects.target.certified.wireguard) for effects in evictions],
         "guests": _admitted_rows(evictions, node),
         "ended_tokens": [row["id"] for row in usable_tokens(context, invites)],
-        "warnings": leftovers(directory, removed, context.wall()),
+        "warnings": stale_reference_warnings(directory, removed, context.wall()),
         "changed": bool(documents),
     }
-    return Change(documents=tuple(dict.fromkeys(documents)), answer=answer)
+    return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
 
 def _evictions(directory: MemberDirectory, named: list[Member]) -> list[EvictionEffects]:
@@ -100,11 +100,11 @@ def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[Gues
 def _target(directory: MemberDirectory, name: str, node: NodeKey, may_be_gone: bool) -> Member | None:
     """The node to evict, if it is still in the mesh or was only forgotten. None for a node that `may_be_gone`, and has
     admitted some members. Raises `LocalError`."""
-    check_is_other(directory, node)
-    everybody = directory.everybody()
+    check_not_self(directory, node)
+    all_members = directory.all_members()
     if node in directory.forgotten:
         return directory.forgotten[node]
-    if may_be_gone and node not in everybody and admitted_by(everybody, node):
+    if may_be_gone and node not in all_members and admitted_by(all_members, node):
         return None
     return as_member(directory, name, node)
 
@@ -156,18 +156,18 @@ class EvictionEffects(Struct, frozen=True):
     """Other nodes that stay although they joined with the same invitation as the evicted node."""
 
 
-def admitted_by(everybody: Mapping[NodeKey, Member], node: NodeKey) -> list[Member]:
+def admitted_by(all_members: Mapping[NodeKey, Member], node: NodeKey) -> list[Member]:
     """The members that this node has admitted itself."""
-    return [member for _, member in sorted(everybody.items()) if member.certified.countersigner == node]
+    return [member for _, member in sorted(all_members.items()) if member.certified.countersigner == node]
 
 
-def admitted_below(everybody: Mapping[NodeKey, Member], node: NodeKey, own: NodeKey) -> list[Member]:
+def admitted_below(all_members: Mapping[NodeKey, Member], node: NodeKey, own: NodeKey) -> list[Member]:
     """The members that this node has admitted, those that these have admitted, and so on. Leaves out the node `own` and
     all that it has admitted."""
     found: dict[NodeKey, Member] = {}
     unvisited = [node]
     while unvisited:
-        admitted = admitted_by(everybody, unvisited.pop())
+        admitted = admitted_by(all_members, unvisited.pop())
         new = [member for member in admitted if member.key not in found and member.key not in (own, node)]
         found.update({member.key: member for member in new})
         unvisited += [member.key for member in new]
@@ -178,12 +178,12 @@ def effects_of_evicting(
     target: Member, members: Mapping[NodeKey, Member], quarantined: Mapping[NodeKey, Member]
 ) -> EvictionEffects:
     """The effects on the others if only `target` is evicted."""
-    everybody = {**members, **quarantined}
+    all_members = {**members, **quarantined}
     # A node has several credentials if an admin has renewed its certificate. The members that it had admitted before
     # depend on the old one.
     credentials = {
         certified.credential: certified
-        for member in everybody.values()
+        for member in all_members.values()
         for certified in member.certified.with_ancestors()
     }
     invite = target.certified.joined_with
@@ -206,7 +206,7 @@ def effects_of_evicting(
         and each.node not in held_back
         and not depends_on_target(each)
     }
-    admitted = admitted_by(everybody, target.key)
+    admitted = admitted_by(all_members, target.key)
     staying = tuple(member for member in admitted if member.key in kept)
     removed = tuple(member for member in admitted if member.key not in kept)
     return EvictionEffects(target, staying, removed, frozenset(kept), frozenset(same_invite))

@@ -16,9 +16,9 @@ from smeg.model.mesh_facts import MeshFacts
 from smeg.schedule import Schedule
 
 
-def evict_static_client(context: MeshContext, peer: NodeKey, client: StaticClient, reason: str = "") -> Change[Evicted]:
-    mesh, annexes = context.mesh, context.publishing.annexes
-    answer: Evicted = {
+def evict_device(context: MeshContext, peer: NodeKey, client: StaticClient, reason: str = "") -> Change[Evicted]:
+    mesh, annexes = context.mesh, context.publisher.annexes
+    response: Evicted = {
         "evicted": client.name,
         "peer": node_id(peer),
         "tunnels": [wireguard_text(client.wireguard)],
@@ -29,12 +29,12 @@ def evict_static_client(context: MeshContext, peer: NodeKey, client: StaticClien
     }
     before, _ = read_evictions(mesh, annexes.body(EVICTED))
     if client.wireguard in before:
-        context.saving.check_written()
-        return Change(answer={**answer, "changed": False})
+        context.committer.check_written()
+        return Change(response={**response, "changed": False})
     keys = keys_to_evict(context.facts, before, client)
     documents = _sign_setting(context, client.wireguard, reason)
     annexes.set(EVICTED, evictions(mesh, *context.authority.admin(), keys))
-    return Change(documents=documents, answer=answer, waits_for_annexes=True, retry=True)
+    return Change(documents=documents, response=response, waits_for_annexes=True, retry=True)
 
 
 def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], client: StaticClient) -> frozenset[bytes]:
@@ -49,7 +49,7 @@ def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], client: StaticClie
     return keys
 
 
-class LastingDeviceEvictions(Behaviour):
+class DeviceEvictionUpgrade(Behaviour):
     """Signs the setting for each key that is only in this node's annex. So the evictions from before an upgrade last,
     too."""
 
@@ -60,13 +60,13 @@ class LastingDeviceEvictions(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         context, directory = self._context, self._context.directory
         # The setting that a command has signed may not be in the directory yet.
-        if context.saving.holds_commands or context.saving.has_failed_changes:
+        if context.committer.blocks_commands or context.committer.has_failed_changes:
             return []
-        in_annex, _ = read_evictions(context.mesh, context.publishing.annexes.body(EVICTED))
+        in_annex, _ = read_evictions(context.mesh, context.publisher.annexes.body(EVICTED))
         missing = in_annex - directory.facts.settings.evicted_devices - self._signed
         if missing and not directory.is_catching_up and context.authority.is_admin():
             for key in sorted(missing):
-                context.saving.commit(Change(documents=_sign_setting(context, key), retry=True))
+                context.committer.commit(Change(documents=_sign_setting(context, key), retry=True))
             self._signed |= missing
         return []
 

@@ -2,7 +2,7 @@
 
 The admin signs a `Forgetting`, which lists the newest records of these members. A node is out for as long as such a
 record is its newest one. So nobody is locked out: a machine that was only switched off or cut off learns of it, signs
-a new record, and is back (`Returning`). The members that it had admitted stay, and its token keeps its uses.
+a new record, and is back (`RejoinIfForgotten`). The members that it had admitted stay, and its token keeps its uses.
 
 Older releases ignore the document, and go on listing these members as dead. Every removal that they understand would
 also end the token.
@@ -21,17 +21,17 @@ from smeg.documents.records import MAX_ADMITTED, Member
 from smeg.documents.tokens import MAX_CONTACTS
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
-from smeg.local.admin.stale_references import leftovers
+from smeg.local.admin.stale_references import stale_reference_warnings
 from smeg.local.changes import Change
-from smeg.local.command_handlers import carries_out
+from smeg.local.command_handlers import handles
 from smeg.local.contacts import introduce
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
-from smeg.local.lookup import check_is_other, find_member, nodes_called
+from smeg.local.lookup import check_not_self, find_member, matching_nodes
 from smeg.schedule import Schedule
 
 
-@carries_out(FORGET)
+@handles(FORGET)
 def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
     directory, wall = context.directory, context.wall()
     name, seconds = arguments.get("node"), arguments.get("dead_for")
@@ -49,14 +49,14 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
     parts = (records[at : at + MAX_ADMITTED] for at in range(0, len(records), MAX_ADMITTED))
     documents = [seal_forgetting(context.mesh, admin.document, seed, part, wall).raw for part in parts]
     living = (member for key, member in directory.members.items() if not directory.is_pruned(key))
-    answer: Forgotten = {
+    response: Forgotten = {
         "forgotten": _names(chosen),
         "admins": _names([member for member in dead if member.key in admins]),
         "older": _names([member for member in living if chosen and member.record.protocol < Since.FORGETTING]),
-        "warnings": leftovers(directory, chosen, wall),
+        "warnings": stale_reference_warnings(directory, chosen, wall),
         "changed": bool(documents),
     }
-    return Change(documents=(admin.document.raw, *documents) if documents else (), answer=answer)
+    return Change(documents=(admin.document.raw, *documents) if documents else (), response=response)
 
 
 def _check_connected(directory: MemberDirectory) -> None:
@@ -78,14 +78,14 @@ def _dead_called(directory: MemberDirectory, text: str) -> list[Member]:
 
     A replaced machine often has the name of its successor. The name then means the dead one.
     """
-    called, everybody = nodes_called(directory, text), directory.everybody()
+    called, all_members = matching_nodes(directory, text), directory.all_members()
     if len(called) == 1 and called[0] in directory.forgotten:
         return []
-    dead = [everybody[key] for key in called if key in everybody and directory.is_pruned(key)]
+    dead = [all_members[key] for key in called if key in all_members and directory.is_pruned(key)]
     if len(dead) == 1 and dead[0].record.name == text:
         return dead
     member = find_member(directory, text)
-    check_is_other(directory, member.key)
+    check_not_self(directory, member.key)
     if directory.is_pruned(member.key):
         return [member]
     evict = f"`smeg-cli evict {directory.mesh_name} {text}`"
@@ -100,7 +100,7 @@ def _names(members: list[Member]) -> list[NodeName]:
     return [{"node": node_id(member.key), "name": member.record.name} for member in in_order]
 
 
-class Returning(Behaviour):
+class RejoinIfForgotten(Behaviour):
     """An admin has forgotten this node, although it lives. It signs a new record, and introduces itself with it,
     because the others take nothing else from a node that is no member."""
 
@@ -115,10 +115,10 @@ class Returning(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         if not self._was_forgotten:
             return []
-        directory, publishing = self._context.directory, self._context.publishing
+        directory, publisher = self._context.directory, self._context.publisher
         if (forgotten := directory.forgotten.get(directory.own)) is not None:
-            publishing.writer.supersede(forgotten.record)
+            publisher.writer.supersede(forgotten.record)
             return []
         self._was_forgotten = False
-        stored = self._context.saving.stored
-        return introduce(stored, publishing.record, directory.contacts(MAX_CONTACTS) or stored.contacts)
+        stored = self._context.committer.stored
+        return introduce(stored, publisher.record, directory.contacts(MAX_CONTACTS) or stored.contacts)

@@ -1,6 +1,6 @@
 """The commands `grant` and `revoke`: an admin changes the role, the rights and the tags of a member.
 
-The role and the rights are in the member's certificate. So `renewing` offers the member a new certificate in an annex,
+The role and the rights are in the member's certificate. So `renewer` offers the member a new certificate in an annex,
 and the member adopts it (`own_certificate`). Tags, by which rules name members, are a setting of the mesh.
 A device can have only tags (`device_identity`).
 """
@@ -18,9 +18,9 @@ from smeg.documents.records import Member
 from smeg.documents.signing import MAX_PREFIXES
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
-from smeg.local.admin.certificate_renewal import Renewing
+from smeg.local.admin.certificate_renewal import CertificateRenewer
 from smeg.local.changes import Change
-from smeg.local.command_handlers import method_carries_out
+from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import grant_to_device
 from smeg.local.lookup import as_member, find_node_or_device
@@ -29,12 +29,12 @@ from smeg.model.settings import tags
 from smeg.replacing import replace
 
 
-class Granting:
-    def __init__(self, context: MeshContext, renewing: Renewing) -> None:
+class GrantCommands:
+    def __init__(self, context: MeshContext, renewer: CertificateRenewer) -> None:
         self._context = context
-        self._renewing = renewing
+        self._renewer = renewer
 
-    @method_carries_out(GRANT)
+    @method_handles(GRANT)
     def grant(self, arguments: GrantRequest) -> Change[NodePermissions]:
         context = self._context
         admin, _ = context.authority.admin()
@@ -45,10 +45,10 @@ class Granting:
         if member.record.protocol < Since.RENEWALS:
             hint = "upgrade smeg-node there, or let it join again with a new token"
             raise LocalError("old-version", f"{member.record.name} runs version 0.1.0, which cannot change this", hint)
-        before = self._renewing.newest_grant(member)
+        before = self._renewer.newest_grant(member)
         after = changed_grant(before, arguments)
         documents, all_tags = _change_tags(context, member, arguments)
-        answer: NodePermissions = {
+        response: NodePermissions = {
             "name": member.record.name,
             "node": node_id(member.key),
             **grant_as_json(after),
@@ -61,10 +61,10 @@ class Granting:
         if after != before:
             # The certificate lasts for a whole term, unless that of the admin ends before.
             until = min(max(after.expires, context.wall() + TERM), admin.grant.expires)
-            self._renewing.offer(member, replace(after, expires=until))
+            self._renewer.offer(member, replace(after, expires=until))
         elif not documents:
-            context.saving.check_written()
-        return Change(documents=documents, answer=answer, waits_for_annexes=after != before)
+            context.committer.check_written()
+        return Change(documents=documents, response=response, waits_for_annexes=after != before)
 
 
 def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:

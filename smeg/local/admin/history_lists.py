@@ -34,7 +34,11 @@ class HistoryLists(Behaviour):
         return [m.HistoryAsked(self._context.mesh)] if self._context.authority.is_admin() else []
 
     def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.HistoryKnown) and self._context.progress.active and self._context.authority.is_admin():
+        if (
+            isinstance(message, m.HistoryKnown)
+            and self._context.lifecycle.active
+            and self._context.authority.is_admin()
+        ):
             self._sign_changed_lists(message.entries)
 
     def _sign_changed_lists(self, entries: Iterable[bytes]) -> None:
@@ -51,4 +55,4 @@ class HistoryLists(Behaviour):
             if chosen != (before.entries if isinstance(before, HistoryList) else frozenset()):
                 serial = max(context.wall(), before.serial + 1 if before is not None else 0)
                 document = seal_history_list(context.mesh, admin.document, seed, part, serial, chosen)
-                context.saving.commit(Change(documents=(admin.document.raw, document.raw)))
+                context.committer.commit(Change(documents=(admin.document.raw, document.raw)))

@@ -40,7 +40,7 @@ from smeg.errors import LocalError
 from smeg.local.admin.granting import grant_as_json
 from smeg.local.admin.retiring_tokens import exempt_new_token
 from smeg.local.changes import Change
-from smeg.local.command_handlers import carries_out
+from smeg.local.command_handlers import handles
 from smeg.local.context import Behaviour, MeshContext
 from smeg.local.directory import MemberDirectory
 from smeg.model.settings import tags
@@ -54,21 +54,21 @@ STARTUP_GRACE = 600.0
 """Seconds after a start in which an admin may not know yet which nodes have joined with its earlier tokens."""
 
 
-@carries_out(INVITE)
+@handles(INVITE)
 def invite(context: MeshContext, arguments: InviteRequest) -> Change[NewToken]:
-    own = Contact(x25519_public(context.keys.curve), context.publishing.record.gossip)
-    token, documents = context.authority.invite(arguments, (own, *context.directory.living_contacts(MAX_CONTACTS - 1)))
+    own = Contact(x25519_public(context.keys.curve), context.publisher.record.gossip)
+    token, documents = context.authority.invite(arguments, (own, *context.directory.live_contacts(MAX_CONTACTS - 1)))
     invitation = context.verifier.read(documents[-1])
     assert isinstance(invitation, InviteCertificate)
     facts = TokenFacts.of(invitation)
     documents += exempt_new_token(context, facts)
     if named := tags.checked(arguments.get("tags") or ()):
         documents += context.settings.for_token(tags.of_invitation(invitation.document.hash), tags.value(named), facts)
-    answer = NewToken(token=token.reveal().decode(), id=_token_id(invitation.document.hash), changed=True)
-    return Change(documents=documents, answer=answer)
+    response = NewToken(token=token.reveal().decode(), id=_token_id(invitation.document.hash), changed=True)
+    return Change(documents=documents, response=response)
 
 
-@carries_out(LIST_TOKENS)
+@handles(LIST_TOKENS)
 def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
     """Answer with all known tokens, the oldest first."""
     directory = context.directory
@@ -96,31 +96,31 @@ def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
                 **grant_as_json(invitation.grant),
             }
         )
-    return Change(answer={"tokens": sorted(rows, key=lambda row: (row["made"], row["id"]))})
+    return Change(response={"tokens": sorted(rows, key=lambda row: (row["made"], row["id"]))})
 
 
 def usable_tokens(context: MeshContext, invites: Collection[bytes | None]) -> list[TokenRow]:
     """The tokens with these hashes with which nodes can still join."""
     ids = {_token_id(key) for key in invites if key is not None}
-    listed = list_tokens(context, {"mesh": context.mesh}).answer
+    listed = list_tokens(context, {"mesh": context.mesh}).response
     assert listed is not None
     return [row for row in listed["tokens"] if row["id"] in ids and row["state"] == "valid"]
 
 
-@carries_out(CANCEL_TOKEN)
+@handles(CANCEL_TOKEN)
 def cancel_token(context: MeshContext, arguments: CancelTokenRequest) -> Change[CancelledToken]:
     directory = context.directory
     key = _find(directory, arguments["token"])
     users = _current_users(directory).get(key, [])
-    answer: CancelledToken = {
+    response: CancelledToken = {
         "id": _token_id(key),
         "used_by": sorted(each.record.name for each in users),
         "changed": True,
     }
     if key in _cancelled(directory) or TokenFacts.of(_invites(directory)[key]) in directory.retired_tokens():
         context.authority.admin()  # Raises if this node is no admin.
-        return Change(answer={**answer, "changed": False})
-    return Change(documents=_sign_end(context, key, _needed_users(directory, key)), answer=answer)
+        return Change(response={**response, "changed": False})
+    return Change(documents=_sign_end(context, key, _needed_users(directory, key)), response=response)
 
 
 class TokenExpiry(Behaviour):
@@ -174,7 +174,7 @@ class TokenExpiry(Behaviour):
             # A token without uses left does not have to be ended: another node that used it would be quarantined. One
             # with more members than a list can hold only expires.
             if uses.get(key, len(used_by)) < invites[key].uses and len(staying) <= MAX_ADMITTED:
-                context.saving.commit(Change(documents=_sign_end(context, key, staying)))
+                context.committer.commit(Change(documents=_sign_end(context, key, staying)))
         return min((end_time for end_time in end_times.values() if end_time > now), default=None)
 
     def _end_time(self, invitation: InviteCertificate, now: float) -> float:
@@ -188,7 +188,7 @@ def _needed_users(directory: MemberDirectory, key: bytes) -> set[NodeKey]:
     """The nodes that have joined with this invitation, and are in the mesh or have admitted a node that is. The
     credentials of that node depend on theirs."""
     users = {member.key for member in _current_users(directory).get(key, [])}
-    credentials = (each for member in directory.everybody().values() for each in member.certified.with_ancestors())
+    credentials = (each for member in directory.all_members().values() for each in member.certified.with_ancestors())
     return users | {each.node for each in credentials if each.invite == key}
 
 
@@ -237,7 +237,7 @@ def _is_by_current_admin(directory: MemberDirectory, invitation: InviteCertifica
 def _current_users(directory: MemberDirectory) -> dict[bytes, list[Member]]:
     """The nodes in the mesh, by the invitation with which they joined."""
     found: defaultdict[bytes, list[Member]] = defaultdict(list)
-    for member in directory.everybody().values():
+    for member in directory.all_members().values():
         if member.certified.joined_with is not None:
             found[member.certified.joined_with].append(member)
     return found

@@ -5,12 +5,12 @@ from __future__ import annotations
 from smeg.commands.shares import SET_IPV4, SetIpv4Request, SignedIpv4Network
 from smeg.errors import LocalError
 from smeg.local.changes import Change
-from smeg.local.command_handlers import carries_out
+from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
 from smeg.model.addressing.ipv4 import NONE, PRIVATE, SETTING, read_range
 
 
-@carries_out(SET_IPV4)
+@handles(SET_IPV4)
 def set_ipv4(context: MeshContext, arguments: SetIpv4Request) -> Change[SignedIpv4Network]:
     wanted = arguments.get("range", "")
     current = context.facts.settings.ipv4
@@ -23,6 +23,6 @@ def set_ipv4(context: MeshContext, arguments: SetIpv4Request) -> Change[SignedIp
     value = str(network) if for_all else NONE
     state = context.directory.setting(SETTING)
     if (current.network, current.for_all) == (network, for_all) and not state.lost:
-        return Change(answer={"range": value, "changed": False})
+        return Change(response={"range": value, "changed": False})
     documents = context.settings.change(state, lambda _: value.encode()).documents
-    return Change(documents=documents, answer={"range": value, "changed": True})
+    return Change(documents=documents, response={"range": value, "changed": True})

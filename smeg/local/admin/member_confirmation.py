@@ -27,7 +27,7 @@ CHECK_INTERVAL = 600.0
 """Seconds between two checks. A node is confirmed if it was a member at both."""
 
 
-class Confirming(Behaviour):
+class MemberConfirmer(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
@@ -79,7 +79,7 @@ class Confirming(Behaviour):
         for node in nodes:
             parts[confirmation_part(node)].add(node)
         for part, nodes_of_part in sorted(parts.items()):
-            self._context.saving.commit(Change(documents=self._sign_list(part, nodes_of_part)))
+            self._context.committer.commit(Change(documents=self._sign_list(part, nodes_of_part)))
 
     def _sign_list(self, part: int, nodes: set[NodeKey]) -> tuple[bytes, ...]:
         """The documents of a new list that includes these nodes. Empty if the current list has all of them."""
@@ -89,7 +89,7 @@ class Confirming(Behaviour):
         if all(node[:PREFIX_BYTES] in before for node in nodes):
             return ()
         # Nodes that have left or were removed since then do not need to be confirmed.
-        remaining = {node for node in self._directory.everybody() if node[:PREFIX_BYTES] in before}
+        remaining = {node for node in self._directory.all_members() if node[:PREFIX_BYTES] in before}
         chosen = sorted(nodes | remaining)[:MAX_ADMITTED]
         serial = max(self._context.wall(), current.serial + 1 if current is not None else 0)
         document = seal_confirmation(self._context.mesh, admin.document, seed, part, serial, chosen)

@@ -17,7 +17,7 @@ from smeg.documents.version_vectors import SettingChange
 from smeg.errors import LocalError
 from smeg.local.admin.setting_conflicts import signers
 from smeg.local.changes import Change
-from smeg.local.command_handlers import method_carries_out
+from smeg.local.command_handlers import method_handles
 from smeg.local.context import Behaviour, MeshContext
 from smeg.model.settings import enforced_rules
 from smeg.model.settings.enforced_rules import SETTING
@@ -37,33 +37,33 @@ class MeshRules(Behaviour):
         self._directory = context.directory
         self._authority = context.authority
         self._signer = context.settings
-        self._annexes = context.publishing.annexes
+        self._annexes = context.publisher.annexes
         self._wall = context.wall
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.RulesEnforced):
             self._annexes.set(enforced_rules.LABEL, enforced_rules.body(message.version, message.problem))
 
-    @method_carries_out(RULES_CONFIRM)
+    @method_handles(RULES_CONFIRM)
     def confirm(self, arguments: InMesh) -> Change[AppliedRules]:
         state = self._merged_state()
         trial = self._trial(state)
         return self._sign(state, replace(rules_of(trial.setting), until=0), confirms=trial.change)
 
-    @method_carries_out(RULES_UNDO)
+    @method_handles(RULES_UNDO)
     def undo(self, arguments: InMesh) -> Change[AppliedRules]:
         state = self._merged_state()
         self._trial(state)
         signed = self._signer.copy(state.without_trials())
-        return Change(documents=signed.documents, answer=_applied(signed.number))
+        return Change(documents=signed.documents, response=_applied(signed.number))
 
-    @method_carries_out(RULES_REMOVE)
+    @method_handles(RULES_REMOVE)
     def remove(self, arguments: InMesh) -> Change[AppliedRules]:
         state = self._merged_state()
         self._check_no_trial(state)
         return self._sign(state, NO_RULES)
 
-    @method_carries_out(RULES_APPLY)
+    @method_handles(RULES_APPLY)
     def apply(self, arguments: ApplyRulesRequest) -> Change[AppliedRules]:
         state = self._merged_state()
         self._check_no_trial(state)
@@ -85,8 +85,8 @@ class MeshRules(Behaviour):
         if overwritten is not None and arguments.get("strict"):
             raise LocalError("rules-changed", f"the rules have changed since: the mesh has version {overwritten}", HINT)
         change = self._sign(state, rules, trial_begins=begins)
-        if overwritten is not None and change.answer is not None:
-            change.answer["overwritten"] = overwritten
+        if overwritten is not None and change.response is not None:
+            change.response["overwritten"] = overwritten
         return change
 
     def _check(self, text: str, meshes: Mapping[str, str]) -> Checked:
@@ -129,12 +129,12 @@ class MeshRules(Behaviour):
         is_settled = not state.lost and not self._directory.facts.settings.are_rules_lost
         if rules.equals_but_for_version(rules_of(present)) and is_settled:
             unchanged = _applied(present.version if present is not None else 0)
-            return Change(answer={**unchanged, "already": True, "changed": False})
+            return Change(response={**unchanged, "already": True, "changed": False})
         signed = self._signer.change(state, lambda number: pack(rules.numbered(number)), confirms, trial_begins)
-        answer = _applied(signed.number, rules.until)
+        response = _applied(signed.number, rules.until)
         if state.lost and confirms is None:
-            answer["lost_by"] = signers(self._directory, state.lost)
-        return Change(documents=signed.documents, answer=answer)
+            response["lost_by"] = signers(self._directory, state.lost)
+        return Change(documents=signed.documents, response=response)
 
 
 def _applied(version: int, trial_until: int = 0) -> AppliedRules:

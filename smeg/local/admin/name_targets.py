@@ -87,11 +87,13 @@ class TargetFinder:
         return found[0]
 
 
-def refused_askers(context: MeshContext, server: DnsServer) -> list[str]:
+def members_denied_access(context: MeshContext, server: DnsServer) -> list[str]:
     """The names of the members that the rules do not let reach a server by both UDP and TCP."""
     directory, host = context.directory, server.host
     rules = rules_of(context.facts.settings.rules.setting)
-    address = context.facts.sites.address_of(host) if isinstance(host, Machine) else directory.everybody()[host].address
+    address = (
+        context.facts.sites.address_of(host) if isinstance(host, Machine) else directory.all_members()[host].address
+    )
     if rules.text is None or address is None:
         return []
     access = rules.access(known_entities(context.facts))

@@ -46,7 +46,7 @@ def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes],
     `until`. The most needed come first, and of those with one rank the oldest."""
     ranked = [
         (_Rank.OWN_CERTIFICATE if key == directory.own else _Rank.CERTIFICATE, each.serial, each.signed_by_admin)
-        for key, member in directory.everybody().items()
+        for key, member in directory.all_members().items()
         for each in member.certified.with_ancestors()
         if each.admin in certificates and each.serial <= until
     ]

@@ -26,7 +26,7 @@ CHECKS_IN_TOUCH = 3
 """Checks in a row at which the daemon has to be in touch with the mesh before it signs."""
 
 
-class RetiringTokens(Behaviour):
+class TokenRetirement(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
@@ -48,7 +48,7 @@ class RetiringTokens(Behaviour):
         if self._checks_in_touch >= CHECKS_IN_TOUCH:
             self._checks_in_touch = 0
             for latest, in_use in lists:
-                self._context.saving.commit(Change(documents=_sign(self._context, latest, in_use)))
+                self._context.committer.commit(Change(documents=_sign(self._context, latest, in_use)))
         return []
 
     def _is_in_touch(self) -> bool:
@@ -56,7 +56,7 @@ class RetiringTokens(Behaviour):
         ephemeral members of the other side."""
         directory = self._directory
         lacks_documents = directory.is_catching_up or directory.facts.settings.loss is not None
-        if lacks_documents or self._context.saving.has_unpublished_documents:
+        if lacks_documents or self._context.committer.has_unpublished_documents:
             return False
         peers = [key for key in directory.members.rings.peers if not directory.members[key].is_ephemeral]
         return directory.is_any_other_up() and 2 * sum(map(directory.is_up, peers)) >= len(peers)

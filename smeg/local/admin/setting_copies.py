@@ -17,7 +17,7 @@ from smeg.errors import Problem
 from smeg.local.admin.setting_conflicts import conflicts, mesh_and_signers
 from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.setting_signer import Signed
+from smeg.local.setting_signer import SignedVersion
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_kinds import KINDS, TIMED
@@ -37,22 +37,22 @@ class SettingCopies(Behaviour):
         self._signer = context.settings
         self._examined: tuple[SettingsInForce, tuple[AdminCertificate, ...], int] | None = None
         """The values from which `_wanted` was computed."""
-        self._wanted: list[Callable[[], Signed]] = []
+        self._wanted: list[Callable[[], SignedVersion]] = []
         self._due_at: float | None = None
         self._paused_until = 0.0
         self._conflicts: list[Problem] = []
 
     def act(self, schedule: Schedule) -> list[Message]:
         self._examine(schedule.now)
-        saving = self._context.saving
+        committer = self._context.committer
         # A copy of an outdated version would replace the one that is missing.
         lacks_documents = self._directory.is_catching_up or self._directory.facts.settings.loss is not None
-        is_ready = self._due_at is not None and not (saving.has_unpublished_documents or lacks_documents)
+        is_ready = self._due_at is not None and not (committer.has_unpublished_documents or lacks_documents)
         if is_ready and schedule.is_due(self._due_at):
             self._due_at, self._paused_until = None, schedule.now + PAUSE
             if self._context.authority.is_admin():
                 for sign in self._wanted:
-                    saving.commit(Change(documents=sign().documents, retry=True))
+                    committer.commit(Change(documents=sign().documents, retry=True))
         return []
 
     def problems(self) -> Iterable[Problem]:
@@ -65,7 +65,7 @@ class SettingCopies(Behaviour):
             return
         self._examined = values
         all_states = directory.facts.settings.merged_states
-        self._signer.forget_arrived(all_states)
+        self._signer.forget_replicated(all_states)
         # A setting with one change and nothing else needs no attention. Most are like that.
         merged_states = {name: each for name, each in all_states.items() if name in TIMED or not _is_simple(each)}
         if not merged_states or not self._context.authority.is_admin():
@@ -77,7 +77,7 @@ class SettingCopies(Behaviour):
             self._due_at = max(self._paused_until, now + self._delay(merged_states))
         self._conflicts = conflicts(directory, merged_states)
 
-    def _copies(self, merged_states: Mapping[str, MergedState]) -> Iterator[Callable[[], Signed]]:
+    def _copies(self, merged_states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for state in (merged_states[name] for name in TIMED if name in merged_states):
             checked = self._checked_times(state)
             # Admins whose clocks differ must not sign against each other. So only what gets signed may decide.
@@ -93,7 +93,7 @@ class SettingCopies(Behaviour):
                 checked[id_] = checked.get(id_, False) or (state.name, id_) in clock.in_future
         return checked
 
-    def _merges(self, merged_states: Mapping[str, MergedState]) -> Iterator[Callable[[], Signed]]:
+    def _merges(self, merged_states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for merge in filter(None, (kind.merged_for_release_3 for kind in KINDS)):
             for state, value in merge(merged_states, mesh_and_signers(self._directory)):
                 yield partial(self._signer.merged, state, value)

@@ -21,16 +21,16 @@ from smeg.rules.entities import Kind, known_entities
 from smeg.rules.rebinding import command_to_rebind, stale_names
 from smeg.rules.signed_rules import rules_of
 
-MAX_LEFTOVERS = 20
+MAX_WARNINGS = 20
 """The most warnings about rules, tags and DNS records that one `forget` or `evict` gives."""
 
 
-def leftovers(directory: MemberDirectory, removed: Sequence[Member], wall: int) -> list[ProblemRow]:
+def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Member], wall: int) -> list[ProblemRow]:
     if not removed:
         return []
     removal = _Removal(directory, removed)
     found = (*removal.rules(directory.facts.at(wall)), *removal.tags(), *removal.dns_records())
-    return list(map(problem_row, islice(found, MAX_LEFTOVERS)))
+    return list(map(problem_row, islice(found, MAX_WARNINGS)))
 
 
 class _Removal:

@@ -34,7 +34,7 @@ def seen_address(raw: bytes) -> Address | None:
     return None if useless else address
 
 
-class Discovery:
+class AddressDiscovery:
     def __init__(self) -> None:
         self._reports: OrderedDict[bytes, Address] = OrderedDict()
         """The address that each member has reported, by the member's CURVE key."""
@@ -69,7 +69,7 @@ class Discovery:
                     self._dials.clear()
         return tuple(str(self._agreed[version]) for version in sorted(self._agreed))
 
-    def ask_another(self, members: Container[bytes], local: Collection[str]) -> bool:
+    def try_extra_dial(self, members: Container[bytes], local: Collection[str]) -> bool:
         """Whether to dial another member now, because an address was reported on which there is no agreement. The call
         counts as a dial."""
         for address in self._foreign_addresses(members, local):

@@ -3,7 +3,7 @@
 | Message | From | Items |
 |---|---|---|
 | `DIAL_BACK_REQUEST` | the asking node (`Round`) | the round's number; a secret key for the test's handshake |
-| `DIAL_BACK_RESULT` | the tester (`DialBacks`) | the round's number; the result; whether a ping got a reply |
+| `DIAL_BACK_RESULT` | the tester (`DialBackResponder`) | the round's number; the result; whether a ping got a reply |
 
 A node is dialled only at ports that it publishes, and only at the address from which it has connected itself or, with
 IPv6, on the same link (`edges/gossip/proven_endpoints.py`). The rate is limited. So no member can have others send
@@ -40,7 +40,7 @@ network. It is empty if the test was not possible.
 
 If the node was reached at an address that it does not publish, the 4 or 16 bytes of the address follow. Nodes of
 release 2 ignore such a result."""
-DOUBTFUL_BYTES = 1
+INCONCLUSIVE_BYTES = 1
 """A doubtful result only says whether the tester is on another network. Releases up to 6 take it for an empty one."""
 
 ROUND_TIMEOUT = 5.0
@@ -54,7 +54,7 @@ BURST = 4.0
 TOTAL_RATE = 5.0
 """Tests per second for all members together."""
 TOTAL_BURST = 20.0
-MAX_ASKERS = 256
+MAX_REQUESTERS = 256
 """Members whose rates are remembered."""
 
 
@@ -110,7 +110,7 @@ class Round:
         self.ends_at = now + max(ROUND_TIMEOUT, round_trip.time_for(ROUND_TRIPS + 2)) if testers else now
         self.unanswered = list(testers)
         self.results: dict[NodeKey, m.DialBackResult] = {}
-        self.doubtful: dict[NodeKey, bool] = {}
+        self.inconclusive: dict[NodeKey, bool] = {}
         """The testers with a doubtful result, and whether each is on another network."""
         self.decides_role = True
         self.tickets: list[int] = []
@@ -138,8 +138,8 @@ class Round:
             self.ends_at = now
         if ping:
             self._pings[tester] = ping[0] != b"\0"
-        if len(result) == DOUBTFUL_BYTES:
-            self.doubtful[tester] = result != b"\0"
+        if len(result) == INCONCLUSIVE_BYTES:
+            self.inconclusive[tester] = result != b"\0"
         if len(result) < RESULT_BYTES:
             return
         tcp, udp, outside = map(bool, result[:RESULT_BYTES])
@@ -151,7 +151,7 @@ class Round:
 
     def finish(self, members: Members, outdated_peers: list[str]) -> list[Message]:
         """Have the interface forget the keys of this round, and answer the users who wait."""
-        testers = self.results | self.doubtful | self._pings
+        testers = self.results | self.inconclusive | self._pings
         tests = [self._row(key, members[key].record.name) for key in testers if key in members]
         answer: PortTests = {
             "tests": sorted(tests, key=lambda row: row["member"]),
@@ -166,19 +166,19 @@ class Round:
         if tester in self.results:
             row["tcp"], row["udp"] = self.results[tester].tcp, self.results[tester].udp
             row["outside"] = self.results[tester].outside
-        if tester in self.doubtful:
-            row["tcp"], row["udp"], row["outside"] = True, None, self.doubtful[tester]
+        if tester in self.inconclusive:
+            row["tcp"], row["udp"], row["outside"] = True, None, self.inconclusive[tester]
         if tester in self._pings:
             row["ping"] = self._pings[tester]
         return row
 
 
-class DialBacks:
+class DialBackResponder:
     """The side of a tester."""
 
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
-        self._allowances = TokenBuckets(RATE, BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_ASKERS)
+        self._allowances = TokenBuckets(RATE, BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_REQUESTERS)
 
     def start_test(self, message: m.Received, members: Members, now: float) -> list[Message]:
         """Start the test that a member has asked for. Raises `RemoteError`."""

@@ -18,7 +18,7 @@ from smeg.schedule import Schedule
 class KnownEndpoints(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self.endpoints = self._saved = context.saving.stored.known_at
+        self.endpoints = self._saved = context.committer.stored.known_at
 
     def resume(self, record: Record | None) -> None:
         if record is not None and not self.endpoints:
@@ -29,9 +29,9 @@ class KnownEndpoints(Behaviour):
             self.endpoints = message.endpoints
 
     def act(self, schedule: Schedule) -> list[Message]:
-        saving, published = self._context.saving, self._context.publishing.record.gossip
+        committer, published = self._context.committer, self._context.publisher.record.gossip
         known_at = () if all(each in published for each in self.endpoints) else self.endpoints
-        if known_at != self._saved and not saving.is_writing_files:
+        if known_at != self._saved and not committer.is_writing_files:
             self._saved = known_at
-            saving.commit(Change(files=replace(saving.stored, known_at=known_at), holds_commands=False))
+            committer.commit(Change(files=replace(committer.stored, known_at=known_at), blocks_commands=False))
         return []

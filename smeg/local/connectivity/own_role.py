@@ -10,7 +10,7 @@ decides:
 | it stands in, because no peer is alive | peer | the same |
 | otherwise | client | its endpoints, for later tests, and the failed protocols |
 
-`publishing` takes the new record to all members. They accept the role in it, with one exception
+`publisher` takes the new record to all members. They accept the role in it, with one exception
 (`smeg/model/membership/members.py`): while the mesh has no other peer, or has a node of release 1, a client counts as a
 peer if its certificate allows that.
 """
@@ -23,7 +23,7 @@ from smeg.documents.certificates import Grant, Role
 from smeg.documents.endpoints import MAX_ENDPOINTS, Endpoint, is_private
 from smeg.documents.records import OwnRecord, Record
 from smeg.errors import RemoteError
-from smeg.local.connectivity.dial_backs import DialBacks, Outcome
+from smeg.local.connectivity.dial_backs import DialBackResponder, Outcome
 from smeg.local.connectivity.reachability import Reachability
 from smeg.local.context import Behaviour, MeshContext
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
@@ -37,7 +37,7 @@ class OwnRole(Behaviour):
         self._context = context
         self._settings = settings
         self._reachability = Reachability(context.mesh, context.directory.own, context.random, context.entropy)
-        self._dial_backs = DialBacks(context.mesh)
+        self._dial_backs = DialBackResponder(context.mesh)
         self._udp_reach = m.UdpReach.NONE
         self._latest_interface: m.InterfaceReady | None = None
         self._port_mapping: m.PortsOpened | None = None
@@ -82,7 +82,7 @@ class OwnRole(Behaviour):
 
     def _duty(self) -> str:
         """For `status`: why this node has to be a peer even if nobody can dial it. Empty if it does not have to."""
-        if self._context.saving.stored.statics or self._context.as_spare:
+        if self._context.committer.stored.statics or self._context.backup_devices:
             return "devices connect to it"
         return "it forwards packets for others" if self._settings.forwards_for_others else ""
 
@@ -104,12 +104,12 @@ class OwnRole(Behaviour):
         if self._settings.role is RoleSetting.PEER or outcome is Outcome.DIALLABLE:
             return contents
         contents = replace(contents, keepalive=self._settings.keepalive)
-        stays_peer = self._duty() or self._reachability.stands_in
+        stays_peer = self._duty() or self._reachability.is_fallback_peer
         return replace(contents, diallable=False) if stays_peer else replace(contents, client=outcome.value)
 
     def update_record(self) -> None:
         """Put the current name, role and endpoints into the next record."""
-        writer = self._context.publishing.writer
+        writer = self._context.publisher.writer
         contents, before = self.record_contents(writer.certified.role), writer.wanted
         endpoints_are_a_guess = self._settings.provisional and self._port_mapping is None
         if endpoints_are_a_guess and contents.gossip and before.gossip:
@@ -147,19 +147,17 @@ class OwnRole(Behaviour):
         """A node with the role `peer` tests only the address of a NAT that it has learned with the role `auto`."""
         role = self._settings.role
         has_learned_address = role is RoleSetting.PEER and self._nat_address is not None
-        return self._context.publishing.certified.role is Role.PEER and (
-            role is RoleSetting.AUTO or has_learned_address
-        )
+        return self._context.publisher.certified.role is Role.PEER and (role is RoleSetting.AUTO or has_learned_address)
 
     def _why_peer(self) -> str:
         """For `status`: why a node with the role `auto` is a peer. In all other cases, its record has the reason."""
-        if self._context.publishing.certified.role is Role.CLIENT or self._settings.role is not RoleSetting.AUTO:
+        if self._context.publisher.certified.role is Role.CLIENT or self._settings.role is not RoleSetting.AUTO:
             return ""
         is_diallable = self._reachability.outcome is Outcome.DIALLABLE
         if duty := self._duty():
             return duty if is_diallable else f"{duty}, although other members cannot connect to it"
         if not is_diallable:
-            return "it acts as a peer because no other peer answers" if self._reachability.stands_in else ""
+            return "it acts as a peer because no other peer answers" if self._reachability.is_fallback_peer else ""
         if self._reachability.last_outcome is Outcome.DIALLABLE:
             return "it accepts incoming connections"
         return "its reachability is not known yet"

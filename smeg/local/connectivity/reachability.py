@@ -38,9 +38,9 @@ NEW_ENDPOINTS_KNOWN_AFTER = 2.0
 """Seconds until the testers know this node's new endpoints."""
 LEAST_INTERVAL = 15.0
 """Seconds from one round until a restored connection may cause the next."""
-DOUBT_RETRIES = (2.0, 30.0)
+INCONCLUSIVE_BACKOFF = (2.0, 30.0)
 """The least and the most seconds until a round is repeated that doubtful results have left undecided."""
-STAND_IN_AFTER = 60.0
+FALLBACK_AFTER = 60.0
 """Seconds without a living peer after which a client acts as a peer, because somebody has to let others in."""
 ASKERS_PER_NEW_PEER = 8
 """How many nodes ask a new peer immediately, on average, if they have not had a tester outside their network yet."""
@@ -61,7 +61,7 @@ class Testers:
         """The peers that could test when the members and their states were `_seen`."""
         self._new_peers: frozenset[NodeKey] = frozenset()
 
-    def is_living_peer(self, key: NodeKey) -> bool:
+    def is_live_peer(self, key: NodeKey) -> bool:
         return key != self._own and key not in self.pruned and self.members.rings.is_peer(key)
 
     def is_diallable(self, key: NodeKey) -> bool:
@@ -70,7 +70,7 @@ class Testers:
     def has_peer(self) -> bool:
         return next(self._able(self.members.rings.peers), None) is not None
 
-    def should_ask_new_peers(self) -> bool:
+    def poll_new_peers(self) -> bool:
         """Whether there are new peers since the last call. In a large mesh, only a few nodes ask them immediately."""
         (members, pruned), self._seen = self._seen, (self.members, self.pruned)
         changed = self.members.changed_since(members) | (pruned ^ self.pruned)
@@ -105,7 +105,7 @@ class Testers:
         return [key for key, record in records.items() if _has_public_ipv4(record) and _private_networks(record)]
 
     def names_of_outdated_peers(self) -> list[str]:
-        records = (self.members[key].record for key in self.members.rings.peers if self.is_living_peer(key))
+        records = (self.members[key].record for key in self.members.rings.peers if self.is_live_peer(key))
         return sorted(record.name for record in records if record.protocol < Since.DIAL_BACKS)
 
     def _elsewhere(self, peers: list[NodeKey]) -> list[NodeKey]:
@@ -133,7 +133,7 @@ def _has_public_ipv4(record: Record) -> bool:
     return any(may_be_public_ipv4(each.host) for each in record.gossip)
 
 
-class StandIn:
+class FallbackPeer:
     """Lets a client act as a peer while all peers are dead."""
 
     def __init__(self, testers: Testers) -> None:
@@ -152,11 +152,11 @@ class StandIn:
         elif self._alone_since is None:
             self._alone_since = now
         # A new peer does not end this, because it may be another client that stands in.
-        if self._dead_peers is not None and any(map(self._testers.is_living_peer, self._dead_peers)):
+        if self._dead_peers is not None and any(map(self._testers.is_live_peer, self._dead_peers)):
             self.end()
 
     def begin_if_due(self, schedule: Schedule) -> None:
-        if self._alone_since is not None and not self.active and schedule.is_due(self._alone_since + STAND_IN_AFTER):
+        if self._alone_since is not None and not self.active and schedule.is_due(self._alone_since + FALLBACK_AFTER):
             self._dead_peers = frozenset(self._testers.members.rings.peers)
 
     def end(self) -> None:
@@ -171,8 +171,8 @@ class Reachability:
         self._entropy = entropy
         self._testers = Testers(own, random)
         self._hysteresis = Hysteresis()
-        self._doubt_backoff = Backoff(None, *DOUBT_RETRIES, 2 * DOUBT_RETRIES[1])
-        self._stand_in = StandIn(self._testers)
+        self._doubt_backoff = Backoff(None, *INCONCLUSIVE_BACKOFF, 2 * INCONCLUSIVE_BACKOFF[1])
+        self._fallback = FallbackPeer(self._testers)
         self._mesh = mesh
         self._round: Round | None = None
         self._round_number = 0
@@ -194,9 +194,9 @@ class Reachability:
         return self._hysteresis.accepted
 
     @property
-    def stands_in(self) -> bool:
+    def is_fallback_peer(self) -> bool:
         """Whether this node has to be a peer whatever the outcome, because all peers are dead."""
-        return self._stand_in.active
+        return self._fallback.active
 
     def resume(self, outcome: Outcome, nat_address: str | None) -> None:
         self._hysteresis.accepted = outcome
@@ -210,13 +210,13 @@ class Reachability:
                 self._testers.members = message.members
             case m.LivenessChanged():
                 self._testers.pruned = message.pruned
-        self._stand_in.update(now)
+        self._fallback.update(now)
         soon = max(now + FIRST_ROUND_AFTER, self._no_round_before)
         if self._next_round_at is None and self._testers.has_peer():
             self._next_round_at = soon
         # A new peer may be the first one outside this node's network.
         looks_for_tester = self.enabled and not self._had_outside_tester
-        if looks_for_tester and self._testers.should_ask_new_peers() and self._next_round_at is not None:
+        if looks_for_tester and self._testers.poll_new_peers() and self._next_round_at is not None:
             self._next_round_at = min(self._next_round_at, soon)
 
     def endpoints_changed(self, now: float) -> None:
@@ -244,7 +244,7 @@ class Reachability:
         if not self.enabled:
             return []
         if self._hysteresis.accepted is not Outcome.DIALLABLE:
-            self._stand_in.begin_if_due(schedule)
+            self._fallback.begin_if_due(schedule)
         if not schedule.is_due(self._next_round_at):
             return []
         if not self._testers.has_peer():
@@ -298,10 +298,10 @@ class Reachability:
             self.last_outcome = outcome
         if outside and outcome not in (None, Outcome.DIALLABLE):
             # A peer outside this network is alive, so this node can be a client again.
-            self._stand_in.end()
+            self._fallback.end()
         if self.enabled:
             wait = self._hysteresis.count_round(outcome, now, from_outside=bool(outside))
-            if ended.doubtful and not outside:
+            if ended.inconclusive and not outside:
                 wait = min(wait, self._doubt_backoff.failed(now))
             self._next_round_at = now + wait * self._random.uniform(1.0, 1.1)
         self._update_nat_address(ended, outcome, now)
@@ -314,7 +314,7 @@ class Reachability:
             # A public address is preferred, because only the router's neighbours can reach a private one.
             self.nat_address = max(addresses, key=lambda address: (is_public(address), addresses.count(address)))
         elif self.nat_address is not None and outcome is not Outcome.DIALLABLE:
-            has_moved = not (ended.results or ended.doubtful or ended.unanswered)
+            has_moved = not (ended.results or ended.inconclusive or ended.unanswered)
             if has_moved or self._hysteresis.accepted is not Outcome.DIALLABLE:
                 self.nat_address = None
             if has_moved:

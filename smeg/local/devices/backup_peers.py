@@ -20,13 +20,15 @@ from smeg.model.devices.static_clients import StaticClient, spare_of
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
-MAX_AS_SPARE = 64
+MAX_BACKUP_DEVICES = 64
 """Devices for which one peer is the spare."""
 
 
-def naming(spare: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, StaticClient]]) -> list[StaticClient]:
-    """The devices that have this spare. It takes the first `MAX_AS_SPARE` of them. Their peers take turns in this list,
-    so that none can crowd out the others."""
+def devices_backed_by(
+    spare: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, StaticClient]]
+) -> list[StaticClient]:
+    """The devices that have this spare. It takes the first `MAX_BACKUP_DEVICES` of them. Their peers take turns in this
+    list, so that none can crowd out the others."""
     counts = Counter[NodeKey | None]()
     ranked = []
     for _, client in devices:
@@ -36,17 +38,17 @@ def naming(spare: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, St
     return [client for _, client in sorted(ranked, key=lambda each: each[0])]
 
 
-def with_spare(
+def with_backup_peer(
     context: MeshContext, details: DeviceDetails, name: str | None, renewed: StaticClient | None = None
 ) -> DeviceDetails:
     """The details of a new device, with the peer of this name as its spare. Raises `LocalError`."""
     if not name:
         return details
-    spare = find_spare(context, name, renewed)
+    spare = find_backup_peer(context, name, renewed)
     return replace(details, spare=spare.key, spare_wireguard=spare.certified.wireguard)
 
 
-def find_spare(context: MeshContext, name: str, renewed: StaticClient | None) -> Member:
+def find_backup_peer(context: MeshContext, name: str, renewed: StaticClient | None) -> Member:
     """The peer of this name, if it can take a device. A `renewed` device frees its own place. Raises `LocalError`."""
     directory = context.directory
     spare = member_at(context, name) or find_member(directory, name)
@@ -61,8 +63,8 @@ def find_spare(context: MeshContext, name: str, renewed: StaticClient | None) ->
         reason = "it is a client, so devices cannot connect to it"
     elif spare.record.protocol < Since.SPARES:
         reason = "it runs an older release"
-    elif len(naming(spare.key, directory.members, devices)) >= MAX_AS_SPARE:
-        reason = f"it is the spare of {MAX_AS_SPARE} devices already"
+    elif len(devices_backed_by(spare.key, directory.members, devices)) >= MAX_BACKUP_DEVICES:
+        reason = f"it is the spare of {MAX_BACKUP_DEVICES} devices already"
     else:
         return spare
     hint = "name another peer: `smeg-cli members --wide` lists them"
@@ -89,7 +91,7 @@ def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -
     return replace(details, proof=proof)
 
 
-def spare_answer(spare: Member) -> BackupPeer:
+def describe_backup_peer(spare: Member) -> BackupPeer:
     return {
         "name": spare.record.name,
         "wireguard": wireguard_text(spare.certified.wireguard),

@@ -35,13 +35,13 @@ from smeg.documents.certificates import TERM, Role
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.changes import Change
-from smeg.local.command_handlers import method_carries_out
+from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
-from smeg.local.devices.backup_peers import spare_answer, with_proof, with_spare
+from smeg.local.devices.backup_peers import describe_backup_peer, with_backup_peer, with_proof
 from smeg.local.devices.better_peer import better_peer
-from smeg.local.devices.device_files import prepared, with_file
+from smeg.local.devices.device_files import prepare_config, with_config_file
 from smeg.local.devices.device_identity import change_tags, with_address
-from smeg.local.devices.device_renewal import carry_over, inheriting
+from smeg.local.devices.device_renewal import carry_over, inherit_details
 from smeg.local.devices.served_devices import ServedDevices
 from smeg.model.addressing.ipv4 import static_client_address
 from smeg.model.devices.details import DeviceDetails
@@ -63,31 +63,31 @@ from smeg.replacing import replace
 _PEERS_SHOWN = 8
 
 
-class StaticClientHost:
+class DeviceCommands:
     def __init__(self, context: MeshContext, served: ServedDevices) -> None:
         self._context = context
         self._served = served
-        self._saving = context.saving
+        self._committer = context.committer
         self._labels: frozenset[str] = frozenset()
         """The labels of the annexes that `announce` has set."""
 
     def announce(self) -> list[Message]:
         """Publish the static clients that are on disk, and ask for tunnels to them."""
-        clients = self._saving.stored.statics
+        clients = self._committer.stored.statics
         wanted = bodies(clients)
         for label in sorted(self._labels | wanted.keys()):
-            self._context.publishing.annexes.set(label, wanted.get(label, b""))
+            self._context.publisher.annexes.set(label, wanted.get(label, b""))
         self._labels = frozenset(wanted)
         return [self._served.serve(clients)]
 
-    @method_carries_out(ADD_STATIC)
+    @method_handles(ADD_STATIC)
     def add(self, arguments: AddStaticRequest) -> Change[AddedDevice]:
-        publishing, wall = self._context.publishing, self._context.wall()
+        publisher, wall = self._context.publisher, self._context.wall()
         # A member may stay after its certificate has ended.
-        until = publishing.certified.expires if publishing.certified.expires > wall else wall + TERM
+        until = publisher.certified.expires if publisher.certified.expires > wall else wall + TERM
         return self._added(self._with_client(arguments, min(wall + (arguments.get("expires") or LIFETIME), until)))
 
-    @method_carries_out(ADD_DEVICE)
+    @method_handles(ADD_DEVICE)
     def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
         lifetime = arguments.get("expires")
         *others, added = self._with_client(arguments, self._context.wall() + lifetime if lifetime else NEVER)
@@ -95,13 +95,13 @@ class StaticClientHost:
         documents, _ = change_tags(self._context, self._context.directory.own, added, arguments.get("tags", ()))
         return self._added((*others, added), documents)
 
-    @method_carries_out(PREPARE_DEVICE)
+    @method_handles(PREPARE_DEVICE)
     def prepare(self, arguments: PrepareDeviceRequest) -> Change[PreparedDevice]:
         present = self._own_device(arguments.get("name", "")) if arguments.get("renew") else None
         self._check_is_peer(label_or_text(arguments.get("name", "")))
-        return Change(answer=prepared(self._context, arguments, present))
+        return Change(response=prepare_config(self._context, arguments, present))
 
-    @method_carries_out(RENEW_DEVICE)
+    @method_handles(RENEW_DEVICE)
     def renew(self, arguments: RenewDeviceRequest) -> Change[AddedDevice]:
         context, old, lifetime = self._context, self._own_device(arguments["name"]), arguments.get("expires")
         self._check_is_peer()
@@ -109,11 +109,11 @@ class StaticClientHost:
             message = f"nothing was changed: {old.name} has got a new file meanwhile"
             raise LocalError("device-changed", message, "to revoke that file too, run this again")
         expires = context.wall() + lifetime if lifetime else NEVER if arguments.get("never_expires") else old.expires
-        others = without_client(self._saving.stored.statics, old.name)
+        others = without_client(self._committer.stored.statics, old.name)
         *kept, new = self._checked(with_client(others, old.name, arguments["wireguard"], context.wall(), expires))
         if new.wireguard == old.wireguard:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
-        new = replace(new, details=inheriting(context, self._details(new, arguments, old), old))
+        new = replace(new, details=inherit_details(context, self._details(new, arguments, old), old))
         documents = carry_over(context, old, new, arguments.get("tags", ()))
         return self._added((*kept, new), documents)
 
@@ -125,8 +125,8 @@ class StaticClientHost:
         typed_name = typed if typed != client.name and typed.isprintable() else ""
         details = DeviceDetails(client.wireguard, exit=arguments.get("exit", False), typed_name=typed_name)
         details = with_proof(self._context, details, arguments.get("proof"))
-        details = with_spare(self._context, details, arguments.get("spare"), renewed)
-        return with_file(self._context, details, arguments)
+        details = with_backup_peer(self._context, details, arguments.get("spare"), renewed)
+        return with_config_file(self._context, details, arguments)
 
     def _with_client(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[StaticClient, ...]:
         """The static clients of this node with one more, which comes last. Raises `LocalError`."""
@@ -134,53 +134,53 @@ class StaticClientHost:
         name, wall = label_or_text(arguments["name"]), self._context.wall()
         directory = self._context.directory
         directory.facts.settings.given_names.check_is_free(name, directory.mesh_name)
-        clients = with_client(self._saving.stored.statics, name, arguments["wireguard"], wall, expires)
+        clients = with_client(self._committer.stored.statics, name, arguments["wireguard"], wall, expires)
         return self._checked(clients)
 
     def _checked(self, clients: tuple[StaticClient, ...]) -> tuple[StaticClient, ...]:
         """Raises `LocalError` unless the last of these static clients, which is new, can be published."""
-        if self._saving.stored.planned is not None:
+        if self._committer.stored.planned is not None:
             message = "this node is replacing its WireGuard key, so the file of the device would name the old key"
             raise LocalError("key-changing", message, "try again when an admin's daemon has signed the new key")
         if clients[-1].wireguard in self._context.facts.evicted_devices:
             raise LocalError("key-taken", "an admin has evicted the device with this key", "make another key")
-        if not self._context.publishing.annexes.fits(LABEL, body(clients)):
+        if not self._context.publisher.annexes.fits(LABEL, body(clients)):
             message = f"this peer already has {len(clients) - 1} devices, and no room for another"
             hint = "remove one with `smeg-cli device remove`, or use another peer"
             raise LocalError("too-many-static", message, hint)
         return clients
 
     def _added(self, clients: tuple[StaticClient, ...], documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
-        mesh, publishing, added = self._context.mesh, self._context.publishing, clients[-1]
-        answer: AddedDevice = {
+        mesh, publisher, added = self._context.mesh, self._context.publisher, clients[-1]
+        response: AddedDevice = {
             "name": added.name,
             "address": str(overlay_address(mesh, added.wireguard)),
             "ipv4": str(address_in_file(added) or static_client_address(mesh, added.wireguard)),
             "prefix": str(overlay_prefix(mesh)),
             "expires": added.expires,
-            "endpoints": [str(endpoint) for endpoint in publishing.record.wireguard],
+            "endpoints": [str(endpoint) for endpoint in publisher.record.wireguard],
             "remarks": [],
             "changed": True,
         }
         if (spare := spare_of(added, self._context.directory.members)) is not None:
-            answer["spare"] = spare_answer(self._context.directory.members[spare])
-        return replace(self._change_to(clients, answer), documents=documents)
+            response["spare"] = describe_backup_peer(self._context.directory.members[spare])
+        return replace(self._change_to(clients, response), documents=documents)
 
-    @method_carries_out(DELETE_STATIC)
+    @method_handles(DELETE_STATIC)
     def delete(self, arguments: DeleteDeviceRequest) -> Change[DeletedDevice]:
         self._check_is_peer()
-        before, name = self._saving.stored.statics, label_or_text(arguments["name"])
+        before, name = self._committer.stored.statics, label_or_text(arguments["name"])
         clients = without_client(before, name)
         keys = [wireguard_text(each.wireguard) for each in before if each.name == name]
         if arguments.get("wireguard") not in (None, *keys):
             raise LocalError("device-changed", f"{name} has another key", "see `smeg-cli device list`")
         return self._change_to(clients, DeletedDevice(name=arguments["name"], changed=True))
 
-    @method_carries_out(DISABLE_DEVICE)
+    @method_handles(DISABLE_DEVICE)
     def disable(self, arguments: DeviceArguments) -> Change[SwitchedDevice]:
         return self._set_disabled(self._own_device(arguments["name"]), True)
 
-    @method_carries_out(ENABLE_DEVICE)
+    @method_handles(ENABLE_DEVICE)
     def enable(self, arguments: DeviceArguments) -> Change[SwitchedDevice]:
         return self._set_disabled(self._own_device(arguments["name"]), False)
 
@@ -190,14 +190,16 @@ class StaticClientHost:
             raise LocalError("bad-argument", message, f"give it a new file with `smeg-cli device renew {client.name}`")
         after = replace(client, details=client.details.with_disabled(disabled))
         spare = self._context.directory.members.get(NodeKey(client.details.spare))
-        answer = SwitchedDevice(name=client.name, spare=spare.record.name if spare else None, changed=after != client)
-        return self._change_to(tuple(after if each is client else each for each in self._saving.stored.statics), answer)
+        response = SwitchedDevice(name=client.name, spare=spare.record.name if spare else None, changed=after != client)
+        return self._change_to(
+            tuple(after if each is client else each for each in self._committer.stored.statics), response
+        )
 
     def _own_device(self, text: str) -> StaticClient:
         """The valid device of this node that is called NAME or NAME.PEER. Raises `LocalError`."""
         context, name = self._context, ".".join(map(label_or_text, text.split(".")))
-        for client in still_valid(self._saving.stored.statics, context.wall()):
-            is_meant = name in (client.name, f"{client.name}.{context.publishing.record.name}")
+        for client in still_valid(self._committer.stored.statics, context.wall()):
+            is_meant = name in (client.name, f"{client.name}.{context.publisher.record.name}")
             if is_meant and client.wireguard not in context.facts.evicted_devices:
                 return client
         owners = (client.first_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
@@ -206,15 +208,15 @@ class StaticClientHost:
         raise LocalError("unknown-static", f"this node has no device called {name[:40]!r}", hint)
 
     def _check_is_peer(self, new_device: str = "") -> None:
-        publishing = self._context.publishing
-        if publishing.certified.role is not Role.PEER or not publishing.record.wireguard:
+        publisher = self._context.publisher
+        if publisher.certified.role is not Role.PEER or not publisher.record.wireguard:
             members = self._context.directory.members.values()
             peers = sorted(member.record.name for member in members if member.role is Role.PEER)
             hint = f"run this on a peer: {', '.join(peers[:_PEERS_SHOWN]) or 'the mesh has none at the moment'}"
-            if new_device and (peer := better_peer(self._context.directory, publishing.record, can_serve=False)):
+            if new_device and (peer := better_peer(self._context.directory, publisher.record, can_serve=False)):
                 hint = f"run `smeg-cli device add {self._context.directory.mesh_name} {new_device}` on {peer}"
             raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
 
-    def _change_to(self, clients: tuple[StaticClient, ...], answer: R) -> Change[R]:
-        files = replace(self._saving.stored, statics=clients)
-        return Change(files=files, answer=answer, on_saved=lambda now: self.announce())
+    def _change_to(self, clients: tuple[StaticClient, ...], response: R) -> Change[R]:
+        files = replace(self._committer.stored, statics=clients)
+        return Change(files=files, response=response, on_saved=lambda now: self.announce())

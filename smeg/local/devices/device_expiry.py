@@ -25,11 +25,11 @@ MAX_REMEMBERED = 1024
 
 def expired_here(context: MeshContext, clients: Iterable[StaticClient]) -> set[bytes]:
     """The keys of those `clients` that this node has seen expire as their spare."""
-    remembered = set(context.saving.stored.expired_devices)
+    remembered = set(context.committer.stored.expired_devices)
     return {client.wireguard for client in clients if (client.expires, client.wireguard) in remembered}
 
 
-class EndedDevices(Behaviour):
+class DeviceExpiry(Behaviour):
     """`announce` publishes the devices in this node's files, and asks for their tunnels."""
 
     def __init__(self, context: MeshContext, announce: Callable[[], list[Message]]) -> None:
@@ -46,22 +46,22 @@ class EndedDevices(Behaviour):
             self._annexes, self._check_at = annexes, now
 
     def act(self, schedule: Schedule) -> list[Message]:
-        context, stored = self._context, self._context.saving.stored
-        if context.saving.is_writing_files or not schedule.is_due(self._check_at):
+        context, stored = self._context, self._context.committer.stored
+        if context.committer.is_writing_files or not schedule.is_due(self._check_at):
             return []
         # A clock that is known to be ahead of the other members' clocks ends no device for good.
         wall = min(context.wall(), context.settings.time())
         evicted = context.facts.evicted_devices
         own = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)
         listed = listed_by_anybody(context.directory.facts.annexes)
-        as_spare = [each for each in listed if each.details and each.details.spare == context.directory.own]
-        expired = {(each.expires, each.wireguard) for each in as_spare if each.expires <= wall}
+        backup_devices = [each for each in listed if each.details and each.details.spare == context.directory.own]
+        expired = {(each.expires, each.wireguard) for each in backup_devices if each.expires <= wall}
         remembered = tuple(sorted(expired.union(stored.expired_devices))[-MAX_REMEMBERED:])
 
-        waits = [each.expires - wall for each in (*own, *as_spare) if wall < each.expires < NEVER]
+        waits = [each.expires - wall for each in (*own, *backup_devices) if wall < each.expires < NEVER]
         self._check_at = schedule.now + min(POLL_SECONDS, *waits) if waits else None
         if (own, remembered) == (stored.statics, stored.expired_devices):
             return []
-        context.saving.commit(Change(files=replace(stored, statics=own, expired_devices=remembered), retry=True))
+        context.committer.commit(Change(files=replace(stored, statics=own, expired_devices=remembered), retry=True))
         # The tunnels end at once, even if the disk is full.
         return self._announce()

@@ -10,7 +10,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.errors import LocalError
 from smeg.local.context import MeshContext
-from smeg.local.devices.backup_peers import find_spare, spare_answer
+from smeg.local.devices.backup_peers import describe_backup_peer, find_backup_peer
 from smeg.local.devices.better_peer import better_peer
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.files import FileFacts, FileOptions, best_endpoint
@@ -19,13 +19,15 @@ from smeg.model.membership.name_resolution import names_of
 from smeg.replacing import replace
 
 
-def prepared(context: MeshContext, arguments: PrepareDeviceRequest, present: StaticClient | None) -> PreparedDevice:
+def prepare_config(
+    context: MeshContext, arguments: PrepareDeviceRequest, present: StaticClient | None
+) -> PreparedDevice:
     """`present` is the device that is to be renewed. Raises `LocalError`."""
     name = present.name if present is not None else label_or_text(arguments.get("name", ""))
     details = (present.details if present is not None else None) or DeviceDetails(b"")
-    answer: PreparedDevice = {
+    response: PreparedDevice = {
         "name": name,
-        "endpoint": best_endpoint(context.publishing.record.wireguard),
+        "endpoint": best_endpoint(context.publisher.record.wireguard),
         "spare_id": "",
         "options": (present.file_options if present is not None else FileOptions()).fields(),
         "exit": details.exit,
@@ -34,20 +36,20 @@ def prepared(context: MeshContext, arguments: PrepareDeviceRequest, present: Sta
         if details.disabled
         else [],
     }
-    if peer := better_peer(context.directory, context.publishing.record):
-        answer["better_peer"] = peer
+    if peer := better_peer(context.directory, context.publisher.record):
+        response["better_peer"] = peer
     if present is not None:
-        answer["wireguard"] = wireguard_text(present.wireguard)
+        response["wireguard"] = wireguard_text(present.wireguard)
     spare_name = arguments.get("spare")
     if spare_name is None and details.spare:
         if details.spare in context.directory.members:
             spare_name = node_id(NodeKey(details.spare))
         else:
-            answer["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
+            response["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
     if spare_name:
-        spare = find_spare(context, spare_name, present)
-        answer["spare"], answer["spare_id"] = spare_answer(spare), node_id(spare.key)
-    return answer
+        spare = find_backup_peer(context, spare_name, present)
+        response["spare"], response["spare_id"] = describe_backup_peer(spare), node_id(spare.key)
+    return response
 
 
 def _namesakes(context: MeshContext, name: str) -> list[str]:
@@ -59,14 +61,14 @@ def _namesakes(context: MeshContext, name: str) -> list[str]:
     ]
 
 
-def with_file(context: MeshContext, details: DeviceDetails, arguments: AddDeviceRequest) -> DeviceDetails:
+def with_config_file(context: MeshContext, details: DeviceDetails, arguments: AddDeviceRequest) -> DeviceDetails:
     """The details of a new device, whose spare peer is chosen, with the facts of its files. Raises `LocalError`."""
     if "domain" not in arguments:
         return details
     facts: dict[str, object] = {
         "domain": arguments["domain"],
         "networks": () if details.exit else arguments.get("networks", ()),
-        "endpoint": arguments.get("endpoint") or best_endpoint(context.publishing.record.wireguard),
+        "endpoint": arguments.get("endpoint") or best_endpoint(context.publisher.record.wireguard),
         "endpoint_addresses": arguments.get("endpoint_addresses", ()),
     }
     if "options" in arguments:

@@ -20,7 +20,7 @@ from smeg.replacing import replace
 def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
     """The details of a new device of this node, with a free IPv4 address. Raises `LocalError`."""
     directory = context.directory
-    others = (*context.saving.stored.statics, *listed_by_anybody(directory.facts.annexes))
+    others = (*context.committer.stored.statics, *listed_by_anybody(directory.facts.annexes))
     address = choose_address(
         context.mesh, context.facts.network, directory.own, directory.members, others, int.from_bytes(details.wireguard)
     )
@@ -35,12 +35,12 @@ def grant_to_device(
         raise LocalError("bad-argument", f"{client.name} is a device, so it can only have tags", "give only --tag")
     documents, all_tags = change_tags(context, peer, client, arguments.get("tags", ()), arguments.get("revoke") is True)
     if not documents:
-        context.saving.check_written()
-    answer = NodePermissions(
+        context.committer.check_written()
+    response = NodePermissions(
         name=client.name, node=node_id(peer), role="client", prefixes=[], exit=False, device=True, tags=all_tags,
         already=not documents, changed=bool(documents),
     )  # fmt: skip
-    return Change(documents=documents, answer=answer)
+    return Change(documents=documents, response=response)
 
 
 def change_tags(

@@ -23,7 +23,7 @@ from smeg.replacing import replace
 from smeg.rules.signed_rules import SignedRules, pack, rules_of
 
 
-def inheriting(context: MeshContext, details: DeviceDetails, old: StaticClient) -> DeviceDetails:
+def inherit_details(context: MeshContext, details: DeviceDetails, old: StaticClient) -> DeviceDetails:
     """The details for the new key, with what lasts from the old one. An IPv4 address that no longer counts is replaced.
     Raises `LocalError`."""
     if old.details is None:

@@ -14,7 +14,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.devices.backup_peers import MAX_AS_SPARE, naming
+from smeg.local.devices.backup_peers import MAX_BACKUP_DEVICES, devices_backed_by
 from smeg.local.devices.device_expiry import expired_here
 from smeg.model.devices import sightings as device_sightings
 from smeg.model.devices.sightings import MAX_TURN, NOT_SEEN, Sighting, sighting
@@ -41,7 +41,7 @@ class ServedDevices(Behaviour):
         self._seen = m.DevicesSeen(context.mesh, {}, {})
         self._sightings: Mapping[bytes, Sighting] = {}
         """The contents of the annex, which may not be published yet."""
-        self._turns = TokenBuckets(1 / TURN_INTERVAL_SECONDS, TURNS_AT_ONCE, None, MAX_STATIC + MAX_AS_SPARE)
+        self._turns = TokenBuckets(1 / TURN_INTERVAL_SECONDS, TURNS_AT_ONCE, None, MAX_STATIC + MAX_BACKUP_DEVICES)
         self._is_outdated = False
         self._review_at: float | None = None
         self._problems: list[Problem] = []
@@ -60,16 +60,16 @@ class ServedDevices(Behaviour):
         own_keys = {client.wireguard for client in own}
         left_out = own_keys | expired_here(context, (client for _, client in devices))
         others = (each for each in devices if each[1].wireguard not in left_out)
-        named = naming(directory.own, directory.members, others)
-        context.as_spare = tuple(named[:MAX_AS_SPARE])
-        keys = own_keys | {client.wireguard for client in context.as_spare}
+        named = devices_backed_by(directory.own, directory.members, others)
+        context.backup_devices = tuple(named[:MAX_BACKUP_DEVICES])
+        keys = own_keys | {client.wireguard for client in context.backup_devices}
         standby = {
             client.wireguard: sighting(directory.facts.annexes, peer, client.wireguard).turn
             for peer, client in devices
             if client.wireguard in keys and peer != directory.own and self._is_shared(client)
         }
         enabled = (client for client in own if client.details is None or not client.details.disabled)
-        self._served = m.DevicesServed(context.mesh, (*enabled, *context.as_spare), standby)
+        self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), standby)
         self._problems = [*self._contested(), *_too_many(len(named))]
         self._review_at = 0.0 if keys or self._sightings else None
         return self._served
@@ -86,12 +86,12 @@ class ServedDevices(Behaviour):
         return [] if self._served == before else [self._served]
 
     def _review(self, now: float) -> None:
-        wall, keys = self._context.wall(), [client.wireguard for client in (*self._own, *self._context.as_spare)]
+        wall, keys = self._context.wall(), [client.wireguard for client in (*self._own, *self._context.backup_devices)]
         self._review_at = None
         before = {key: self._last_sighting(key) for key in keys}
         current = {key: self._current_sighting(key, last, wall, now) for key, last in before.items()}
         self._sightings = current if any(_is_news(before[key], current[key]) for key in keys) else before
-        self._context.publishing.annexes.set(device_sightings.LABEL, device_sightings.body(self._sightings))
+        self._context.publisher.annexes.set(device_sightings.LABEL, device_sightings.body(self._sightings))
 
     def _last_sighting(self, key: bytes) -> Sighting:
         """After a restart, or the loss of the database, only the annex knows it."""
@@ -136,6 +136,6 @@ def _is_news(before: Sighting, now: Sighting) -> bool:
 
 
 def _too_many(named: int) -> Iterator[Problem]:
-    if named > MAX_AS_SPARE:
-        message = f"{named} devices have this node as their spare, and it takes only {MAX_AS_SPARE}"
+    if named > MAX_BACKUP_DEVICES:
+        message = f"{named} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
         yield TOO_MANY_STATIC.problem(message)

@@ -18,7 +18,7 @@ from smeg.local.changes import Change
 from smeg.local.contacts import introduce
 from smeg.local.context import MeshContext
 from smeg.local.identity.restore_annex import LABEL, body, restored_at
-from smeg.local.record import resigned_far_ahead
+from smeg.local.record import sign_with_counter_jump
 from smeg.model.devices.evictions import LABEL as EVICTED
 from smeg.model.devices.static_clients import LABEL as STATIC
 from smeg.model.devices.static_clients import published
@@ -28,19 +28,19 @@ from smeg.schedule import Schedule
 
 WAIT_TIMEOUT = 10.0
 """Seconds to wait for documents that are newer than the backup."""
-WAIT_AFTER_NEWS = 1.0
+WAIT_AFTER_UPDATE = 1.0
 """Seconds to wait for more of them after the last one."""
 INTRODUCE_TO = 2
 """How many contacts learn at once that this node was restored."""
 
 
-class Restored:
+class BackupRecovery:
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._node = context.directory.own
-        self._progress = context.progress
-        self._publishing = context.publishing
-        self._saving = context.saving
+        self._lifecycle = context.lifecycle
+        self._publisher = context.publisher
+        self._committer = context.committer
         self._replicated_record: Record | None = None
         self._replicated_annexes: Mapping[str, Annex] = {}
         self._timeout_at = 0.0
@@ -49,13 +49,13 @@ class Restored:
         self._wait_until = 0.0
 
     def begin(self, now: float) -> None:
-        self._publishing.paused = self._saving.stored.stale
+        self._publisher.paused = self._committer.stored.stale
         self._timeout_at = self._wait_until = now + WAIT_TIMEOUT
 
     def is_waiting(self, schedule: Schedule) -> bool:
         """Whether this node still waits for its documents from the other members."""
-        had_others = bool(self._saving.stored.contacts) or not self._context.directory.is_alone()
-        return self._publishing.paused and had_others and not schedule.is_due(self._wait_until)
+        had_others = bool(self._committer.stored.contacts) or not self._context.directory.is_alone()
+        return self._publisher.paused and had_others and not schedule.is_due(self._wait_until)
 
     def update(self, message: Message, now: float) -> None:
         before = self._replicated_record, self._replicated_annexes
@@ -67,13 +67,13 @@ class Restored:
                 self._replicated_annexes = message.facts.annexes.get(self._node, {})
             case m.TwinWasRestored():
                 self._twin_restored_at = message.restored
-        has_news = self._publishing.paused and before != (self._replicated_record, self._replicated_annexes)
-        if has_news and self._progress.is_member:
-            self._wait_until = min(self._timeout_at, now + WAIT_AFTER_NEWS)
+        has_news = self._publisher.paused and before != (self._replicated_record, self._replicated_annexes)
+        if has_news and self._lifecycle.is_member:
+            self._wait_until = min(self._timeout_at, now + WAIT_AFTER_UPDATE)
 
     def why_replaced(self) -> Problem | None:
         """The problem, if this node's state was restored on another machine."""
-        stored = self._saving.stored
+        stored = self._committer.stored
         if stored.stale or max(self._last_restored_at(), self._twin_restored_at) <= stored.restored:
             return None
         message = f"another machine has taken the place of this one in {stored.name}: a backup was restored there"
@@ -85,22 +85,22 @@ class Restored:
 
     def finish(self) -> None:
         """The waiting is over, or there was none. Publish from now on."""
-        if self._publishing.paused:
-            self._publishing.paused = False
+        if self._publisher.paused:
+            self._publisher.paused = False
             self._catch_up()
-        self._publishing.annexes.set(LABEL, body(self._saving.stored.restored))
+        self._publisher.annexes.set(LABEL, body(self._committer.stored.restored))
 
     def _catch_up(self) -> None:
         """Copy what this node had published after the backup: its profile, static clients and their evictions."""
-        writer, stored, annexes = self._publishing.writer, self._saving.stored, self._replicated_annexes
-        record = self._publishing.record
+        writer, stored, annexes = self._publisher.writer, self._committer.stored, self._replicated_annexes
+        record = self._publisher.record
         if self._replicated_record is not None and self._replicated_record.counter > record.counter:
             record = self._replicated_record
-        resigned = resigned_far_ahead(record, self._context.keys.identity, self._context.random)
+        resigned = sign_with_counter_jump(record, self._context.keys.identity, self._context.random)
         writer.resume(read_record(resigned))
         writer.set_profile(record.profile)
         if EVICTED in annexes:
-            self._publishing.annexes.set(EVICTED, annexes[EVICTED].body)
+            self._publisher.annexes.set(EVICTED, annexes[EVICTED].body)
         files = replace(
             stored,
             profile=record.profile,
@@ -108,10 +108,10 @@ class Restored:
             restored=max(stored.restored, self._last_restored_at() + 1),
             stale=False,
         )
-        self._saving.commit(Change(files=files, documents=(resigned.raw,), retry=True, on_saved=self._introduce))
+        self._committer.commit(Change(files=files, documents=(resigned.raw,), retry=True, on_saved=self._introduce))
 
     def _introduce(self, now: float) -> list[Message]:
         """If this node was evicted after the backup, it learns that only from a member to which it introduces
         itself."""
-        stored = self._saving.stored
-        return introduce(stored, self._publishing.record, stored.contacts[:INTRODUCE_TO])
+        stored = self._committer.stored
+        return introduce(stored, self._publisher.record, stored.contacts[:INTRODUCE_TO])

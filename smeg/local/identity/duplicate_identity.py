@@ -26,14 +26,14 @@ from smeg.documents.keys import x25519_public
 from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
 from smeg.local.identity.identity_challenges import (
-    GREETING_BYTES,
+    MESSAGE_BYTES,
     RANDOM_BYTES,
-    Greeting,
-    GreetingPurpose,
+    IdentityMessage,
+    MessageKind,
     seal,
     unseal,
 )
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from smeg.membership.double_counters import TWIN_MARGIN
 from smeg.rate_limits import TokenBuckets
 from smeg.replacing import replace
@@ -45,18 +45,18 @@ SHORTEST_WAIT = 1.0
 LONGEST_WAIT = 60.0
 ECHOES = 2
 """After a change, a daemon calls until witnesses have mirrored so many of its calls."""
-WAITING_CALL_INTERVAL = 4.0
+PAUSED_CHALLENGE_INTERVAL = 4.0
 """Seconds between two calls of a daemon that has given way."""
-CHALLENGE_LASTS = 10.0
+NONCE_LIFETIME = 10.0
 """Seconds for which the answer to a call counts."""
-RETURN_AFTER = (20.0, 25.0)
+RESUME_AFTER = (20.0, 25.0)
 """Seconds without an answer after which a daemon returns. A restart of its twin takes less. The time is drawn from this
 range, so that several clones do not return together."""
-GREETINGS_A_SECOND = 5.0
-GREETINGS_BURST = 20.0
+MESSAGE_RATE = 5.0
+MESSAGE_BURST = 20.0
 """Greetings that are taken from one key."""
 MAX_SENDERS = 1024
-MAX_WAITING_TWINS = 1024
+MAX_PAUSED_DUPLICATES = 1024
 
 
 class _Calls(Struct):
@@ -78,7 +78,7 @@ class _Challenge(Struct):
     was_mirrored: bool = False
 
 
-class Absence(Struct):
+class Pause(Struct):
     """The time since this daemon has given way."""
 
     mesh: str
@@ -90,7 +90,7 @@ class Absence(Struct):
     """Seconds without an answer after which this daemon returns."""
 
 
-class Twins:
+class DuplicateDetector:
     """One object serves all meshes, because they share the keys of the node. Times are monotonic seconds."""
 
     def __init__(self, keys: Keys, random: Random, now: float) -> None:
@@ -101,18 +101,18 @@ class Twins:
         self._started_at = now
         self._calls: dict[str, _Calls] = {}
         self._challenges: dict[bytes, _Challenge] = {}
-        self._senders = TokenBuckets(GREETINGS_A_SECOND, GREETINGS_BURST, None, MAX_SENDERS)
-        self._waiting_twins: deque[tuple[str, bytes]] = deque(maxlen=MAX_WAITING_TWINS)
+        self._senders = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
+        self._waiting_twins: deque[tuple[str, bytes]] = deque(maxlen=MAX_PAUSED_DUPLICATES)
         """The meshes and ids of the twins that are known to have given way."""
         self._used_counters: dict[str, int] = {}
         """After a return, for each mesh that has not started again yet: the counter that the twin may have reached."""
-        self.absence: Absence | None = None
+        self.pause: Pause | None = None
         """None while this daemon is at work."""
 
-    def set_witnesses(self, witnesses: m.WitnessesChosen) -> None:
+    def set_reflectors(self, witnesses: m.WitnessesChosen) -> None:
         calls = self._calls.setdefault(witnesses.mesh, _Calls(witnesses))
         # A daemon that has given way keeps the witnesses through which it has found its twin.
-        calls.witnesses = witnesses if self.absence is None else replace(calls.witnesses, counter=witnesses.counter)
+        calls.witnesses = witnesses if self.pause is None else replace(calls.witnesses, counter=witnesses.counter)
         calls.begin_again()
 
     def link_restored(self, mesh: str) -> None:
@@ -121,7 +121,7 @@ class Twins:
             self._calls[mesh].begin_again()
 
     def mesh_stopped(self, mesh: str) -> None:
-        if self.absence is None:
+        if self.pause is None:
             self._calls.pop(mesh, None)
 
     def receive(self, message: m.Received, now: float) -> list[Message]:
@@ -129,7 +129,7 @@ class Twins:
         if not self._senders.take(message.curve, now):
             raise RemoteError("member-rate", "the member sends too many greetings")
         kind, items = unpack(message.payload)
-        (sealed,) = expect(items, GREETING_BYTES)
+        (sealed,) = expect(items, MESSAGE_BYTES)
         if kind is PayloadKind.TO_MIRROR and message.sender is not None:
             return [m.SendToHolders(message.mesh, message.curve, (), pack(PayloadKind.MIRRORED, [sealed]))]
         if kind is not PayloadKind.MIRRORED or message.mesh not in self._calls:
@@ -137,23 +137,23 @@ class Twins:
         calls, greeting = self._calls[message.mesh], unseal(sealed, message.mesh, self._identity)
         if greeting.daemon == self._id:
             self._note_echo(calls, greeting)
-        elif greeting.purpose is GreetingPurpose.ANSWER:
+        elif greeting.purpose is MessageKind.RESPONSE:
             return self._note_answer(calls, greeting, now)
-        elif self.absence is None:
+        elif self.pause is None:
             return self._answer(calls, greeting, Contact(message.curve, ()), now)
         return []
 
-    def _note_echo(self, calls: _Calls, own: Greeting) -> None:
+    def _note_echo(self, calls: _Calls, own: IdentityMessage) -> None:
         challenge = self._challenges.get(own.challenge)
         if challenge is not None and not challenge.was_mirrored:
             challenge.was_mirrored = True
             calls.missing_echoes -= 1
 
-    def _answer(self, calls: _Calls, call: Greeting, witness: Contact, now: float) -> list[Message]:
+    def _answer(self, calls: _Calls, call: IdentityMessage, witness: Contact, now: float) -> list[Message]:
         """A call proves nothing, because it may be an old one that somebody repeats."""
         mesh = calls.witnesses.mesh
-        out: list[Message] = [self._greet(calls, witness, GreetingPurpose.ANSWER, call.challenge, now)]
-        if call.purpose is GreetingPurpose.CALL:
+        out: list[Message] = [self._greet(calls, witness, MessageKind.RESPONSE, call.challenge, now)]
+        if call.purpose is MessageKind.CHALLENGE:
             # The caller may be the earlier daemon. Only its answer to a call from here can show that.
             calls.begin_again()
         elif (mesh, call.daemon) not in self._waiting_twins:
@@ -161,22 +161,22 @@ class Twins:
             out.append(m.TwinGaveWay(mesh, call.counter))
         return out
 
-    def _note_answer(self, calls: _Calls, answer: Greeting, now: float) -> list[Message]:
+    def _note_answer(self, calls: _Calls, answer: IdentityMessage, now: float) -> list[Message]:
         own, challenge = calls.witnesses, self._challenges.get(answer.challenge)
-        if challenge is None or now - challenge.sent_at > CHALLENGE_LASTS or answer.restored < own.restored:
+        if challenge is None or now - challenge.sent_at > NONCE_LIFETIME or answer.restored < own.restored:
             return []
         if answer.restored > own.restored:
             return [m.TwinWasRestored(own.mesh, answer.restored)]
         calls.twin_counter = max(calls.twin_counter, answer.counter)
-        if self.absence is not None:
-            self.absence.answered_at = max(self.absence.answered_at, challenge.sent_at)
+        if self.pause is not None:
+            self.pause.answered_at = max(self.pause.answered_at, challenge.sent_at)
         elif self._has_started_later(answer, challenge.sent_at, now):
-            self.absence = Absence(own.mesh, now, now, self._random.uniform(*RETURN_AFTER))
+            self.pause = Pause(own.mesh, now, now, self._random.uniform(*RESUME_AFTER))
         else:
             calls.begin_again()
         return []
 
-    def _has_started_later(self, answer: Greeting, called_at: float, now: float) -> bool:
+    def _has_started_later(self, answer: IdentityMessage, called_at: float, now: float) -> bool:
         """The twin has measured its age between the call and now. If that leaves the order open, the ids decide."""
         if answer.age > now - self._started_at:
             return True
@@ -184,8 +184,8 @@ class Twins:
 
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
-        if self.absence is not None and schedule.is_due(self.absence.answered_at + self.absence.patience):
-            self.absence, self._id, self._started_at = None, self._random.randbytes(RANDOM_BYTES), now
+        if self.pause is not None and schedule.is_due(self.pause.answered_at + self.pause.patience):
+            self.pause, self._id, self._started_at = None, self._random.randbytes(RANDOM_BYTES), now
             for mesh, calls in self._calls.items():
                 # The twin may have skipped counters after its last answer, because this daemon had given way.
                 self._used_counters[mesh] = max(calls.twin_counter, calls.witnesses.counter) + TWIN_MARGIN
@@ -200,23 +200,21 @@ class Twins:
         return out
 
     def _next_call_at(self, calls: _Calls) -> float | None:
-        if self.absence is not None:
-            return calls.last_at + min(calls.wait, WAITING_CALL_INTERVAL)
+        if self.pause is not None:
+            return calls.last_at + min(calls.wait, PAUSED_CHALLENGE_INTERVAL)
         return calls.last_at + calls.wait if calls.missing_echoes > 0 else None
 
     def _call(self, calls: _Calls, now: float) -> list[Message]:
         calls.last_at, calls.wait = now, min(2 * calls.wait, LONGEST_WAIT)
-        self._challenges = {key: each for key, each in self._challenges.items() if now - each.sent_at < CHALLENGE_LASTS}
+        self._challenges = {key: each for key, each in self._challenges.items() if now - each.sent_at < NONCE_LIFETIME}
         challenge = self._random.randbytes(RANDOM_BYTES)
         self._challenges[challenge] = _Challenge(now)
-        purpose = GreetingPurpose.CALL if self.absence is None else GreetingPurpose.WAITING_CALL
+        purpose = MessageKind.CHALLENGE if self.pause is None else MessageKind.PAUSED_CHALLENGE
         return [self._greet(calls, witness, purpose, challenge, now) for witness in calls.witnesses.contacts]
 
-    def _greet(
-        self, calls: _Calls, witness: Contact, purpose: GreetingPurpose, challenge: bytes, now: float
-    ) -> Message:
+    def _greet(self, calls: _Calls, witness: Contact, purpose: MessageKind, challenge: bytes, now: float) -> Message:
         own, mesh = calls.witnesses, calls.witnesses.mesh
-        greeting = Greeting(purpose, self._id, challenge, now - self._started_at, own.restored, own.counter)
+        greeting = IdentityMessage(purpose, self._id, challenge, now - self._started_at, own.restored, own.counter)
         # A connection with this node's own key leads straight to the twin.
         kind = PayloadKind.MIRRORED if witness.curve == self._curve else PayloadKind.TO_MIRROR
         payload = pack(kind, [seal(greeting, mesh, self._identity)])

@@ -21,19 +21,19 @@ RANDOM_BYTES = 8
 """The length of a daemon's id, and of a challenge."""
 _SEAL_BYTES = 16
 _FORMAT = struct.Struct(f">B{RANDOM_BYTES}s{RANDOM_BYTES}sdQQ")
-GREETING_BYTES = _FORMAT.size + _SEAL_BYTES
+MESSAGE_BYTES = _FORMAT.size + _SEAL_BYTES
 
 
-class GreetingPurpose(IntEnum):
-    CALL = 0
+class MessageKind(IntEnum):
+    CHALLENGE = 0
     """Asks every other daemon with these keys to answer."""
-    WAITING_CALL = 1
+    PAUSED_CHALLENGE = 1
     """The same question from a daemon that has given way."""
-    ANSWER = 2
+    RESPONSE = 2
 
 
-class Greeting(Struct, frozen=True):
-    purpose: GreetingPurpose
+class IdentityMessage(Struct, frozen=True):
+    purpose: MessageKind
     daemon: bytes
     """The random id of the sender. Each start of a daemon has another id."""
     challenge: bytes
@@ -46,19 +46,19 @@ class Greeting(Struct, frozen=True):
     """The counter of the sender's newest record."""
 
 
-def seal(greeting: Greeting, mesh: str, identity: Secret) -> bytes:
+def seal(greeting: IdentityMessage, mesh: str, identity: Secret) -> bytes:
     body = _FORMAT.pack(*astuple(greeting))
     return body + _seal_of(body, mesh, identity)
 
 
-def unseal(sealed: bytes, mesh: str, identity: Secret) -> Greeting:
+def unseal(sealed: bytes, mesh: str, identity: Secret) -> IdentityMessage:
     """The inverse of `seal`. Raises `RemoteError`."""
     body = sealed[:-_SEAL_BYTES]
-    if len(sealed) != GREETING_BYTES or not compare_digest(sealed[-_SEAL_BYTES:], _seal_of(body, mesh, identity)):
+    if len(sealed) != MESSAGE_BYTES or not compare_digest(sealed[-_SEAL_BYTES:], _seal_of(body, mesh, identity)):
         raise RemoteError("malformed", "the greeting was not sealed with the keys of this node")
     purpose, *rest = _FORMAT.unpack(body)
     try:
-        return Greeting(GreetingPurpose(purpose), *rest)
+        return IdentityMessage(MessageKind(purpose), *rest)
     except ValueError as error:
         raise RemoteError("malformed", f"the greeting has the unknown purpose {purpose}") from error
 

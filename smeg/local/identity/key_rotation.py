@@ -1,6 +1,6 @@
 """Replaces the WireGuard key of this node when its user asks for it.
 
-The node makes a new key and asks in an annex for a certificate that names it. An admin's daemon signs one (`renewing`).
+The node makes a new key and asks in an annex for a certificate that names it. An admin's daemon signs one (`renewer`).
 When `own_certificate` has found it, the node saves it with both keys, and its actors start again from what is on disk.
 So it makes no difference whether the daemon is killed in between. For a while the node has an interface for each of the
 two keys.
@@ -22,7 +22,7 @@ from smeg.errors import LocalError
 from smeg.gossip_versions import Since
 from smeg.interface.interface_names import interface_name
 from smeg.local.changes import Change
-from smeg.local.command_handlers import method_carries_out
+from smeg.local.command_handlers import method_handles
 from smeg.local.context import Behaviour, MeshContext
 from smeg.model.devices.static_clients import still_valid
 from smeg.model.membership.key_rotation import LABEL, KeptKey, KeyRequest, PlannedKey
@@ -37,12 +37,12 @@ KEEP_FORMER_KEY = 120
 """Seconds for which the former key stays on disk after its end, because its interface has to be removed first."""
 
 
-class Rekeying(Behaviour):
+class KeyRotation(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
-        self._publishing = context.publishing
-        self._saving = context.saving
+        self._publisher = context.publisher
+        self._committer = context.committer
         self._wall = context.wall
         self._listen_port = 0
         self._check_at = 0.0
@@ -54,7 +54,7 @@ class Rekeying(Behaviour):
     def publish_request(self) -> None:
         """Publish an annex that asks for a certificate with the planned key, or for one without the former key if that
         is to end early. If neither is wanted, withdraw the annex."""
-        stored = self._saving.stored
+        stored = self._committer.stored
         wanted = stored.planned
         if wanted is None and self._ends_early():
             wanted = PlannedKey(stored.wireguard, 0)
@@ -62,26 +62,26 @@ class Rekeying(Behaviour):
         if wanted is not None:
             proof = prove_keys(stored.id, self._directory.own, wanted.secret, self._context.keys.curve)
             body = KeyRequest(x25519_public(wanted.secret), proof, self._listen_port, wanted.overlap).body()
-        self._publishing.annexes.set(LABEL, body)
+        self._publisher.annexes.set(LABEL, body)
 
     def _ends_early(self) -> bool:
         """Whether the user has ended the former key early, but this node's certificate still names it."""
-        kept, signed = self._saving.stored.former, self._publishing.certified.former
+        kept, signed = self._committer.stored.former, self._publisher.certified.former
         return kept is not None and signed is not None and kept.until <= self._wall() < signed.until
 
-    @method_carries_out(ROTATE_KEY)
+    @method_handles(ROTATE_KEY)
     def rotate_key(self, arguments: RotateKeyRequest) -> Change[Rotated]:
         """Plan a new WireGuard key, as the user asks. Raises `LocalError`."""
-        stored = self._saving.stored
+        stored = self._committer.stored
         if arguments.get("end_old") is True:
             return self._end_former()
         if stored.planned is not None:
-            return Change(answer={**self._answer(stored.planned), "already": True, "changed": False})
+            return Change(response={**self._response(stored.planned), "already": True, "changed": False})
         if stored.statics:
             message = f"{len(stored.statics)} devices without smeg-node connect to this node with its current key"
             hint = "remove them first (`smeg-cli device remove`), and give them new configurations afterwards"
             raise LocalError("has-devices", message, hint)
-        if devices := still_valid(self._context.as_spare, self._wall()):
+        if devices := still_valid(self._context.backup_devices, self._wall()):
             names = ", ".join(device.name for device in devices[:5])
             message = f"the spare files of devices have the current key of this node: {names}"
             hint = "remove them first: `smeg-cli device remove` on their peer, or `smeg-cli evict` on an admin"
@@ -93,41 +93,41 @@ class Rekeying(Behaviour):
             hint = "wait until then, or end it now with `smeg-cli rotate-key --end-old`"
             raise LocalError("key-changing", message, hint)
         planned = PlannedKey(new_secret(self._context.entropy), arguments.get("overlap", DAY))
-        return self._change_keys(replace(stored, planned=planned), self._answer(planned))
+        return self._change_keys(replace(stored, planned=planned), self._response(planned))
 
     def _end_former(self) -> Change[Rotated]:
         """End the former key early, as the user asks. Raises `LocalError`."""
-        stored, wall = self._saving.stored, self._wall()
-        former, signed = stored.former, self._publishing.certified.former
+        stored, wall = self._committer.stored, self._wall()
+        former, signed = stored.former, self._publisher.certified.former
         if former is None or signed is None or signed.until <= wall:
             message = f"this node has only one key in {stored.name}"
             raise LocalError("no-old-key", message, "`smeg-cli rotate-key` replaces it")
-        answer: Rotated = {
+        response: Rotated = {
             "mesh": stored.name,
-            "address": str(self._publishing.address),
+            "address": str(self._publisher.address),
             "former": str(overlay_address(stored.id, former.public)),
             "signer": self._signer_name(),
             "only_new": [],
             "changed": wall < former.until,
         }
         changed = replace(stored, former=replace(former, until=min(former.until, wall)))
-        return self._change_keys(changed, answer)
+        return self._change_keys(changed, response)
 
-    def _change_keys(self, files: StoredMesh, answer: Rotated | None = None) -> Change[Rotated]:
+    def _change_keys(self, files: StoredMesh, response: Rotated | None = None) -> Change[Rotated]:
         def saved(now: float) -> list[Message]:
             self.publish_request()
             return []
 
-        return Change(files=files, answer=answer, on_saved=saved)
+        return Change(files=files, response=response, on_saved=saved)
 
     def _signer_name(self) -> str:
         """The name of the node that signs a new certificate for this one when asked. Raises `LocalError`."""
         directory = self._directory
-        admin_nodes, everybody = directory.admin_nodes(), directory.everybody()
+        admin_nodes, all_members = directory.admin_nodes(), directory.all_members()
         key = directory.own if directory.own in admin_nodes else directory.first_admin_up()
-        signer = everybody.get(key) if key is not None else None
+        signer = all_members.get(key) if key is not None else None
         if signer is None:
-            names = ", ".join(everybody[node].record.name for node in admin_nodes if node in everybody)
+            names = ", ".join(all_members[node].record.name for node in admin_nodes if node in all_members)
             hint = f"start smeg-node on {names}" if names else "make a member an admin: see `smeg-cli admin add --help`"
             raise LocalError("no-admin-up", "an admin has to sign this, and none can be reached", hint)
         if signer.record.protocol < Since.NEW_KEYS:
@@ -135,15 +135,15 @@ class Rekeying(Behaviour):
             raise LocalError("old-version", f"{signer.record.name} has to sign this, but runs an older version", hint)
         return signer.record.name
 
-    def _answer(self, planned: PlannedKey) -> Rotated:
-        stored = self._saving.stored
+    def _response(self, planned: PlannedKey) -> Rotated:
+        stored = self._committer.stored
         old = [
             member.record.name for member in self._directory.members.values() if member.record.protocol < Since.NEW_KEYS
         ]
         return {
             "mesh": stored.name,
             "address": str(overlay_address(stored.id, x25519_public(planned.secret))),
-            "former": str(self._publishing.address),
+            "former": str(self._publisher.address),
             "overlap": planned.overlap,
             "signer": self._signer_name(),
             "only_new": old,
@@ -157,7 +157,7 @@ class Rekeying(Behaviour):
     def switch_key(self, admission: tuple[bytes, ...], certified: CertifiedNode) -> Change[Rotated]:
         """An admin has signed a certificate for the planned key. Save it with both keys, then have the actors of the
         mesh restarted."""
-        stored = self._saving.stored
+        stored = self._committer.stored
         assert stored.planned is not None
         until = certified.former.until if certified.former is not None else self._wall()
         changed = replace(
@@ -172,9 +172,9 @@ class Rekeying(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Forget the former key some time after its end."""
-        stored = self._saving.stored
-        if stored.former is not None and not self._saving.is_writing_files and schedule.is_due(self._check_at):
+        stored = self._committer.stored
+        if stored.former is not None and not self._committer.is_writing_files and schedule.is_due(self._check_at):
             self._check_at = schedule.now + CHECK_INTERVAL
             if self._wall() >= stored.former.until + KEEP_FORMER_KEY and not self._ends_early():
-                self._saving.commit(self._change_keys(replace(stored, former=None)))
+                self._committer.commit(self._change_keys(replace(stored, former=None)))
         return []

@@ -114,7 +114,7 @@ class MembershipAlarms(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Warn the user if the certificate is about to end. The warning is over as soon as it is renewed."""
-        certified, wall = self._context.publishing.certified, self._context.wall()
+        certified, wall = self._context.publisher.certified, self._context.wall()
         # A node that is already out has another alarm.
         if certified.expires - wall >= WARNING_PERIOD or self._verdict is not Verdict.MEMBER:
             self._warning = None

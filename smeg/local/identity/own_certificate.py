@@ -1,7 +1,7 @@
-"""This node adopts a newer certificate as soon as an admin offers one (`renewing`).
+"""This node adopts a newer certificate as soon as an admin offers one (`renewer`).
 
 The certificate is saved and published together with a record that names it. The other members check it like any other
-credential. If it is for a new WireGuard key, `rekeying` takes over.
+credential. If it is for a new WireGuard key, `key_rotation` takes over.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from smeg.local.admin.certificate_renewal import LABEL, offered_certificates, re
 from smeg.local.changes import RETRY_AFTER, Change
 from smeg.local.connectivity.own_role import OwnRole
 from smeg.local.context import Behaviour, MeshContext
-from smeg.local.identity.key_rotation import Rekeying
+from smeg.local.identity.key_rotation import KeyRotation
 from smeg.local.persisted_state import verify_admission
 from smeg.model.membership.annex_table import labelled
 from smeg.replacing import replace
@@ -37,13 +37,13 @@ class _Offer(Struct, frozen=True):
 
 
 class OwnCertificate(Behaviour):
-    def __init__(self, context: MeshContext, role: OwnRole, rekeying: Rekeying) -> None:
+    def __init__(self, context: MeshContext, role: OwnRole, key_rotation: KeyRotation) -> None:
         self._context = context
         self._role = role
-        self._rekeying = rekeying
+        self._key_rotation = key_rotation
         self._directory = context.directory
-        self._publishing = context.publishing
-        self._saving = context.saving
+        self._publisher = context.publisher
+        self._committer = context.committer
         self._verifier = context.verifier
         self._check_at: float | None = None
 
@@ -55,37 +55,37 @@ class OwnCertificate(Behaviour):
         if not self._has_to_wait(schedule.now) and schedule.is_due(self._check_at):
             self._check_at = None
             if (offer := self._newest_offer()) is not None:
-                self._saving.commit(replace(self._adopt(offer), on_failed=self._keep_old))
+                self._committer.commit(replace(self._adopt(offer), on_failed=self._keep_old))
         return []
 
     def _has_to_wait(self, now: float) -> bool:
         """A new key restarts the actors of the mesh, which would interrupt the commands that are not answered yet."""
         context = self._context
-        if self._saving.stored.planned is None:
-            return self._saving.is_writing_files
-        return bool(context.waiting_requests) or context.is_change_on_its_way(now)
+        if self._committer.stored.planned is None:
+            return self._committer.is_writing_files
+        return bool(context.waiting_requests) or context.has_pending_change(now)
 
     def _adopt(self, offer: _Offer) -> Change[Any]:
-        if offer.certified.wireguard != self._publishing.certified.wireguard:
-            return self._rekeying.switch_key(offer.admission, offer.certified)
-        self._publishing.writer.certified = offer.certified
+        if offer.certified.wireguard != self._publisher.certified.wireguard:
+            return self._key_rotation.switch_key(offer.admission, offer.certified)
+        self._publisher.writer.certified = offer.certified
         # The new certificate may allow another role.
         self._role.update_record()
         return Change(
-            files=replace(self._saving.stored, admission=offer.admission),
-            documents=(*offer.admission, self._publishing.sign_record()),
+            files=replace(self._committer.stored, admission=offer.admission),
+            documents=(*offer.admission, self._publisher.sign_record()),
             on_saved=self._adopted,
         )
 
     def _adopted(self, now: float) -> list[Message]:
-        stored, credential = self._saving.stored, self._publishing.certified.credential
-        self._rekeying.publish_request()
+        stored, credential = self._committer.stored, self._publisher.certified.credential
+        self._key_rotation.publish_request()
         return [m.MayAdmit(stored.id, credential), m.OwnCertificates(stored.id, stored.admission)]
 
     def _keep_old(self, problem: Problem, now: float) -> list[Message]:
         """The newer certificate could not be saved. Continue with the old one, and try again later."""
-        stored = self._saving.stored
-        self._publishing.writer.certified = verify_admission(stored.id, stored.admission, self._verifier)
+        stored = self._committer.stored
+        self._publisher.writer.certified = verify_admission(stored.id, stored.admission, self._verifier)
         self._check_at = now + RETRY_AFTER
         return []
 
@@ -94,7 +94,7 @@ class OwnCertificate(Behaviour):
         offers = list(self._offers())
         if not offers:
             return None
-        stored, current = self._saving.stored, self._publishing.certified
+        stored, current = self._committer.stored, self._publisher.certified
         own = (each for each in map(self._verifier.read, stored.admission) if isinstance(each, NodeCertificate))
         since = max((renewed_at(each) for each in own if each.key == current.node), default=0)
         planned = x25519_public(stored.planned.secret) if stored.planned is not None else None
@@ -117,5 +117,5 @@ class OwnCertificate(Behaviour):
                 certificate = self._verifier.read(raw)
                 if isinstance(certificate, NodeCertificate) and certificate.issuer in admins:
                     admission = admins[certificate.issuer].document.raw, raw
-                    certified = verify_admission(self._saving.stored.id, admission, self._verifier)
+                    certified = verify_admission(self._committer.stored.id, admission, self._verifier)
                     yield _Offer(renewed_at(certificate), admission, certified)

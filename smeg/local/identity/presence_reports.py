@@ -36,7 +36,7 @@ class PresenceReporter(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._own = context.directory.own
         self._directory = context.directory
-        self._publishing = context.publishing
+        self._publisher = context.publisher
         self._wall = context.wall
         self._up_since = 0
         self._admission_day = 0
@@ -57,7 +57,7 @@ class PresenceReporter(Behaviour):
     def begin(self, now: float) -> None:
         """Set the report for the first record after a start."""
         self._check_at = self._no_check_before = now + STARTUP_GRACE
-        writer = self._publishing.writer
+        writer = self._publisher.writer
         self._admission_day = writer.certified.serial // DAY
         today = self._wall() // DAY
         before = writer.record
@@ -78,7 +78,7 @@ class PresenceReporter(Behaviour):
         return []
 
     def _renew_if_old(self, now: float) -> None:
-        writer = self._publishing.writer
+        writer = self._publisher.writer
         last, today = read_presence_report(writer.wanted.presence_report), self._today()
         if today is None or (last is not None and abs(today - last.day) < MONTH and not self._needs_recheck):
             return

@@ -1,6 +1,6 @@
 """This node's profile: its alias, its description and its services, as commands and the configuration set them.
 
-The profile is a field of this node's record. So a command signs a new record, and `saving` writes and publishes it.
+The profile is a field of this node's record. So a command signs a new record, and `committer` writes and publishes it.
 Every member then has the profile in its `MembersChanged`, from which `smeg/names/index.py` makes the DNS names.
 """
 
@@ -30,7 +30,7 @@ from smeg.documents.profile import PROTOCOLS, NodeProfile, read_service
 from smeg.documents.records import Record
 from smeg.errors import LocalError, Problem, set_by_key
 from smeg.local.changes import Change
-from smeg.local.command_handlers import method_carries_out
+from smeg.local.command_handlers import method_handles
 from smeg.local.context import Behaviour, MeshContext
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.names.aliases import may_share_alias
@@ -62,10 +62,10 @@ class OwnProfile(Behaviour):
 
     def for_first_record(self) -> NodeProfile:
         try:
-            return self._with_configured(self._context.saving.stored.profile)
+            return self._with_configured(self._context.committer.stored.profile)
         except ValueError:
             # `act` reports this.
-            return self._context.saving.stored.profile
+            return self._context.committer.stored.profile
 
     def _with_configured(self, profile: NodeProfile) -> NodeProfile:
         """Raises `ValueError` if that is too much for a profile."""
@@ -79,7 +79,11 @@ class OwnProfile(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         context = self._context
-        if context.saving.is_writing_files or context.directory.is_catching_up or not schedule.is_due(self._apply_at):
+        if (
+            context.committer.is_writing_files
+            or context.directory.is_catching_up
+            or not schedule.is_due(self._apply_at)
+        ):
             return []
         self._problem = self._apply()
         self._apply_at = None if self._problem is None else schedule.now + RETRY_AFTER_SECONDS
@@ -98,9 +102,9 @@ class OwnProfile(Behaviour):
             except LocalError as error:
                 failure = error.problem
         try:
-            profile = self._with_configured(context.saving.stored.profile)
-            if profile != context.publishing.writer.wanted.profile:
-                context.publishing.writer.set_profile(profile)
+            profile = self._with_configured(context.committer.stored.profile)
+            if profile != context.publisher.writer.wanted.profile:
+                context.publisher.writer.set_profile(profile)
         except ValueError as error:
             failure = RECORD_FULL.problem(str(error))
         except LocalError as error:
@@ -117,12 +121,12 @@ class OwnProfile(Behaviour):
 
     # The commands.
 
-    @method_carries_out(PUT_ALIAS)
+    @method_handles(PUT_ALIAS)
     def put_alias(self, arguments: AliasRequest) -> Change[ChangedAlias]:
-        before = self._context.saving.stored.profile.alias
+        before = self._context.committer.stored.profile.alias
         change = cast("Change[ChangedAlias]", self._change_alias(label_or_text(arguments["alias"])))
-        if change.answer is not None:
-            change.answer["replaced"] = before if change.answer["changed"] else ""
+        if change.response is not None:
+            change.response["replaced"] = before if change.response["changed"] else ""
         return change
 
     def _change_alias(self, alias: str) -> Change[ChangedProfile]:
@@ -132,13 +136,13 @@ class OwnProfile(Behaviour):
             raise set_by_key("alias", "the alias of this node")
         return self._change(PUT_ALIAS.name, lambda profile: profile)
 
-    @method_carries_out(PUT_DESCRIPTION)
+    @method_handles(PUT_DESCRIPTION)
     def put_description(self, arguments: DescriptionRequest) -> Change[ChangedProfile]:
         # Replace any kind of whitespace by single spaces, and drop the line break at the end of a file.
         text = single_spaced(arguments["description"])
         return self._change(PUT_DESCRIPTION.name, lambda profile: replace(profile, description=text))
 
-    @method_carries_out(SET_SERVICE)
+    @method_handles(SET_SERVICE)
     def set_service(self, arguments: SetServiceRequest) -> Change[ChangedProfile]:
         def revised(profile: NodeProfile) -> NodeProfile:
             service = read_service(arguments["service"])
@@ -149,7 +153,7 @@ class OwnProfile(Behaviour):
 
         return self._change(SET_SERVICE.name, revised)
 
-    @method_carries_out(DELETE_SERVICE)
+    @method_handles(DELETE_SERVICE)
     def delete_service(self, arguments: DeleteServiceRequest) -> Change[ChangedProfile]:
         name, protocol = arguments["name"], arguments.get("protocol")
         self._check_not_configured(name.lower(), protocol)
@@ -160,26 +164,26 @@ class OwnProfile(Behaviour):
             raise set_by_key("services", f"the service {name}")
 
     def _change(self, command: str, revised: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedProfile]:
-        publishing, stored = self._context.publishing, self._context.saving.stored
+        publisher, stored = self._context.publisher, self._context.committer.stored
         try:
             profile = revised(stored.profile)
             published = self._with_configured(profile)
         except ValueError as error:
             raise LocalError("bad-argument", str(error), f"see `smeg-cli {command} --help`") from error
-        answer: ChangedProfile = {**published.json(), "changed": profile != stored.profile}
-        if not answer["changed"]:
-            return Change(answer=answer)
+        response: ChangedProfile = {**published.json(), "changed": profile != stored.profile}
+        if not response["changed"]:
+            return Change(response=response)
         if profile.alias and profile.alias != stored.profile.alias:
             _check_alias_is_free(self._context, profile.alias)
-        before = publishing.writer.wanted.profile
+        before = publisher.writer.wanted.profile
 
         def failed(problem: Problem, now: float) -> list[Message]:
-            publishing.writer.revert_profile(before)
+            publisher.writer.revert_profile(before)
             return []
 
-        publishing.writer.set_profile(published)
+        publisher.writer.set_profile(published)
         files = replace(stored, profile=profile)
-        return Change(files=files, documents=(publishing.sign_record(),), answer=answer, on_failed=failed)
+        return Change(files=files, documents=(publisher.sign_record(),), response=response, on_failed=failed)
 
 
 def _check_alias_is_free(context: MeshContext, alias: str) -> None:
@@ -191,7 +195,7 @@ def _check_alias_is_free(context: MeshContext, alias: str) -> None:
         name = member.record.name
         if member.key == directory.own or alias not in (member.record.profile.alias, name):
             continue
-        if may_share_alias(context.publishing.certified, member.certified):
+        if may_share_alias(context.publisher.certified, member.certified):
             continue
         kind = "alias" if alias == member.record.profile.alias else "name"
         node, dead = node_id(member.key)[:12], directory.is_pruned(member.key)

@@ -18,12 +18,12 @@ from smeg.gossip_versions import Since
 from smeg.local.context import Behaviour, MeshContext
 from smeg.schedule import Schedule
 
-MAX_WITNESSES = 3
+MAX_REFLECTORS = 3
 DIAL_DIRECTLY_FOR = 60.0
 """Seconds for which the endpoints of such a record are tried. They may only be where this machine was before."""
 
 
-class WitnessChoice(Behaviour):
+class ReflectorChoice(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._watched: tuple[NodeKey, ...] = ()
@@ -49,13 +49,13 @@ class WitnessChoice(Behaviour):
 
     def _is_written_elsewhere(self, own: Member) -> bool:
         """The first record comes from the disk, which may be a copy."""
-        if not self._context.progress.is_member:
+        if not self._context.lifecycle.is_member:
             return not self._foreign_hash
-        written = self._context.publishing.record
+        written = self._context.publisher.record
         return own.record.counter >= written.counter and own.record.hash != written.hash
 
     def act(self, schedule: Schedule) -> list[Message]:
-        stored = self._context.saving.stored
+        stored = self._context.committer.stored
         if schedule.is_due(self._elsewhere_until):
             self._elsewhere, self._elsewhere_until = (), None
         if stored.stale:
@@ -63,7 +63,7 @@ class WitnessChoice(Behaviour):
         if self._witnesses is None:
             self._witnesses = self._members()
         contacts = (*self._witnesses, *self._own_contact())
-        return [m.WitnessesChosen(stored.id, contacts, stored.restored, self._context.publishing.record.counter)]
+        return [m.WitnessesChosen(stored.id, contacts, stored.restored, self._context.publisher.record.counter)]
 
     def _members(self) -> list[Contact]:
         """Peers come first, because a daemon that has given way can still dial them."""
@@ -73,10 +73,10 @@ class WitnessChoice(Behaviour):
         able.sort(key=lambda member: (member.role is not Role.PEER, member.key))
         return [
             Contact(member.certified.curve, member.record.gossip if member.role is Role.PEER else ())
-            for member in able[:MAX_WITNESSES]
+            for member in able[:MAX_REFLECTORS]
         ]
 
     def _own_contact(self) -> list[Contact]:
-        publishing = self._context.publishing
-        endpoints = tuple(each for each in self._elsewhere if each not in publishing.writer.wanted.gossip)
-        return [Contact(publishing.certified.curve, endpoints)] if endpoints else []
+        publisher = self._context.publisher
+        endpoints = tuple(each for each in self._elsewhere if each not in publisher.writer.wanted.gossip)
+        return [Contact(publisher.certified.curve, endpoints)] if endpoints else []

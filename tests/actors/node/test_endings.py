@@ -19,7 +19,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.system.delayed_cleanup import MAX_SHUTDOWN_SECONDS
 from smeg.errors import LocalError, Problem
-from smeg.local.settings import Keys
+from smeg.local.startup import Keys
 from tests.actors.failing import (
     HB,
     actor_of,

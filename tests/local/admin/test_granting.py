@@ -13,7 +13,7 @@ from smeg import messages as m
 from smeg.documents.annexes import read_annex
 from smeg.documents.certificates import Grant, Role
 from smeg.errors import LocalError
-from smeg.local.admin.certificate_renewal import LABEL, Renewing
+from smeg.local.admin.certificate_renewal import LABEL, CertificateRenewer
 from smeg.local.admin.granting import changed_grant
 from smeg.local.context import MeshContext
 from smeg.replacing import replace
@@ -106,13 +106,13 @@ def test_a_pending_certificate_survives_a_restart_before_the_members_are_known()
     store = NodeLedger(mesh.id)
     store.take([*admin.documents(), *peer.documents()])
 
-    def started() -> tuple[MeshContext, Renewing]:
+    def started() -> tuple[MeshContext, CertificateRenewer]:
         context = context_of(mesh, admin, admin_seed=mesh.admin_seed)
-        return context, Renewing(context)
+        return context, CertificateRenewer(context)
 
-    def offered(renewing: Renewing, now: float) -> bytes:
+    def offered(renewing: CertificateRenewer, now: float) -> bytes:
         renewing.act(Schedule(now))
-        return context.publishing.annexes.body(LABEL)
+        return context.publisher.annexes.body(LABEL)
 
     member = store.members[peer.key]
     first, as_exit = member.certified.grant, replace(member.certified.grant, exit=True)

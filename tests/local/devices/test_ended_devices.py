@@ -6,7 +6,7 @@ import pytest
 
 from smeg.documents.keys import wireguard_text
 from smeg.edges.disk.mesh_description import encode, parse
-from smeg.local.admin.evicting_devices import LastingDeviceEvictions
+from smeg.local.admin.evicting_devices import DeviceEvictionUpgrade
 from tests.local.mesh_with_phone import KEY, MeshWithPhone, has_tunnel, knows
 from tests.local.worlds import DAY, refusal
 
@@ -34,7 +34,7 @@ def test_an_eviction_that_is_only_in_an_annex_lasts_once_its_admin_is_upgraded(m
     mesh = MeshWithPhone()
     mesh.first.crash()
     with monkeypatch.context() as release_4:
-        release_4.delattr(LastingDeviceEvictions, "act")
+        release_4.delattr(DeviceEvictionUpgrade, "act")
         mesh.admin.ask("evict", mesh="demo", node="phone")
     mesh.restart(mesh.admin)
     mesh.admin.ask("leave-mesh", mesh="demo")

@@ -12,7 +12,7 @@ import pytest
 from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.keys import wireguard_text
-from smeg.local.devices.backup_peers import naming
+from smeg.local.devices.backup_peers import devices_backed_by
 from smeg.local.devices.served_devices import GONE_AFTER_SECONDS, TURN_INTERVAL_SECONDS, TURNS_AT_ONCE
 from smeg.membership.core import Membership
 from smeg.model.devices.details import DeviceDetails
@@ -175,7 +175,7 @@ def test_no_peer_crowds_the_devices_of_another_out_of_a_spare() -> None:
     members = core(spare, "membership@", Membership).store.roster.members
     details = DeviceDetails(KEY, spare=spare.key, spare_wireguard=members[spare.key].certified.wireguard)
     devices = [(peer.key, StaticClient("phone", KEY, NEVER, details, peer.key)) for peer in (greedy,) * 9 + (modest,)]
-    assert [each.first_peer for each in naming(spare.key, members, devices)[:2]] == [greedy.key, modest.key]
+    assert [each.first_peer for each in devices_backed_by(spare.key, members, devices)[:2]] == [greedy.key, modest.key]
 
 
 def test_members_learn_of_a_handshake_that_the_interface_shows() -> None:

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from smeg.edges.gossip.frames import HELLO_ANSWER, hello_answer, parse
 from smeg.errors import RemoteError
-from smeg.local.connectivity.address_discovery import MAX_EXTRA_DIALS, MAX_REPORTS, Discovery, seen_address
+from smeg.local.connectivity.address_discovery import MAX_EXTRA_DIALS, MAX_REPORTS, AddressDiscovery, seen_address
 from tests.helpers.builders import QUICK
 
 TRUE, LIE, LOCAL = "192.0.2.7", "198.51.100.66", "10.0.0.5"
@@ -23,7 +23,7 @@ def agreed_on(
     *reports: str, members: frozenset[bytes] = EVERYBODY, local: tuple[str, ...] = (LOCAL,)
 ) -> tuple[str, ...]:
     """The addresses that are agreed on when each of several members reports one of these."""
-    discovery = Discovery()
+    discovery = AddressDiscovery()
     for number, address in enumerate(reports):
         discovery.add_report(bytes([number]), ip_address(address).packed)
     return discovery.agreed(members, local)
@@ -54,7 +54,7 @@ def test_a_majority_of_at_least_two_decides(reports: list[str], agreed: tuple[st
 def test_one_lying_member_cannot_change_the_agreed_address(
     honest: list[tuple[int, IPv4Address | IPv6Address]], lies: list[IPv4Address | IPv6Address]
 ) -> None:
-    without, hostile = Discovery(), Discovery()
+    without, hostile = AddressDiscovery(), AddressDiscovery()
     for discovery in (without, hostile):
         for number, _ in honest:
             discovery.add_report(bytes([number]), ip_address(TRUE).packed)
@@ -73,7 +73,7 @@ def test_reports_of_strangers_do_not_count() -> None:
 
 
 def test_the_agreed_address_stays_until_another_is_agreed_on() -> None:
-    discovery = Discovery()
+    discovery = AddressDiscovery()
     for number in (1, 2):
         discovery.add_report(bytes([number]), ip_address(TRUE).packed)
     assert discovery.agreed(EVERYBODY, ()) == (TRUE,)
@@ -87,11 +87,11 @@ def test_the_agreed_address_stays_until_another_is_agreed_on() -> None:
 
 
 def test_a_single_new_report_makes_the_node_dial_a_few_other_members() -> None:
-    discovery = Discovery()
+    discovery = AddressDiscovery()
 
     def asked() -> int:
         discovery.agreed(EVERYBODY, (LOCAL,))
-        return sum(discovery.ask_another(EVERYBODY, (LOCAL,)) for _ in range(10 * MAX_EXTRA_DIALS))
+        return sum(discovery.try_extra_dial(EVERYBODY, (LOCAL,)) for _ in range(10 * MAX_EXTRA_DIALS))
 
     assert asked() == 0
     discovery.add_report(b"\1", ip_address(LOCAL).packed)
@@ -109,7 +109,7 @@ def test_a_single_new_report_makes_the_node_dial_a_few_other_members() -> None:
 
 
 def test_the_number_of_reports_is_bounded() -> None:
-    discovery = Discovery()
+    discovery = AddressDiscovery()
     for number in range(10 * MAX_REPORTS):
         discovery.add_report(number.to_bytes(4, "big"), ip_address(TRUE).packed)
     assert len(discovery._reports) == MAX_REPORTS

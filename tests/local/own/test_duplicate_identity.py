@@ -12,8 +12,8 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey, new_secret
 from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
-from smeg.local.identity.duplicate_identity import CHALLENGE_LASTS, RETURN_AFTER, Twins
-from smeg.local.settings import Keys
+from smeg.local.identity.duplicate_identity import NONCE_LIFETIME, RESUME_AFTER, DuplicateDetector
+from smeg.local.startup import Keys
 from smeg.membership.double_counters import TWIN_MARGIN
 from smeg.schedule import act_until_settled
 from smeg.wire import PayloadKind, pack, unpack
@@ -29,9 +29,9 @@ def new_keys() -> Keys:
 KEYS = new_keys()
 
 
-def daemon(started_at: float, keys: Keys = KEYS) -> Twins:
-    twins = Twins(keys, Random(started_at), started_at)
-    twins.set_witnesses(m.WitnessesChosen(MESH, (WITNESS,), 0, 0))
+def daemon(started_at: float, keys: Keys = KEYS) -> DuplicateDetector:
+    twins = DuplicateDetector(keys, Random(started_at), started_at)
+    twins.set_reflectors(m.WitnessesChosen(MESH, (WITNESS,), 0, 0))
     return twins
 
 
@@ -42,7 +42,7 @@ def mirrored(sent: list[Message]) -> m.Received:
     return m.Received(MESH, m.Channel.TWINS, None, WITNESS.curve, payload)
 
 
-def answer(answerer: Twins, caller: Twins, now: float) -> m.Received:
+def answer(answerer: DuplicateDetector, caller: DuplicateDetector, now: float) -> m.Received:
     call = mirrored(act_until_settled(caller.act, now)[0])
     return mirrored(answerer.receive(call, now))
 
@@ -51,7 +51,7 @@ def test_only_the_later_daemon_gives_way() -> None:
     earlier, later = daemon(0.0), daemon(100.0)
     earlier.receive(answer(later, earlier, 101.0), 101.1)
     later.receive(answer(earlier, later, 101.0), 101.1)
-    assert (earlier.absence is None, later.absence is None) == (True, False)
+    assert (earlier.pause is None, later.pause is None) == (True, False)
 
 
 def test_an_answer_to_the_daemon_before_a_restart_proves_nothing() -> None:
@@ -59,22 +59,22 @@ def test_an_answer_to_the_daemon_before_a_restart_proves_nothing() -> None:
     restarted = daemon(101.0)
     act_until_settled(restarted.act, 101.0)
     restarted.receive(old_answer, 101.1)
-    assert restarted.absence is None
+    assert restarted.pause is None
 
 
 def test_an_answer_that_was_held_back_proves_nothing() -> None:
     later = daemon(100.0)
-    later.receive(answer(daemon(0.0), later, 100.0), 101.0 + CHALLENGE_LASTS)
-    assert later.absence is None
+    later.receive(answer(daemon(0.0), later, 100.0), 101.0 + NONCE_LIFETIME)
+    assert later.pause is None
 
 
 def test_a_repeated_answer_does_not_keep_a_daemon_away() -> None:
     later = daemon(100.0)
     only_answer = answer(daemon(0.0), later, 100.0)
-    for now in range(100, 101 + round(RETURN_AFTER[1])):
+    for now in range(100, 101 + round(RESUME_AFTER[1])):
         later.receive(only_answer, now)
         act_until_settled(later.act, now)
-    assert later.absence is None
+    assert later.pause is None
 
 
 def test_a_greeting_that_another_node_has_sealed_is_refused() -> None:
@@ -94,9 +94,9 @@ def test_only_the_greetings_of_members_are_mirrored() -> None:
 
 def test_a_daemon_that_returns_goes_beyond_all_counters_of_its_twin() -> None:
     earlier, later = daemon(0.0), daemon(100.0)
-    earlier.set_witnesses(m.WitnessesChosen(MESH, (WITNESS,), 0, 7))
+    earlier.set_reflectors(m.WitnessesChosen(MESH, (WITNESS,), 0, 7))
     later.receive(answer(earlier, later, 100.0), 100.1)
     act_until_settled(later.act, 200.0)
-    later.set_witnesses(m.WitnessesChosen(MESH, (), 0, 0))
+    later.set_reflectors(m.WitnessesChosen(MESH, (), 0, 0))
     assert act_until_settled(later.act, 201.0)[0] == [m.DuplicatePaused(MESH, 7 + TWIN_MARGIN)]
     assert act_until_settled(later.act, 202.0)[0] == []

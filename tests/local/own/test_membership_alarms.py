@@ -33,7 +33,7 @@ def test_the_warning_ends_with_a_renewal_or_with_the_membership() -> None:
     node, store = mesh.founder(), NodeLedger(mesh.id)
     store.take(node.documents())
     context, certified = context_of(mesh, node), store.members[node.key].certified
-    context.publishing.begin(OwnRecordWriter(mesh.id, node.identity, OwnRecord("own"), certified), (), 0.0)
+    context.publisher.begin(OwnRecordWriter(mesh.id, node.identity, OwnRecord("own"), certified), (), 0.0)
     alarms = MembershipAlarms(context)
 
     def reported(days_left: int, verdict: str = "member") -> list[str]:

@@ -60,7 +60,7 @@ class Own:
         return self.writer.wanted.via
 
     def publish(self) -> None:
-        assert self.writer.revise() is not None
+        assert self.writer.sign_if_changed() is not None
 
 
 def test_a_peer_names_nobody() -> None:

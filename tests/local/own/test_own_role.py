@@ -35,7 +35,7 @@ class Resumed:
         self.role.resume(record)
         self._writer = OwnRecordWriter(MESH.id, NODE.identity, OwnRecord("own"), LEDGER.members[NODE.key].certified)
         self._writer.resume(record)
-        context.publishing.begin(self._writer, (), 0.0)
+        context.publisher.begin(self._writer, (), 0.0)
 
     def next_record(self) -> OwnRecord:
         self.role.update_record()

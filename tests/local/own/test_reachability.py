@@ -15,9 +15,9 @@ from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord
-from smeg.local.connectivity.dial_backs import BURST, DialBacks, Outcome, majority_outcome
+from smeg.local.connectivity.dial_backs import BURST, DialBackResponder, Outcome, majority_outcome
 from smeg.local.connectivity.hysteresis import LONGEST_HOLD, LONGEST_INTERVAL, RETRIES, Hysteresis
-from smeg.local.connectivity.reachability import STAND_IN_AFTER, Reachability
+from smeg.local.connectivity.reachability import FALLBACK_AFTER, Reachability
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule, act_until_settled
@@ -74,7 +74,7 @@ class Wire:
         self.dial = dial
         self.asker = Reachability(MESH.id, NODES[0].key, Random(1), Random(2).randbytes)
         self.asker.enabled = True
-        self.others = {node.key: DialBacks(MESH.id) for node in NODES[1:]}
+        self.others = {node.key: DialBackResponder(MESH.id) for node in NODES[1:]}
         self.members = Members()
         self.expected: tuple[bytes, ...] = ()
         self.dialled = 0
@@ -226,13 +226,13 @@ def test_a_client_without_peers_stands_in_for_them_until_one_is_back() -> None:
     wire.run(10)
     assert wire.asker.outcome is Outcome.NEITHER
     wire.lose(NODES[1].key)
-    wire.run(STAND_IN_AFTER - 1)
-    assert not wire.asker.stands_in
+    wire.run(FALLBACK_AFTER - 1)
+    assert not wire.asker.is_fallback_peer
     wire.run(2)
-    assert (wire.asker.stands_in, wire.asker.outcome) == (True, Outcome.NEITHER)
+    assert (wire.asker.is_fallback_peer, wire.asker.outcome) == (True, Outcome.NEITHER)
     asked = wire.dialled
     wire.lose()
-    assert (wire.asker.stands_in, wire.dialled) == (False, asked)
+    assert (wire.asker.is_fallback_peer, wire.dialled) == (False, asked)
 
 
 def test_neighbours_do_not_contradict_what_somebody_outside_has_found() -> None:
@@ -268,7 +268,7 @@ def test_a_fleet_behind_one_nat_asks_the_only_peer_outside_at_once(server: str) 
         store.take([*node.certificates, node.record(1, record).raw])
     outside = NODES[1].key
     wire = Wire(lambda _: m.DialBackResult(wire.asked != outside, wire.asked != outside, wire.asked == outside))
-    wire.others = {node.key: DialBacks(MESH.id) for node in hosts}
+    wire.others = {node.key: DialBackResponder(MESH.id) for node in hosts}
     wire.know(m.MembersChanged(MESH.id, store.members))
     wire.run(5)
     assert wire.asker.outcome is Outcome.NEITHER
@@ -388,7 +388,7 @@ def test_the_address_of_a_nat_is_tested_when_a_lost_connection_is_back(new_addre
 
 
 def test_members_are_dialled_where_they_publish_and_not_as_often_as_they_like() -> None:
-    backs = DialBacks(MESH.id)
+    backs = DialBackResponder(MESH.id)
     wire = Wire(lambda _: m.DialBackResult(True, True, True))
     wire.know(members(*NODES))
     (_, question, *_) = [*wire.asker.act(Schedule(1.0))]

@@ -18,7 +18,7 @@ from smeg.documents.records import OwnRecord, Record, seal_record
 from smeg.documents.tokens import Contact
 from smeg.local.authority import create_mesh
 from smeg.local.core import Mesh
-from smeg.local.settings import Keys, Origin
+from smeg.local.startup import Keys, Origin
 from smeg.model.devices.static_clients import StaticClient, body
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.model.storage.stored_mesh import StoredMesh

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
-from smeg.local.publishing import ALARM_LASTS, LONGEST_PAUSE, STARTUP_GRACE, SecondDaemon
+from smeg.local.publisher import ALARM_LASTS, LONGEST_PAUSE, STARTUP_GRACE, ConflictBackoff
 from smeg.local.record import OwnRecordWriter
 from smeg.schedule import Schedule
 from tests.helpers.builders import QUICK, MadeMesh, NodeLedger
@@ -20,13 +20,13 @@ LEDGER.take(NODE.documents())
 CERTIFIED = LEDGER.members[NODE.key].certified
 
 
-def codes(second: SecondDaemon, now: float) -> list[str]:
+def codes(second: ConflictBackoff, now: float) -> list[str]:
     second.act(Schedule(now))
     return [problem.code for problem in second.problems()]
 
 
 def test_a_conflict_is_reported_when_the_daemon_has_run_for_a_while() -> None:
-    second = SecondDaemon("demo")
+    second = ConflictBackoff("demo")
     second.begin(0.0)
     for at in (1.0, 2.0, STARTUP_GRACE - 1.0):
         second.note_conflict(at)
@@ -37,7 +37,7 @@ def test_a_conflict_is_reported_when_the_daemon_has_run_for_a_while() -> None:
 
 
 def test_the_alarm_ends_without_conflicts_and_may_come_again() -> None:
-    second = SecondDaemon("demo")
+    second = ConflictBackoff("demo")
     second.begin(0.0)
     second.note_conflict(STARTUP_GRACE)
     assert codes(second, STARTUP_GRACE) == ["second-daemon"]
@@ -54,7 +54,7 @@ def test_the_alarm_ends_without_conflicts_and_may_come_again() -> None:
 @given(st.floats(0.01, 1.0), st.floats(600.0, 7200.0))
 def test_two_conflicting_daemons_publish_few_records(late: float, lasts: float) -> None:
     """Each daemon answers as soon as it may, `late` seconds after the other one has published something."""
-    both = SecondDaemon("demo"), SecondDaemon("demo")
+    both = ConflictBackoff("demo"), ConflictBackoff("demo")
     for one in both:
         one.begin(0.0)
     records, now, turn = 0, 0.0, 0
@@ -76,7 +76,7 @@ class Daemon:
         self.writer = OwnRecordWriter(MESH.id, NODE.identity, wanted, CERTIFIED)
 
     def publish(self, store: NodeLedger) -> None:
-        document = self.writer.revise()
+        document = self.writer.sign_if_changed()
         if document is not None:
             store.take([document.raw])
 
@@ -85,13 +85,13 @@ def test_each_record_of_the_other_daemon_is_one_conflict() -> None:
     store = NodeLedger(MESH.id)
     store.take(NODE.documents())
     one, other = Daemon("192.0.2.1"), Daemon("192.0.2.2")
-    one.writer.adapt_to_members(store.members)
+    one.writer.merge_members(store.members)
     one.publish(store)
-    assert not one.writer.adapt_to_members(store.members), "it has written that record itself"
-    assert other.writer.adapt_to_members(store.members), "newer than what it knows of itself"
-    assert not other.writer.adapt_to_members(store.members), "once"
+    assert not one.writer.merge_members(store.members), "it has written that record itself"
+    assert other.writer.merge_members(store.members), "newer than what it knows of itself"
+    assert not other.writer.merge_members(store.members), "once"
     other.publish(store)
-    assert one.writer.adapt_to_members(store.members)
+    assert one.writer.merge_members(store.members)
     one.publish(store)
     assert store.members[NODE.key].record.gossip == (Endpoint("192.0.2.1", 51800),)
 
@@ -102,9 +102,9 @@ def test_of_two_records_with_one_counter_the_loser_is_written_again(first: bool)
     store.take(NODE.documents())
     both = [Daemon("192.0.2.1"), Daemon("192.0.2.2")]
     for one in both:
-        one.writer.adapt_to_members(store.members)
+        one.writer.merge_members(store.members)
     for one in both if first else reversed(both):
         one.publish(store)
     assert both[0].writer.counter == both[1].writer.counter
-    assert sorted(one.writer.adapt_to_members(store.members) for one in both) == [False, True]
+    assert sorted(one.writer.merge_members(store.members) for one in both) == [False, True]
     assert sorted(one.writer.has_news() for one in both) == [False, True]

@@ -1,6 +1,6 @@
-"""Decides when this node's record and its annexes are signed again, and commits them (`saving`).
+"""Decides when this node's record and its annexes are signed again, and commits them (`committer`).
 
-Behaviours set what the documents should contain, in `Publishing.writer` and `Publishing.annexes`. Both kinds go to
+Behaviours set what the documents should contain, in `Publisher.writer` and `Publisher.annexes`. Both kinds go to
 every member, so changes that follow each other closely are published together.
 
 If other members know a newer document of this node than it has written itself, a second daemon may be running with a
@@ -23,7 +23,7 @@ from smeg.documents.keys import Secret
 from smeg.documents.records import CertifiedNode, Record
 from smeg.errors import Problem
 from smeg.local.annexes import OwnAnnexes
-from smeg.local.changes import Change, Saving
+from smeg.local.changes import Change, Committer
 from smeg.local.directory import MemberDirectory
 from smeg.local.record import OwnRecordWriter
 from smeg.membership.double_counters import TWIN_MARGIN
@@ -44,14 +44,14 @@ STARTUP_GRACE = 60.0
 earlier documents."""
 
 
-class Publishing:
-    def __init__(self, directory: MemberDirectory, identity: Secret, saving: Saving) -> None:
-        self._mesh = saving.stored.id
+class Publisher:
+    def __init__(self, directory: MemberDirectory, identity: Secret, committer: Committer) -> None:
+        self._mesh = committer.stored.id
         self._directory = directory
-        self._saving = saving
+        self._committer = committer
         self._writer: OwnRecordWriter | None = None
         self._name_check = NameConflictCheck(directory.own)
-        self._second_daemon = SecondDaemon(directory.mesh_name)
+        self._conflicts = ConflictBackoff(directory.mesh_name)
         self._next_record_at = 0.0
         self.annexes = OwnAnnexes(self._mesh, directory.own, identity)
         self.paused = False
@@ -85,35 +85,35 @@ class Publishing:
         if writer.record is not None:
             self._name_check.resume(writer.record.name, now)
         # After a restore from a backup, other members know newer records than the disk has.
-        writer.adapt_to_members(self._directory.members)
+        writer.merge_members(self._directory.members)
         self.annexes.begin(writer, annexes_on_disk, now)
 
     def first_record_saved(self, now: float) -> None:
-        self._second_daemon.begin(now)
+        self._conflicts.begin(now)
         self._next_record_at = now + RECORD_INTERVAL
 
     def sign_record(self) -> bytes:
         """Sign the next record immediately, for a `Change` that has to save it together with the mesh's files."""
-        self.writer.revise()
+        self.writer.sign_if_changed()
         return self.record.raw
 
     def update(self, message: Message, now: float) -> None:
         match message:
             case m.MembersChanged() if self._writer is not None:
-                if self._writer.adapt_to_members(message.members):
-                    self._second_daemon.note_conflict(now)
+                if self._writer.merge_members(message.members):
+                    self._conflicts.note_conflict(now)
             case m.DuplicatePaused() if self._writer is not None:
                 # Members that have the twin's record dial the twin, so that record may never arrive here.
                 self._writer.raise_counter(message.counter + TWIN_MARGIN)
                 self._writer.supersede(self.record)
-                self._second_daemon.end()
+                self._conflicts.end()
             case m.RecordUpkeep() if self._writer is not None:
-                self._writer.set_upkeep(message.ends, message.tally)
+                self._writer.set_expiry_and_tally(message.ends, message.tally)
             case m.AdvertisementsChanged():
                 self.annexes.set_advertisements(message)
             case m.FactsChanged():
-                if self.annexes.adapt_to_replica(message, now) and self._second_daemon.is_past_startup(now):
-                    self._second_daemon.note_conflict(now)
+                if self.annexes.merge_replica(message, now) and self._conflicts.is_past_startup(now):
+                    self._conflicts.note_conflict(now)
 
     def act(self, schedule: Schedule) -> None:
         writer, now = self.writer, schedule.now
@@ -124,40 +124,40 @@ class Publishing:
             writer.set_earlier_holders(earlier_holders)
         # The annexes come first, because the record's floor voids the annexes that they replace.
         has_unsigned_bodies = self.annexes.has_unsigned_bodies
-        if schedule.is_due(self._annexes_at()) and (annexes := self.annexes.revise(now)):
-            self._saving.commit_annexes(annexes, holds_commands=has_unsigned_bodies)
+        if schedule.is_due(self._annexes_at()) and (annexes := self.annexes.sign_if_changed(now)):
+            self._committer.commit_annexes(annexes, blocks_commands=has_unsigned_bodies)
         elif not self.annexes.has_changes and not self._has_to_wait():
             # Commands that cancel each other leave no annexes to wait for.
-            self._saving.answer_without_annexes()
+            self._committer.reply_without_annexes()
         if schedule.is_due(self._record_at()):
-            self._saving.commit(Change(documents=(self.sign_record(),), retry=True, holds_commands=False))
+            self._committer.commit(Change(documents=(self.sign_record(),), retry=True, blocks_commands=False))
             self._next_record_at = now + RECORD_INTERVAL
-        self._second_daemon.act(schedule)
+        self._conflicts.act(schedule)
 
     def is_about_to_sign_annexes(self, now: float) -> bool:
         """Whether behaviours have set annexes that neither a full disk nor a second daemon holds back."""
-        is_held_back = self._saving.has_failed_changes or now < self._second_daemon.paused_until
+        is_held_back = self._committer.has_failed_changes or now < self._conflicts.paused_until
         return not is_held_back and self.annexes.has_unsigned_bodies
 
     def problems(self) -> list[Problem]:
-        return self.annexes.problems() + self._second_daemon.problems()
+        return self.annexes.problems() + self._conflicts.problems()
 
     def _annexes_at(self) -> float | None:
         """When to sign the next annexes. None if nothing has changed, or if they have to wait."""
         due = self.annexes.next_revision_at()
-        return None if due is None or self._has_to_wait() else max(due, self._second_daemon.paused_until)
+        return None if due is None or self._has_to_wait() else max(due, self._conflicts.paused_until)
 
     def _record_at(self) -> float | None:
         """When to sign the next record. None if nothing has changed, or if it has to wait."""
         if not self.writer.has_news() or self._has_to_wait():
             return None
-        return 0.0 if self.writer.has_changed_relay() else max(self._next_record_at, self._second_daemon.paused_until)
+        return 0.0 if self.writer.has_changed_relay() else max(self._next_record_at, self._conflicts.paused_until)
 
     def _has_to_wait(self) -> bool:
-        return self.paused or self._saving.has_unpublished_documents
+        return self.paused or self._committer.has_unpublished_documents
 
 
-class SecondDaemon:
+class ConflictBackoff:
     """Detects a second daemon by its conflicts with this one. `name` is the name of the mesh."""
 
     def __init__(self, name: str) -> None:

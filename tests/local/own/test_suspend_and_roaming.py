@@ -5,7 +5,7 @@ from __future__ import annotations
 from ipaddress import ip_address
 
 from smeg import messages as m
-from smeg.local.own.interruptions import LONGEST_DELAY, REPORTED_MOVE_INTERVAL, Interruptions
+from smeg.local.connectivity.suspend_and_roaming import LONGEST_DELAY, REPORTED_MOVE_INTERVAL, Interruptions
 
 SLEPT, MOVED = m.SleptOrMoved(has_slept=True, has_moved=False), m.SleptOrMoved(has_slept=False, has_moved=True)
 SERVER, OTHER = b"s" * 32, b"o" * 32
