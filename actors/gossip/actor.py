@@ -49,7 +49,7 @@ from smeg.edges.system.timer import suspended_seconds
 from smeg.edges.underlay.resolver import Resolver
 from smeg.errors import LocalError, Problem, RemoteError
 from smeg.liveness.member_rtts import MemberRtts
-from smeg.liveness.watched_links import Outcome, WatchedLinks
+from smeg.liveness.monitored_links import MonitoredLinks, Outcome
 from smeg.local.connectivity.suspend_and_roaming import Interruptions
 from smeg.local.startup import Keys
 from smeg.membership.address_book import AddressBook
@@ -101,7 +101,7 @@ class GossipActor(Actor):
         self._fast_keepalive = limits.keepalive == CLIENT_LIMITS.keepalive
         self._random: Random = runtime.random(self.name)
         self._address_book = AddressBook()
-        self._watched = WatchedLinks(self._address_book, self._random)
+        self._watched = MonitoredLinks(self._address_book, self._random)
         self._lines = MemberRtts(self._address_book)
         self._resolver = Resolver()
         self._search = PeerSearch(self._own, self._address_book, self._resolver)
@@ -174,7 +174,7 @@ class GossipActor(Actor):
             case m.CatchUp():
                 self._catch_ups.ask(message)
             case m.Watched():
-                self.transport.end_backing_off(self._watched.set_watched(message), now)
+                self.transport.end_backing_off(self._watched.set_monitored(message), now)
             case m.HearingChanged():
                 return self._search.hearing_changed(message, now)
             case m.Dial():

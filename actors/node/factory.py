@@ -25,7 +25,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, node_key, x25519_public
 from smeg.documents.tokens import Token
 from smeg.liveness.core import Heartbeat
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.local.core import Mesh
 from smeg.local.startup import Keys, Origin
 from smeg.membership.core import Membership
@@ -136,7 +136,7 @@ class ActorFactory:
 
     def _heartbeat(self, stored: StoredMesh) -> Heartbeat:
         config = self.config
-        detection = Detection(
+        detection = DetectionConfig(
             config.heart_beat_interval,
             config.suspect_after,
             config.restart_grace,

@@ -108,7 +108,7 @@ class InterfaceController:
         if schedule.is_due(self._check_at):
             self._check_at = now + CHECK_INTERVAL
             out += self._check(now)
-        if self._watch.is_check_due(schedule) and not self._interface.is_link_unchanged():
+        if self._watch.poll_check_due(schedule) and not self._interface.is_link_unchanged():
             out += self._check(now)
         self._former.act(schedule)
         if not self._interface.is_open:

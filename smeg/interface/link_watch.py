@@ -27,7 +27,7 @@ class LinkWatch:
             self._check_at = now + CHECK_DELAY
         return changed
 
-    def is_check_due(self, schedule: Schedule) -> bool:
+    def poll_check_due(self, schedule: Schedule) -> bool:
         if not schedule.is_due(self._check_at):
             return False
         self._check_at = None

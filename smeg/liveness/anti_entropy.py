@@ -26,7 +26,7 @@ REPAIR_INTERVAL = 5.0
 """Seconds between two repairs with one member."""
 LOST_CLIENT_INTERVAL = 0.5
 """Seconds between two repairs with a lost client."""
-MAX_UNWATCHED = 1024
+MAX_UNMONITORED = 1024
 """Unwatched members whose last repair is remembered. The budget limits the repairs with all members together."""
 
 
@@ -39,7 +39,7 @@ class Mismatches:
     def __contains__(self, key: NodeKey) -> bool:
         return key in self._repair_at
 
-    def needs_repair(self, key: NodeKey, is_equal: bool, wait: float, now: float) -> bool:
+    def record_comparison(self, key: NodeKey, is_equal: bool, wait: float, now: float) -> bool:
         """Record the result of a comparison. `wait`: the seconds for which a new difference may last."""
         if is_equal:
             self._repair_at.pop(key, None)
@@ -66,8 +66,8 @@ class AntiEntropy:
         self._root_changed_at = 0.0
         self._root_mismatches = Mismatches()
         self._state_mismatches = Mismatches()
-        self._root_repairs = TokenBuckets(1 / REPAIR_INTERVAL, 1.0, None, MAX_UNWATCHED)
-        self._state_repairs = TokenBuckets(1 / LOST_CLIENT_INTERVAL, 1.0, None, MAX_UNWATCHED)
+        self._root_repairs = TokenBuckets(1 / REPAIR_INTERVAL, 1.0, None, MAX_UNMONITORED)
+        self._state_repairs = TokenBuckets(1 / LOST_CLIENT_INTERVAL, 1.0, None, MAX_UNMONITORED)
 
     def set_root(self, root: bytes, now: float) -> None:
         self.root = root
@@ -75,42 +75,44 @@ class AntiEntropy:
 
     def update(self) -> None:
         """The watched members have changed."""
-        self._root_mismatches.keep_only(self._probes.watched)
-        self._state_mismatches.keep_only(self._probes.watched)
+        self._root_mismatches.keep_only(self._probes.monitored)
+        self._state_mismatches.keep_only(self._probes.monitored)
 
     def compare(self, sender: NodeKey, beat: Beat, own_lag: float, now: float) -> list[Message]:
         """Call this before the heartbeat counts as a sign of life."""
         wait = repair_delay(own_lag, beat.lag)
-        if sender in self._probes.watched:
-            repair_root = self._root_mismatches.needs_repair(sender, beat.root == self.root, wait, now)
+        if sender in self._probes.monitored:
+            repair_root = self._root_mismatches.record_comparison(sender, beat.root == self.root, wait, now)
             # No news of earlier deaths is on its way to a client that has just joined or started.
-            is_new = not (beat.states or self._probes.watched[sender].was_heard) and self._recipients.is_own_client(
+            is_new = not (beat.states or self._probes.monitored[sender].was_heard) and self._recipients.is_own_client(
                 sender
             )
             is_equal = beat.states == self._states.digest
-            repair_states = self._state_mismatches.needs_repair(sender, is_equal, 0.0 if is_new else wait, now)
+            repair_states = self._state_mismatches.record_comparison(sender, is_equal, 0.0 if is_new else wait, now)
         elif sender in self._recipients.members:
             # The sender believes that this node watches it, so it has missed some members or some deaths.
             differs = beat.root != self.root and now > self._root_changed_at + wait
             repair_root = differs and self._root_repairs.take(sender, now)
-            lacks_deaths = self._recipients.is_lost_client(sender) and beat.states != self._states.digest
+            lacks_deaths = self._recipients.is_stray_client(sender) and beat.states != self._states.digest
             repair_states = lacks_deaths and self._state_repairs.take(sender, now)
         else:
             return []
         out: list[Message] = []
-        if repair_states and self._recipients.may_work_for(sender, self._dissemination.repair_cost, now):
+        if repair_states and self._recipients.try_spend_on(sender, self._dissemination.repair_cost, now):
             out += self._dissemination.repair(sender)
-        if repair_root and self._recipients.may_work_for(sender, Cost.REPAIR, now):
+        if repair_root and self._recipients.try_spend_on(sender, Cost.REPAIR, now):
             out.append(m.DigestDiffers(self._recipients.mesh, sender))
         return out
 
     def report(self, now: float) -> list[Message]:
         """Report which of the live watched members have the same replica."""
-        living = frozenset(key for key in self._probes.watched if key not in self._states.offline)
+        living = frozenset(key for key in self._probes.monitored if key not in self._states.offline)
         agreeing = frozenset(key for key in living if self._has_same_root(key, now))
         return [m.ReplicasCompared(self._recipients.mesh, self.root, agreeing, living - agreeing)]
 
     def _has_same_root(self, key: NodeKey, now: float) -> bool:
         # Over a metered link the next heartbeat may take a minute, so an older one counts.
-        is_current = self._root_changed_at < self._probes.watched[key].last_seen <= now or self._probes.is_metered(key)
+        is_current = self._root_changed_at < self._probes.monitored[key].last_seen <= now or self._probes.is_metered(
+            key
+        )
         return is_current and key not in self._root_mismatches

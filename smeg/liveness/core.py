@@ -24,22 +24,22 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem, RemoteError
 from smeg.liveness.anti_entropy import EMPTY_ROOT, AntiEntropy
 from smeg.liveness.beat import BEAT_EVERY, Beat
-from smeg.liveness.beat_schedule import BeatSchedule
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.dissemination import Dissemination
 from smeg.liveness.epochs import Epochs
 from smeg.liveness.failure_detector import FailureDetector
-from smeg.liveness.hiding import ASKED_MEMBERS, Hiding
+from smeg.liveness.heartbeat_schedule import HeartbeatSchedule
+from smeg.liveness.hiding import ASKED_MEMBERS, HiddenMembers
 from smeg.liveness.isolation import SILENT_AFTER, Isolation
 from smeg.liveness.lag import LagMonitor
 from smeg.liveness.leader import Leadership
 from smeg.liveness.local_health import LocalHealth
 from smeg.liveness.member_states import MemberStates
-from smeg.liveness.probes import FEW_WATCHED, Probes
-from smeg.liveness.pruning import Pruning
+from smeg.liveness.probes import FEW_MONITORED, Probes
+from smeg.liveness.pruning import Pruner
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
-from smeg.liveness.reports import SILENCE_SECONDS, LivenessReports, Others
+from smeg.liveness.reports import SILENCE_SECONDS, LivenessReports, Reachability
 from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.membership.rings import NOBODY
 from smeg.model.timeouts import GracePeriods
@@ -59,13 +59,18 @@ MAX_TIMER_DELAY = 0.05
 
 
 class Heartbeat(Scheduled):
-    """`dead_for`: see `Hiding` and `GracePeriods`."""
+    """`dead_for`: see `HiddenMembers` and `GracePeriods`."""
 
     def __init__(
-        self, mesh: str, own: NodeKey, detection: Detection, random: Random, dead_for: Mapping[bytes, float] = Map()
+        self,
+        mesh: str,
+        own: NodeKey,
+        detection: DetectionConfig,
+        random: Random,
+        dead_for: Mapping[bytes, float] = Map(),
     ) -> None:
         self._own = own
-        self._fast = detection.fast
+        self._has_heartbeats = detection.fast
         self._random = random
         self._states = states = MemberStates(detection.restart_grace)
         self._refresh = refresh = Refresh(own, detection.interval)
@@ -76,15 +81,15 @@ class Heartbeat(Scheduled):
         self._local_health = LocalHealth()
         self._isolation = isolation = Isolation(random)
         self._recipients = recipients = Recipients(mesh, own, states, isolation, probes, budget)
-        self._pruning = pruning = Pruning(refresh, states, probes)
+        self._pruner = pruning = Pruner(refresh, states, probes)
         self._leadership = Leadership(own, refresh, states, isolation, recipients, pruning, random, detection.fast)
-        self._hiding = Hiding(own, detection.hide_after, dead_for, refresh, states, recipients, random)
+        self._hiding = HiddenMembers(own, detection.hide_after, dead_for, refresh, states, recipients, random)
         self._epochs = Epochs(
             own, refresh, states, self._leadership, recipients, probes, pruning, random, detection.fast
         )
         self._dissemination = Dissemination(own, refresh, states, recipients, self._epochs)
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination, lag_monitor, budget)
-        self._beats = BeatSchedule(recipients, probes)
+        self._beats = HeartbeatSchedule(recipients, probes)
         self._anti_entropy = AntiEntropy(states, probes, recipients, self._dissemination)
         self._reports = LivenessReports(mesh, states, refresh)
         self._inputs: tuple[object, ...] = ()
@@ -112,7 +117,7 @@ class Heartbeat(Scheduled):
             case m.BeatsReceived():
                 return self._receive_from(message.senders, message.payload, message.arrived_at or now, now)
             case m.CaughtUp() if self._lag_monitor.caught_up(message, now):
-                return self._judge(message, now)
+                return self._evaluate(message, now)
             case m.MembersChanged():
                 self._set_members(message, now)
                 return [] if message.initial_sync.is_awaited else self._hiding.documents_complete(now)
@@ -127,11 +132,11 @@ class Heartbeat(Scheduled):
                 self._dissemination.alarm.excuse(now)
                 if message.has_slept:
                     self._reports.woke_up()
-            case m.LinkRefused() if self._fast:
+            case m.LinkRefused() if self._has_heartbeats:
                 return self._detector.connection_refused(message.member, now)
-            case m.LinkSilent() if self._fast:
+            case m.LinkSilent() if self._has_heartbeats:
                 return self._detector.host_unreachable(message.member, now)
-            case m.Restarting() if self._fast:
+            case m.Restarting() if self._has_heartbeats:
                 return self._detector.announce_restart()
         return []
 
@@ -148,7 +153,9 @@ class Heartbeat(Scheduled):
     def _receive_from(self, senders: Sequence[NodeKey], payload: bytes, arrived_at: float, now: float) -> list[Message]:
         try:
             if payload[:1] == PayloadKind.BEAT.value:
-                out = self._receive_beats(senders, Beat.unpack(payload), arrived_at, now) if self._fast else []
+                out = (
+                    self._receive_beats(senders, Beat.unpack(payload), arrived_at, now) if self._has_heartbeats else []
+                )
             else:
                 out = [message for sender in senders for message in self._receive(sender, payload, arrived_at, now)]
         except RemoteError:
@@ -166,7 +173,7 @@ class Heartbeat(Scheduled):
                 return self._dissemination.receive(sender, items, now)
             case PayloadKind.LONG_DEAD:
                 return self._hiding.receive(sender, items, now)
-            case PayloadKind.SUSPECT if self._fast:
+            case PayloadKind.SUSPECT if self._has_heartbeats:
                 return self._detector.receive_suspicion(sender, items, now)
             case PayloadKind.MISSED:
                 self._detector.receive_missed(sender, items, now)
@@ -186,7 +193,7 @@ class Heartbeat(Scheduled):
         # The next heartbeat answers most pings of clients, if this node is behind or thousands ping at once.
         is_behind = now > self._lag_monitor.read_until(now) + BEAT_EVERY
         if self._recipients.is_own_client(sender) and (
-            is_behind or not self._recipients.may_work_for(sender, Cost.PING, now)
+            is_behind or not self._recipients.try_spend_on(sender, Cost.PING, now)
         ):
             return []
         # The sender may have missed a heartbeat because this node is late. Catching up measures the delay.
@@ -213,12 +220,12 @@ class Heartbeat(Scheduled):
         if (
             is_metered
             and beat.states != self._states.digest
-            and self._recipients.may_work_for(sender, Cost.HISTORY, now)
+            and self._recipients.try_spend_on(sender, Cost.HISTORY, now)
         ):
             # A metered client gets no answers to epochs otherwise, and so would not learn that a member is back.
             out.append(self._epochs.send_history(sender))
-        is_lost = self._recipients.is_lost_client(sender)
-        if is_metered or (is_lost and self._recipients.may_work_for(sender, Cost.PING, now)):
+        is_lost = self._recipients.is_stray_client(sender)
+        if is_metered or (is_lost and self._recipients.try_spend_on(sender, Cost.PING, now)):
             # These clients get no regular heartbeats from this node. The reply brings them the current epoch.
             out.append(self._recipients.send(sender, self._own_beat(self._lag_monitor.lag(now))))
         return out
@@ -233,7 +240,7 @@ class Heartbeat(Scheduled):
         has_moved = old is not None and new is not None and old.record.gossip != new.record.gossip
         if has_moved or members.rings is not before.rings:
             # Clients have to find this node's new address, and a peer that has become a client connects anew.
-            clients = (key for key in self._probes.watched if not members.rings.is_peer(key))
+            clients = (key for key in self._probes.monitored if not members.rings.is_peer(key))
             self._probes.grant_grace([key for key in clients if has_moved or before.rings.is_peer(key)], now)
         self._recipients.set_members(members)
         # Answers to epochs refer to a list on which all members agree, and older releases keep the forgotten.
@@ -268,7 +275,7 @@ class Heartbeat(Scheduled):
             return []
         self._inputs = inputs
         self._updated_at = now
-        detection_times = self._reports.detection_times(self._probes.watched, now)
+        detection_times = self._reports.detection_times(self._probes.monitored, now)
         neighbours, observers = self._recipients.neighbours, self._recipients.observers
         self._detector.update(now)
         self._recipients.update()
@@ -280,7 +287,7 @@ class Heartbeat(Scheduled):
         new_neighbours = [key for key in self._recipients.neighbours if key not in neighbours] if neighbours else []
         return [
             *self._dissemination.send_recent(new_neighbours, now),
-            *([m.Watched(self._recipients.mesh, self._detector.connections)] if self._fast else []),
+            *([m.Watched(self._recipients.mesh, self._detector.connections)] if self._has_heartbeats else []),
             *self._report_liveness(silent_peers, now),
             *detection_times,
         ]
@@ -299,8 +306,8 @@ class Heartbeat(Scheduled):
         self._lag_monitor.timer_was_late(late, now)
         if late > min(PAUSE_THRESHOLD, SILENT_EPOCHS * self._refresh.interval):
             self._reports.excuse(late, now)
-            self._refresh.stalled(late)
-            self._leadership.stalled(late, now)
+            self._refresh.discount_pause(late)
+            self._leadership.discount_pause(late, now)
 
     def _is_cut_off(self, now: float) -> bool:
         """Whether the silence of others may be the fault of this peer's own link."""
@@ -309,7 +316,7 @@ class Heartbeat(Scheduled):
     def act(self, schedule: Schedule) -> list[Message]:
         """Do everything that is due."""
         out = self._lag_monitor.update(schedule.now)
-        if self._fast:
+        if self._has_heartbeats:
             out += self._send_beats(schedule)
             out += self._search_for_contacts(schedule)
         out += self._epochs.act(schedule, self._hiding.hidden)
@@ -317,33 +324,33 @@ class Heartbeat(Scheduled):
         out += self._dissemination.act(schedule)
         out += self._reports.silence(self._others(), schedule)
         out += self._update_recipients(schedule)
-        out += self._reports.late_peers(self._probes.watched_peers)
-        if not self._lag_monitor.is_catching_up and self._is_judging_due(schedule):
+        out += self._reports.report_peer_lag(self._probes.monitored_peers)
+        if not self._lag_monitor.is_catching_up and self._poll_evaluation_due(schedule):
             out += self._lag_monitor.catch_up(schedule.now)
         return out
 
-    def _others(self) -> Others:
+    def _others(self) -> Reachability:
         members, is_peer, probes = self._recipients.members, self._recipients.is_peer, self._probes
         audible = members.ranks.keys if is_peer else members.rings.peers
         if len(members) < 2 or not audible:
-            return Others.NONE
-        are_silent = self._isolation.is_active if is_peer else 0 < len(probes.watched) == len(probes.timed_out)
+            return Reachability.NONE
+        are_silent = self._isolation.is_active if is_peer else 0 < len(probes.monitored) == len(probes.timed_out)
         are_pruned = all(self._states.is_pruned(key) or key == self._own for key in audible)
-        return Others.SILENT if are_silent or are_pruned else Others.ALIVE
+        return Reachability.SILENT if are_silent or are_pruned else Reachability.ALIVE
 
-    def _is_judging_due(self, schedule: Schedule) -> bool:
-        times = (self._pruning.due_at, self._states.next_expiry)
+    def _poll_evaluation_due(self, schedule: Schedule) -> bool:
+        times = (self._pruner.due_at, self._states.next_expiry)
         if any(map(schedule.is_due, times)):
             return True
-        return self._fast and self._detector.is_check_due(schedule, self._is_cut_off(schedule.now))
+        return self._has_heartbeats and self._detector.poll_check_due(schedule, self._is_cut_off(schedule.now))
 
-    def _judge(self, answer: m.CaughtUp, now: float) -> list[Message]:
+    def _evaluate(self, answer: m.CaughtUp, now: float) -> list[Message]:
         """Do the work that needs this node to have sent and read everything."""
         read_until = answer.read_until or answer.asked_at
-        self._probes.others_received(answer.heard, read_until)
+        self._probes.note_other_traffic(answer.heard, read_until)
         self._states.expire(read_until)
-        self._pruning.carry_out(read_until, self._lag_monitor.lag(now), now)
-        return self._detector.check(read_until, self._is_cut_off(now), now) if self._fast else []
+        self._pruner.prune_due(read_until, self._lag_monitor.lag(now), now)
+        return self._detector.check(read_until, self._is_cut_off(now), now) if self._has_heartbeats else []
 
     def _own_beat(self, lag: float) -> bytes:
         return Beat(self._refresh.epoch, self._anti_entropy.root, self._states.digest, lag).pack(PayloadKind.BEAT.value)
@@ -360,18 +367,20 @@ class Heartbeat(Scheduled):
         if self._own in self._recipients.members:
             out += self._recipients.send_all(first_half, self._own_beat(lag))
             out += self._recipients.send_all(clients, self._own_beat(self._beats.lag_for_clients(lag)))
-        self._isolation.update(self._probes.silent_share(self._lag_monitor.read_until(now), SILENT_AFTER), now)
+        self._isolation.update(self._probes.silent_fraction(self._lag_monitor.read_until(now), SILENT_AFTER), now)
         if self._isolation.is_active:
             self._dissemination.alarm.excuse(now)
-        if len(self._probes.watched) > FEW_WATCHED or (lag and self._recipients.is_peer):
+        if len(self._probes.monitored) > FEW_MONITORED or (lag and self._recipients.is_peer):
             # This measures the delay even while nobody is silent.
             out += self._lag_monitor.catch_up(now)
         return out + self._anti_entropy.report(now)
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:
         is_client = not self._recipients.is_peer
-        pinged = self._isolation.to_ping(self._recipients.members.rings.peers, schedule, self._hiding.hidden, is_client)
+        pinged = self._isolation.take_due_pings(
+            self._recipients.members.rings.peers, schedule, self._hiding.hidden, is_client
+        )
         # A client's own peers get its pings anyway if they are silent, and may be silent because they are overloaded.
-        own_peers = self._probes.watched if is_client else ()
+        own_peers = self._probes.monitored if is_client else ()
         others = [key for key in pinged if key != self._own and key not in own_peers]
         return self._recipients.send_all(others, pack(PayloadKind.PING, [])) if others else []

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import Struct
 
 
-class Detection(Struct, frozen=True):
+class DetectionConfig(Struct, frozen=True):
     """Times in seconds."""
 
     interval: float = 5.0

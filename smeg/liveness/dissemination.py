@@ -27,7 +27,7 @@ RECENT_FOR = 2.0
 """Seconds for which an update is also sent to new neighbours."""
 PARTITION_DEATHS = 8
 """If more members than this are offline, the cause is probably a partition."""
-REPORTS_A_UNIT = 4
+REPORTS_PER_UNIT = 4
 """Reports of deaths in a repair that cost one unit of the budget."""
 
 
@@ -92,7 +92,7 @@ class Dissemination:
         report = StateUpdate(member, self._states.incarnation(member), self._refresh.epoch, state)
         if not report.incarnation and now < self._learning_until:
             self._uninformed[member] = report
-        if not self._hold_back(report, None, now):
+        if not self._try_hold_back(report, None, now):
             self._apply(report, None, now)
         return self._flood(now)
 
@@ -109,18 +109,18 @@ class Dissemination:
                 missed_refutations.append(refutation)
             elif update.member == self._own:
                 out += self._refute(update, sender, now)
-            elif (report := self._renewed_report(update, sender)) is not None:
+            elif (report := self._take_renewed_report(update, sender)) is not None:
                 self._states.merge(report, now, self._is_outdated(report))
                 out += self._send([report.member], [report])
-            elif self._is_plausible(update) and not self._hold_back(update, sender, now):
+            elif self._is_plausible(update) and not self._try_hold_back(update, sender, now):
                 self._apply(update, sender, now)
             else:
                 self._states.merge_if_forgotten(update)
-        if missed_refutations and self._recipients.may_correct(sender, now):
+        if missed_refutations and self._recipients.try_reserve_reply(sender, now):
             out += self._send([sender], missed_refutations)
         return out + self._flood(now)
 
-    def _renewed_report(self, update: StateUpdate, sender: NodeKey) -> StateUpdate | None:
+    def _take_renewed_report(self, update: StateUpdate, sender: NodeKey) -> StateUpdate | None:
         """A refutation that others forward may be older than this node's start. So it only tells this node the
         incarnation, with which it renews its report. A live member refutes that, too. Otherwise repairs spread it."""
         report = self._uninformed.pop(update.member, None) if update.state is MemberState.ALIVE else None
@@ -146,7 +146,7 @@ class Dissemination:
                 self._damping.refuted(update.member, now)
             self._enqueue(update, source, now)
 
-    def _hold_back(self, update: StateUpdate, source: NodeKey | None, now: float) -> bool:
+    def _try_hold_back(self, update: StateUpdate, source: NodeKey | None, now: float) -> bool:
         """Delay the death of a member that flaps, but flood it so that the member can refute it. Returns whether the
         update is held back."""
         member = update.member
@@ -179,7 +179,7 @@ class Dissemination:
 
     def ask_to_refute(self, member: NodeKey, now: float) -> list[Message]:
         """A heartbeat has come from a member that is offline. Send it the report, and the newest epoch."""
-        if not self._recipients.may_correct(member, now):
+        if not self._recipients.try_reserve_reply(member, now):
             return []
         report = self._states.death_reports.get(member)
         return [*self._send([member], [] if report is None else [report]), self._epochs.send_history(member)]
@@ -210,7 +210,7 @@ class Dissemination:
         self._flooded_at = now
         sources = {source for _, source in queued}
         self._for_clients.update((update.member, update) for update, _ in queued)
-        to = [key for key in self._recipients.for_news() if sources != {key}]
+        to = [key for key in self._recipients.flood_targets() if sources != {key}]
         return self._send(to, [update for update, _ in queued]) + self._flood_clients(now)
 
     def _flood_clients(self, now: float) -> list[Message]:
@@ -227,7 +227,7 @@ class Dissemination:
 
     @property
     def repair_cost(self) -> float:
-        return Cost.REPAIR + min(len(self._states.death_reports) / REPORTS_A_UNIT, RESERVE / 2)
+        return Cost.REPAIR + min(len(self._states.death_reports) / REPORTS_PER_UNIT, RESERVE / 2)
 
     def repair(self, to: NodeKey) -> list[Message]:
         """A member disagrees on who is dead. It may lack a death, or the answer that has cleared one."""

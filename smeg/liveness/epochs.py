@@ -23,7 +23,7 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.leader import Leadership
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.probes import Probes
-from smeg.liveness.pruning import Pruning
+from smeg.liveness.pruning import Pruner
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import FAN_OUT, SILENT_EPOCHS, Refresh, read
 from smeg.schedule import Schedule
@@ -49,7 +49,7 @@ class Epochs:
         leadership: Leadership,
         recipients: Recipients,
         probes: Probes,
-        pruning: Pruning,
+        pruning: Pruner,
         random: Random,
         has_heartbeats: bool,
     ) -> None:
@@ -59,13 +59,13 @@ class Epochs:
         self._leadership = leadership
         self._recipients = recipients
         self._probes = probes
-        self._pruning = pruning
+        self._pruner = pruning
         self._has_heartbeats = has_heartbeats
         self._random = random
         self._unsent: set[int] = set()
         """The epochs with answers that have not been passed on yet."""
-        self._pass_on_at: float | None = None
-        self._pass_on_to_all = False
+        self._forward_at: float | None = None
+        self._forward_to_all = False
         self._to_clients_at: float | None = None
         self._fetch_at: float | None = None
         self._has_fetched = False
@@ -86,10 +86,10 @@ class Epochs:
         # Between a client and its peer, heartbeats carry the epoch. So an old epoch means only that a queue was long.
         is_behind = epoch < self._refresh.epoch - (SILENT_EPOCHS if is_attached and self._has_heartbeats else 0)
         out = self.enter_if_new(epoch, sender, now)
-        self._add_news(
+        self._note_new_answers(
             [*self._refresh.merge(sender, tag, answers), *self._refresh.add_answer(sender, epoch)], sender, now
         )
-        if (is_behind or not answers) and self._recipients.may_correct(sender, now):
+        if (is_behind or not answers) and self._recipients.try_reserve_reply(sender, now):
             return [*out, self.send_history(sender)] if is_behind else out + self._send_last_two([sender])
         if answers and not self._forwards(sender) and self._refresh.is_incomplete(epoch, tag, answers):
             out += [] if self._recipients.is_metered else self._send_last_two([sender])
@@ -98,7 +98,7 @@ class Epochs:
     def heartbeat_received(self, sender: NodeKey, epoch: int, now: float) -> list[Message]:
         out = self.enter_if_new(epoch, sender, now)
         if not self._recipients.is_own_client(sender):
-            self._add_news(self._refresh.add_answer(sender, epoch), sender, now)
+            self._note_new_answers(self._refresh.add_answer(sender, epoch), sender, now)
         return out
 
     def _forwards(self, source: NodeKey) -> bool:
@@ -106,15 +106,15 @@ class Epochs:
         recipients = self._recipients
         return recipients.is_peer or not recipients.is_attached(source) or self._leadership.is_challenged
 
-    def _add_news(self, news: list[tuple[int, int]], source: NodeKey, now: float) -> None:
-        for epoch, bits in news:
+    def _note_new_answers(self, new_answers: list[tuple[int, int]], source: NodeKey, now: float) -> None:
+        for epoch, bits in new_answers:
             if self._forwards(source):
-                self._pass_on_soon(epoch, now)
+                self._forward_soon(epoch, now)
             self._revive(epoch, bits)
 
     def enter_if_new(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
         """The member `source` is in this epoch."""
-        return self.enter(epoch, source, now) if self._refresh.admits(epoch, now) else []
+        return self.enter(epoch, source, now) if self._refresh.try_admit(epoch, now) else []
 
     def enter(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
         """Answer a new epoch, and flood it."""
@@ -129,8 +129,8 @@ class Epochs:
             self._announce_at = now + self._leadership.epoch_interval(now + 2 * interval) + interval
         self._fetch_at, self._has_fetched = now + FETCH_AFTER * self._refresh.grace, False
         if self._forwards(source):
-            self._pass_on_soon(epoch, now)
-            out += self._send(recipients.for_news(), {epoch}) + self._send_to_clients()
+            self._forward_soon(epoch, now)
+            out += self._send(recipients.flood_targets(), {epoch}) + self._send_to_clients()
         if self._leadership.epoch_interval(now + 2 * interval) > interval or self._missing_twice():
             self._send_to_clients_at(now + TO_CLIENTS_AFTER * self._refresh.grace)
         return out
@@ -141,9 +141,9 @@ class Epochs:
             return []
         # A client that was never heard may be long dead, so this peer waits until others would prune the client.
         in_danger = set(self._refresh.keys(self._missing_twice()))
-        vouched = self._probes.late_and_just_heard(now)
+        vouched = self._probes.lagging_but_recently_heard(now)
         for key in self._recipients.own_clients:
-            client = self._probes.watched[key]
+            client = self._probes.monitored[key]
             if key not in self._states.offline and not client.is_silent:
                 vouched += [key] if client.was_heard or key in in_danger else []
         return vouched
@@ -163,7 +163,7 @@ class Epochs:
                 # The answer may be old, and the member may not have had time to answer later epochs.
                 self._refresh.excuse(key)
                 # A partition may be ending, and everybody should learn that soon.
-                self._pass_on_to_all = True
+                self._forward_to_all = True
 
     def _offline_bits(self) -> int:
         """The members that are offline, as bits by rank."""
@@ -179,9 +179,9 @@ class Epochs:
         if self._recipients.is_metered:
             return []
         now = schedule.now
-        out = self.enter(self._refresh.epoch + 1, self._own, now) if self._leadership.is_epoch_due(schedule) else []
-        if schedule.is_due(self._pass_on_at):
-            out += self._pass_on(now)
+        out = self.enter(self._refresh.epoch + 1, self._own, now) if self._leadership.poll_epoch_due(schedule) else []
+        if schedule.is_due(self._forward_at):
+            out += self._forward_batch(now)
         if schedule.is_due(self._to_clients_at):
             self._to_clients_at = None
             out += self._send_to_clients()
@@ -199,22 +199,22 @@ class Epochs:
         if not self._recipients.is_peer and not self._refresh.were_answered(epochs):
             # This client reached no peer in that time, and only peers could send it the answers of other clients.
             silent = [key for key in silent if self._recipients.members.rings.is_peer(key)]
-        self._pruning.add(silent, epochs.start, epoch, now)
+        self._pruner.add(silent, epochs.start, epoch, now)
 
     # Sending.
 
-    def _pass_on_soon(self, epoch: int, now: float) -> None:
+    def _forward_soon(self, epoch: int, now: float) -> None:
         self._unsent.add(epoch)
-        if self._pass_on_at is None:
-            self._pass_on_at = now + self._refresh.batch_time
+        if self._forward_at is None:
+            self._forward_at = now + self._refresh.batch_time
 
-    def _pass_on(self, now: float) -> list[Message]:
+    def _forward_batch(self, now: float) -> list[Message]:
         epochs, self._unsent = self._unsent, set()
-        self._pass_on_at = None
+        self._forward_at = None
         to = self._recipients.for_answers()
-        if not self._pass_on_to_all:
+        if not self._forward_to_all:
             return self._send(self._random_few(to), epochs)
-        self._pass_on_to_all = False
+        self._forward_to_all = False
         self._send_to_clients_at(now + self._recipients.flood_pause)
         return self._send(to, epochs)
 

@@ -110,57 +110,57 @@ class FailureDetector:
         self._recipients = recipients
         self._dissemination = dissemination
         self._suspicions = Suspicions()
-        self._watched_hosts: set[NodeKey] = set()
+        self._monitored_hosts: set[NodeKey] = set()
         """Members whose daemons went down while this node watched them. It goes on watching their hosts."""
         self._host_probes = HostProbes()
         self._paused_until = -inf
 
     def update(self, now: float) -> None:
         """The members or their states have changed."""
-        before = set(self._probes.watched)
+        before = set(self._probes.monitored)
         self._probes.update(self._recipients.members, now)
-        still_watched = before & self._probes.watched.keys()
-        self._watched_hosts = set(filter(self._states.is_down, self._watched_hosts | (before - still_watched)))
-        self._host_probes.keep_only(still_watched | self._watched_hosts)
+        remaining = before & self._probes.monitored.keys()
+        self._monitored_hosts = set(filter(self._states.is_down, self._monitored_hosts | (before - remaining)))
+        self._host_probes.keep_only(remaining | self._monitored_hosts)
         self._suspicions.keep_only(
             lambda each: (
-                each.member in still_watched or (each.member in self._watched_hosts and each.state is MemberState.DEAD)
+                each.member in remaining or (each.member in self._monitored_hosts and each.state is MemberState.DEAD)
             )
         )
 
     @property
     def connections(self) -> tuple[NodeKey, ...]:
         """The members that the Gossip actor has to dial again when their connection ends."""
-        return tuple(sorted({*self._probes.watched, *self._watched_hosts}))
+        return tuple(sorted({*self._probes.monitored, *self._monitored_hosts}))
 
     # Signs of life.
 
     def receive_beat(self, sender: NodeKey, lag: float, arrived_at: float, now: float) -> None:
-        member = self._probes.watched.get(sender)
-        if member is not None and member.is_news(arrived_at, now):
+        member = self._probes.monitored.get(sender)
+        if member is not None and member.is_fresh(arrived_at, now):
             self._drop_suspicions(sender)
             self._probes.beat_received(sender, lag, arrived_at)
 
     def receive_pong(self, sender: NodeKey, arrived_at: float, now: float) -> None:
-        member = self._probes.watched.get(sender)
-        if member is not None and member.silent_since is not None and member.is_news(arrived_at, now):
+        member = self._probes.monitored.get(sender)
+        if member is not None and member.silent_since is not None and member.is_fresh(arrived_at, now):
             self._drop_suspicions(sender)
             # A grace period goes on, because only a heartbeat reports the member's lag.
             member.reset(max(member.last_seen, arrived_at))
 
     def _drop_suspicions(self, key: NodeKey) -> None:
-        if self._probes.watched[key].timed_out:
+        if self._probes.monitored[key].timed_out:
             self._suspicions.drop(key)
             self._host_probes.forget(key)
 
     def host_answered(self, key: NodeKey, now: float) -> None:
         self._probes.host_answered(key, now)
-        if key in self._watched_hosts:
+        if key in self._monitored_hosts:
             self._host_probes.answered(key)
 
     # This node's own evidence.
 
-    def is_check_due(self, schedule: Schedule, is_cut_off: bool) -> bool:
+    def poll_check_due(self, schedule: Schedule, is_cut_off: bool) -> bool:
         now = schedule.now
         if now < self._paused_until:
             schedule.wake_at(self._paused_until)
@@ -174,13 +174,13 @@ class FailureDetector:
         timed_out = self._probes.time_out(read_until, is_cut_off)
         out = self._ping(read_until, now)
         for key in timed_out:
-            is_host_up = self._probes.watched[key].host_last_seen > read_until - HOST_UP_FOR
+            is_host_up = self._probes.monitored[key].host_last_seen > read_until - HOST_UP_FOR
             if is_host_up and not self._probes.is_metered(key):
                 self._host_probes.follow(key, now)
             out += self._suspect(Suspicion(key, MemberState.DAEMON_DOWN if is_host_up else MemberState.DEAD), now)
         out += self._probe_hosts(now)
         for suspicion in self._suspicions.to_resend(now):
-            if self._budget.allows(Cost.PING, now, is_needed=True):
+            if self._budget.try_spend(Cost.PING, now, is_essential=True):
                 out += self._suspect(suspicion, now)
         if self._budget.is_used_up(now):
             self._paused_until = now + LATE
@@ -190,26 +190,26 @@ class FailureDetector:
         """Ping the silent members, and alert the other observers of silent peers. Both observers of a client get its
         heartbeats."""
         members = self._recipients.members
-        silent = self._probes.to_ping(read_until, now)
+        silent = self._probes.take_due_pings(read_until, now)
         if not silent:
             return []
-        witnesses = self._probes.witnesses(silent, now) if self._recipients.is_peer else []
-        out = self._recipients.send_all([*witnesses, *silent], pack(PayloadKind.PING, []))
-        if not self._recipients.is_peer and any(self._probes.watched[key].pings == 1 for key in silent):
+        control_targets = self._probes.control_targets(silent, now) if self._recipients.is_peer else []
+        out = self._recipients.send_all([*control_targets, *silent], pack(PayloadKind.PING, []))
+        if not self._recipients.is_peer and any(self._probes.monitored[key].pings == 1 for key in silent):
             out.append(m.PeerMissed(self._recipients.mesh))
         for key in silent:
             if not members.rings.is_peer(key):
-                if self._budget.allows(Cost.HOST_PROBE, now, is_needed=False):
+                if self._budget.try_spend(Cost.HOST_PROBE, now, is_essential=False):
                     out.append(m.HostProbeNeeded(self._recipients.mesh, key))
             elif self._probes.needs_alert(key, read_until) and not members.with_release_1:
-                milliseconds = round(1000 * self._probes.watched[key].silence(read_until)).to_bytes(4, "big")
+                milliseconds = round(1000 * self._probes.monitored[key].silence(read_until)).to_bytes(4, "big")
                 out += self._send_to_observers(key, pack(PayloadKind.MISSED, [key, milliseconds]))
         return out
 
     def _probe_hosts(self, now: float) -> list[Message]:
         due, outdated = self._host_probes.take_due(now)
         out: list[Message] = [
-            m.HostProbeNeeded(self._recipients.mesh, key) for key in due if key in self._watched_hosts
+            m.HostProbeNeeded(self._recipients.mesh, key) for key in due if key in self._monitored_hosts
         ]
         for key in outdated:
             self._suspicions.own.pop(Suspicion(key, MemberState.DAEMON_DOWN), None)
@@ -220,15 +220,15 @@ class FailureDetector:
         """The member's host refuses connections. So the host is up and the daemon is down."""
         self._suspicions.own.pop(Suspicion(key, MemberState.DEAD), None)
         self._host_probes.forget(key)
-        if key not in self._probes.watched:
+        if key not in self._probes.monitored:
             return []
-        member = self._probes.watched[key]
+        member = self._probes.monitored[key]
         member.is_silent = member.timed_out = True
         return self._suspect_once(Suspicion(key, MemberState.DAEMON_DOWN), now)
 
     def host_unreachable(self, key: NodeKey, now: float) -> list[Message]:
         """The member's host does not answer. That counts only if its daemon is down: otherwise the timeout decides."""
-        is_down = key in self._watched_hosts or Suspicion(key, MemberState.DAEMON_DOWN) in self._suspicions.own
+        is_down = key in self._monitored_hosts or Suspicion(key, MemberState.DAEMON_DOWN) in self._suspicions.own
         return self._suspect_once(Suspicion(key, MemberState.DEAD), now) if is_down else []
 
     def announce_restart(self) -> list[Message]:
@@ -257,7 +257,7 @@ class FailureDetector:
         """Raises `RemoteError`."""
         key, milliseconds = expect(items, KEY_BYTES, 4)
         member = NodeKey(key)
-        if self._is_watched_peer(member) and self._is_observer(sender, member, now):
+        if self._is_monitored_peer(member) and self._is_observer(sender, member, now):
             self._probes.missed_by_other(member, int.from_bytes(milliseconds, "big") / 1000, now)
 
     def receive_suspicion(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
@@ -269,16 +269,16 @@ class FailureDetector:
         if member == sender and state == MemberState.DAEMON_DOWN:
             # See `announce_restart`.
             return self.connection_refused(member, now)
-        is_watched = member in self._probes.watched
-        if not (is_watched or member in self._watched_hosts) or not self._is_observer(sender, member, now):
+        is_monitored = member in self._probes.monitored
+        if not (is_monitored or member in self._monitored_hosts) or not self._is_observer(sender, member, now):
             return []
         self._suspicions.add_received(Suspicion(member, MemberState(state)), sender, now)
-        if self._is_watched_peer(member) and state == MemberState.DEAD:
+        if self._is_monitored_peer(member) and state == MemberState.DEAD:
             self._probes.missed_by_other(member, inf, now)
         return self._decide(member, now)
 
-    def _is_watched_peer(self, key: NodeKey) -> bool:
-        return key in self._probes.watched and self._recipients.members.rings.is_peer(key)
+    def _is_monitored_peer(self, key: NodeKey) -> bool:
+        return key in self._probes.monitored and self._recipients.members.rings.is_peer(key)
 
     def _observers(self, member: NodeKey) -> list[NodeKey]:
         return self._recipients.members.rings.observers(member, self._states.offline)
@@ -300,10 +300,10 @@ class FailureDetector:
         if not self._is_dead(member, now):
             return []
         out = self._dissemination.declare(member, MemberState.DEAD, now)
-        if not self._states.is_pruned(member) and member in self._probes.watched:
+        if not self._states.is_pruned(member) and member in self._probes.monitored:
             # The member flaps, so the report is held back. If the member refutes it, the timeout begins again.
             self._suspicions.drop(member)
-            self._probes.watched[member].wait_again(now + NEWCOMER_GRACE)
+            self._probes.monitored[member].wait_again(now + NEWCOMER_GRACE)
         return out
 
     def _is_daemon_down(self, member: NodeKey, now: float) -> bool:

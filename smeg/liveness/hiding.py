@@ -41,7 +41,7 @@ _ENTRY = struct.Struct(f">{PREFIX_BYTES}sI")
 """The beginning of a key, and the seconds for which that member has been pruned."""
 
 
-class Hiding:
+class HiddenMembers:
     """`dead_for` has the seconds for which members were pruned before this start, by the beginnings of their keys."""
 
     def __init__(
@@ -113,7 +113,7 @@ class Hiding:
             return []
         has_ephemeral = any(member.is_ephemeral for member in self._recipients.members.table.values())
         self._asks_until = now + ASKING_SECONDS if has_ephemeral else now
-        self._believe(self._dead_for, now)
+        self._prune_long_dead(self._dead_for, now)
         # A node that has just joined has not heard from anybody else yet.
         admitter = own.certified.countersigner
         return self.ask(admitter, now) if admitter is not None else []
@@ -136,10 +136,10 @@ class Hiding:
             entries = (_ENTRY.pack(key, int(now - since)) for key, since in self._pruned_since.items())
             return [self._recipients.send(sender, payload) for payload in chunks(PayloadKind.LONG_DEAD, entries)]
         if sender in self._asked and self._asks_until is not None and now < self._asks_until:
-            self._believe(dict(map(_ENTRY.unpack, items)), now)
+            self._prune_long_dead(dict(map(_ENTRY.unpack, items)), now)
         return []
 
-    def _believe(self, dead_for: Mapping[bytes, float], now: float) -> None:
+    def _prune_long_dead(self, dead_for: Mapping[bytes, float], now: float) -> None:
         last_missed = self._refresh.epoch - 1
         for key in self._ephemeral_among(dead_for):
             if not self._refresh.answered_after(key, last_missed):

@@ -19,7 +19,7 @@ from smeg.model.membership.rings import NOBODY
 from smeg.model.timeouts import client_ping_pause
 from smeg.schedule import Schedule
 
-SILENT_SHARE = 0.5
+SILENT_FRACTION = 0.5
 """The share of the watched members that has to be silent."""
 SILENT_AFTER = 0.6
 """The share of its timeout after which a member counts as silent."""
@@ -50,8 +50,8 @@ class Isolation:
     def is_active(self) -> bool:
         return self.since is not None
 
-    def update(self, silent_share: float, now: float) -> None:
-        if silent_share >= SILENT_SHARE:
+    def update(self, silent_fraction: float, now: float) -> None:
+        if silent_fraction >= SILENT_FRACTION:
             if not self.is_active:
                 self.since = self._ping_at = now
                 self._rounds = 0
@@ -70,7 +70,7 @@ class Isolation:
         if key in self.contacts:
             self.contacts.remove(key)
 
-    def to_ping(
+    def take_due_pings(
         self, peers: tuple[NodeKey, ...], schedule: Schedule, hidden: Set[NodeKey] = NOBODY, is_client: bool = False
     ) -> list[NodeKey]:
         if self.since is None or not schedule.is_due(self._ping_at):

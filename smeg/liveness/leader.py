@@ -16,7 +16,7 @@ from random import Random
 from smeg.documents.keys import NodeKey
 from smeg.liveness.isolation import Isolation
 from smeg.liveness.member_states import MemberStates
-from smeg.liveness.pruning import Pruning
+from smeg.liveness.pruning import Pruner
 from smeg.liveness.recipients import Recipients
 from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
 from smeg.schedule import Schedule
@@ -37,7 +37,7 @@ class Leadership:
         states: MemberStates,
         isolation: Isolation,
         recipients: Recipients,
-        pruning: Pruning,
+        pruning: Pruner,
         random: Random,
         has_heartbeats: bool,
     ) -> None:
@@ -47,7 +47,7 @@ class Leadership:
         self._states = states
         self._isolation = isolation
         self._recipients = recipients
-        self._pruning = pruning
+        self._pruner = pruning
         self._random = random
         self._has_heartbeats = has_heartbeats
         self.leader: NodeKey | None = None
@@ -86,7 +86,7 @@ class Leadership:
         """Two nodes that both believe that they lead should not start an epoch at the same moment."""
         return self._random.random() * self._interval if self._refresh.epoch else 0.0
 
-    def stalled(self, seconds: float, now: float) -> None:
+    def discount_pause(self, seconds: float, now: float) -> None:
         """Do not count a stall of this node as silence of the leader."""
         self._waiting_since = min(now, self._waiting_since + seconds)
 
@@ -143,7 +143,7 @@ class Leadership:
             return False
         return not self._refresh.answered_after(self.leader, self._challenge - 1)
 
-    def is_epoch_due(self, schedule: Schedule) -> bool:
+    def poll_epoch_due(self, schedule: Schedule) -> bool:
         """Whether this node has to start an epoch now. Also has a leader pruned that has failed its challenge."""
         if self.leader in (None, self._own) or self.leader in self._states.offline:
             return schedule.is_due(self._next_epoch_at)
@@ -152,6 +152,6 @@ class Leadership:
         if self._challenge is None:
             return True
         if self.is_challenge_open():
-            self._pruning.add([self.leader], self._challenge, self._refresh.epoch, schedule.now)
+            self._pruner.add([self.leader], self._challenge, self._refresh.epoch, schedule.now)
         self._challenge = None
         return False

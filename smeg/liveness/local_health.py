@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from math import inf
 
-WITNESSES = 2
+CONTROL_PINGS = 2
 MAX_GAP = 1.0
 """Seconds without a pong after which the test starts again."""
 MIN_DURATION = 1.0

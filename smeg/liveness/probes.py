@@ -11,7 +11,7 @@ from math import inf
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import METERED_EVERY
-from smeg.liveness.local_health import WITNESSES
+from smeg.liveness.local_health import CONTROL_PINGS
 from smeg.liveness.member_states import MemberStates
 from smeg.liveness.watched_member import (
     ARRIVAL_PRECISION,
@@ -28,7 +28,7 @@ from smeg.model.timeouts import MAX_LAG, NEWCOMER_GRACE, GracePeriods, TimeoutMa
 METERED_TIMEOUT = 4 * METERED_EVERY
 """In seconds, for a client on a metered link and for the peers that it watches."""
 TIMED_OUT_PING_INTERVAL = 1.0
-FEW_WATCHED = 50
+FEW_MONITORED = 50
 """So many watched members can be looked at after every message."""
 
 
@@ -41,8 +41,8 @@ class Probes:
         self._own = own
         self._suspect_after = suspect_after
         self._states = states
-        self.watched: dict[NodeKey, WatchedMember] = {}
-        self.watched_peers: list[WatchedMember] = []
+        self.monitored: dict[NodeKey, WatchedMember] = {}
+        self.monitored_peers: list[WatchedMember] = []
         self._pinged: dict[NodeKey, WatchedMember] = {}
         """The watched members that were pinged. Some of them may have answered since."""
         self._budget = budget
@@ -57,7 +57,7 @@ class Probes:
     def grant_grace(self, keys: list[NodeKey], now: float) -> None:
         """These members have to connect to their observers."""
         self.grace.grant(keys, now)
-        for member in filter(None, map(self.watched.get, keys)):
+        for member in filter(None, map(self.monitored.get, keys)):
             if not member.timed_out:
                 member.reset(now + NEWCOMER_GRACE)
 
@@ -68,7 +68,7 @@ class Probes:
         offline = self._states.offline
         self.grace.grant(self._offline_at_last_update - offline, now)
         self._offline_at_last_update = set(offline)
-        before, self.watched = self.watched, {}
+        before, self.monitored = self.monitored, {}
         for key in members.rings.subjects(self._own, offline):
             member = before.get(key)
             is_primary = self._is_primary_for(key, members)
@@ -79,20 +79,20 @@ class Probes:
                 member.set_primary(is_primary, now)
                 if self.is_metered(key) != (member.timeout == METERED_TIMEOUT):
                     member.set_timeout(self._timeout(key))
-            self.watched[key] = member
-        self.watched_peers = [member for key, member in self.watched.items() if members.rings.is_peer(key)]
-        self._pinged = {key: member for key, member in self._pinged.items() if key in self.watched}
+            self.monitored[key] = member
+        self.monitored_peers = [member for key, member in self.monitored.items() if members.rings.is_peer(key)]
+        self._pinged = {key: member for key, member in self._pinged.items() if key in self.monitored}
 
     def _is_orphan(self, key: NodeKey, members: Members, now: float) -> bool:
         rings, offline = members.rings, self._states.offline
-        if not offline or len(rings.clients) <= FEW_WATCHED or rings.is_peer(key):
+        if not offline or len(rings.clients) <= FEW_MONITORED or rings.is_peer(key):
             return False
         return all(peer in offline for peer in rings.observers(key, self._states.long_offline(now)))
 
     def pause(self, per_member: float) -> float:
         """Seconds between two runs of work that looks at all watched members. A peer with thousands of clients gets
         thousands of heartbeats a second, so without a pause its work would grow with the square of their number."""
-        return per_member * max(0, len(self.watched) - FEW_WATCHED)
+        return per_member * max(0, len(self.monitored) - FEW_MONITORED)
 
     def _is_primary_for(self, key: NodeKey, members: Members) -> bool:
         if members.with_release_1 or not (members.rings.is_peer(self._own) and members.rings.is_peer(key)):
@@ -111,55 +111,55 @@ class Probes:
     # Signs of life.
 
     def beat_received(self, key: NodeKey, lag: float, now: float) -> None:
-        member = self.watched[key]
+        member = self.monitored[key]
         member.lag, member.timeout = lag, self._timeout(key, max(lag, self.grace.assumed_lag(key, now)))
         if not member.was_heard:
             self.grace.arrived(key, now)
         member.was_heard = True
         member.reset(now)
 
-    def others_received(self, heard: Mapping[NodeKey, float], read_until: float) -> None:
+    def note_other_traffic(self, heard: Mapping[NodeKey, float], read_until: float) -> None:
         """Any message counts like the answer to a ping. `heard` has the arrival of each member's last message."""
         for key, at in heard.items():
-            member = self.watched.get(key)
+            member = self.monitored.get(key)
             if member is None or member.silent_since is None or member.timed_out:
                 continue
             if at > member.last_seen + ARRIVAL_PRECISION and (member.pings or member.ping_at <= read_until):
                 member.reset(at)
 
     def host_answered(self, key: NodeKey, now: float) -> None:
-        if key in self.watched:
-            self.watched[key].host_last_seen = now
+        if key in self.monitored:
+            self.monitored[key].host_last_seen = now
 
     def longest_lag(self) -> float:
-        return min(MAX_LAG, max((member.lag for member in self.watched.values()), default=0.0))
+        return min(MAX_LAG, max((member.lag for member in self.monitored.values()), default=0.0))
 
-    def late_and_just_heard(self, now: float) -> list[NodeKey]:
+    def lagging_but_recently_heard(self, now: float) -> list[NodeKey]:
         """The late members that were heard so recently that no observer can have declared them dead."""
         since = now - MISSED_AFTER * self._suspect_after
-        late = ((key, each) for key, each in self.watched.items() if each.lag and each.is_primary)
+        late = ((key, each) for key, each in self.monitored.items() if each.lag and each.is_primary)
         return [key for key, member in late if since <= member.last_seen <= now and not member.timed_out]
 
     # Silence.
 
     def missed_by_other(self, key: NodeKey, silence: float, now: float) -> None:
         """Another observer has missed this watched member for `silence` seconds."""
-        self.watched[key].expect_answer(silence, now)
-        alerted = [each for each in self.watched.values() if not each.is_primary and each.silent_since is not None]
+        self.monitored[key].expect_answer(silence, now)
+        alerted = [each for each in self.monitored.values() if not each.is_primary and each.silent_since is not None]
         if len(alerted) > 1:
             self._expect_answers_from_all(now)
 
     def _expect_answers_from_all(self, now: float) -> None:
         """Many members may have died at once, and with them the primary observers that would miss the others."""
-        for member in self.watched.values():
+        for member in self.monitored.values():
             member.expect_answer(MISSED_AFTER * member.timeout, now)
 
     def next_check_at(self, is_cut_off: bool) -> float:
         """When the next ping or timeout is due."""
-        pings = [member.ping_at for member in self.watched.values() if member.silent_since is not None]
+        pings = [member.ping_at for member in self.monitored.values() if member.silent_since is not None]
         return min([*pings, *(member.timeout_at() for _, member in self._may_time_out(is_cut_off))], default=inf)
 
-    def to_ping(self, read_until: float, now: float) -> list[NodeKey]:
+    def take_due_pings(self, read_until: float, now: float) -> list[NodeKey]:
         """The silent members to ping now, as far as the budget goes. The longest waiting come first."""
         if read_until < self.grace.for_all_until:
             self._extend_start_grace()
@@ -167,16 +167,16 @@ class Probes:
         if any(self.needs_alert(key, read_until) for key in due):
             self._expect_answers_from_all(now)
             due = self._pings_due(read_until, now)
-        due.sort(key=lambda key: self.watched[key].ping_at)
-        due = [key for key in due if self._budget.allows(Cost.PING, now, is_needed=True)]
+        due.sort(key=lambda key: self.monitored[key].ping_at)
+        due = [key for key in due if self._budget.try_spend(Cost.PING, now, is_essential=True)]
         for key in due:
-            member = self._pinged[key] = self.watched[key]
+            member = self._pinged[key] = self.monitored[key]
             member.count_ping(read_until)
             member.ping_at = now + self._ping_interval(key, now) if member.is_missed(now) else member.missed_at()
         return due
 
     def _extend_start_grace(self) -> None:
-        for key, member in self.watched.items():
+        for key, member in self.monitored.items():
             if not member.was_heard and not member.timed_out and member.last_seen < self.grace.start_ends_at(key):
                 member.reset(self.grace.for_all_until)
 
@@ -184,32 +184,32 @@ class Probes:
         """The first ping waits until the missing heartbeat cannot be among the unread messages."""
         return [
             key
-            for key, member in self.watched.items()
+            for key, member in self.monitored.items()
             if member.ping_at <= (now if member.pings else read_until) and member.silent_since is not None
         ]
 
     def _ping_interval(self, key: NodeKey, now: float) -> float:
         if self.is_metered(key):
             return METERED_EVERY
-        member = self.watched[key]
+        member = self.monitored[key]
         if not self._is_peer and member.silence(now) > self._suspect_after:
             return max(PING_INTERVAL, client_ping_pause(member.silence(now)))
         return TIMED_OUT_PING_INTERVAL if member.timed_out else PING_INTERVAL
 
     def needs_alert(self, key: NodeKey, now: float) -> bool:
         """Whether this node has to alert the other observers of a member that it pings."""
-        member = self.watched[key]
+        member = self.monitored[key]
         return member.is_primary and not member.timed_out and member.is_missed(now)
 
-    def witnesses(self, pinged: list[NodeKey], now: float) -> list[NodeKey]:
+    def control_targets(self, pinged: list[NodeKey], now: float) -> list[NodeKey]:
         """If a pinged member is missed: the members that were seen last. Their answers show that this node's own link
         works."""
-        if not any(self.watched[key].is_missed(now) for key in pinged):
+        if not any(self.monitored[key].is_missed(now) for key in pinged):
             return []
         silent = set(pinged)
-        last_seen = {key: member.last_seen for key, member in self.watched.items() if member.last_seen <= now}
+        last_seen = {key: member.last_seen for key, member in self.monitored.items() if member.last_seen <= now}
         others = (key for key in reversed(last_seen) if key not in silent and not self.is_metered(key))
-        return nlargest(WITNESSES, others, key=last_seen.__getitem__)[::-1]
+        return nlargest(CONTROL_PINGS, others, key=last_seen.__getitem__)[::-1]
 
     def time_out(self, read_until: float, is_cut_off: bool) -> list[NodeKey]:
         """Mark and return the members whose timeout is over."""
@@ -218,7 +218,7 @@ class Probes:
             member.is_silent |= member.timeout_at() <= read_until
         found = [key for key, member in self._may_time_out(is_cut_off) if member.timeout_at() <= read_until]
         for key in found:
-            self.watched[key].timed_out = True
+            self.monitored[key].timed_out = True
         return found
 
     def _may_time_out(self, is_cut_off: bool) -> list[tuple[NodeKey, WatchedMember]]:
@@ -226,18 +226,18 @@ class Probes:
         return [
             (key, member)
             for key, member in self._pinged.items()
-            if member.pings and not member.timed_out and not (is_cut_off and self._can_have_witness(key))
+            if member.pings and not member.timed_out and not (is_cut_off and self._has_control_target(key))
         ]
 
-    def _can_have_witness(self, key: NodeKey) -> bool:
-        return not self.is_metered(key) and any(other != key and not self.is_metered(other) for other in self.watched)
+    def _has_control_target(self, key: NodeKey) -> bool:
+        return not self.is_metered(key) and any(other != key and not self.is_metered(other) for other in self.monitored)
 
     @property
     def timed_out(self) -> frozenset[NodeKey]:
-        return frozenset(key for key, member in self.watched.items() if member.timed_out)
+        return frozenset(key for key, member in self.monitored.items() if member.timed_out)
 
-    def silent_share(self, now: float, share_of_timeout: float) -> float:
+    def silent_fraction(self, now: float, timeout_fraction: float) -> float:
         """The share of the watched members that have been silent for this share of their timeout, despite a ping."""
         pinged = (member for member in self._pinged.values() if member.pings)
-        silent = sum(member.silence(now) > share_of_timeout * member.timeout for member in pinged)
-        return silent / len(self.watched) if self.watched else 0.0
+        silent = sum(member.silence(now) > timeout_fraction * member.timeout for member in pinged)
+        return silent / len(self.monitored) if self.monitored else 0.0

@@ -70,10 +70,10 @@ class Recipients:
         self.staggered_observers = observers[1::2] if is_staggered else ()
         self._neighbouring_peers = rings.neighbouring_peers(own, offline)
         self.neighbours = [*self._neighbouring_peers, *self.own_clients]
-        connected = _distinct(self.neighbours, self.observers, self._probes.watched)
+        connected = _distinct(self.neighbours, self.observers, self._probes.monitored)
         self._connected_peers = [key for key in connected if rings.is_peer(key)]
 
-    def for_news(self) -> tuple[NodeKey, ...]:
+    def flood_targets(self) -> tuple[NodeKey, ...]:
         """The members that get news at once. The own clients get it at most once in each `flood_pause`."""
         return _distinct(self._neighbouring_peers, self._isolation.contacts)
 
@@ -83,7 +83,7 @@ class Recipients:
 
     def for_heartbeats(self, *, is_quiet: bool) -> tuple[NodeKey, ...]:
         """This node's observers, without its own clients. In a quiet mesh only the primary observers get heartbeats.
-        An isolated client adds some contacts, which reply: see `is_lost_client`."""
+        An isolated client adds some contacts, which reply: see `is_stray_client`."""
         if self.is_peer:
             return self.observers[:PRIMARY_OBSERVERS] if is_quiet else self.observers
         return _distinct(
@@ -92,15 +92,17 @@ class Recipients:
 
     def is_attached(self, key: NodeKey) -> bool:
         """Whether this node and the member are a client and one of the client's own peers."""
-        return self.is_own_client(key) if self.is_peer else key in self._probes.watched
+        return self.is_own_client(key) if self.is_peer else key in self._probes.monitored
 
     def is_own_client(self, key: NodeKey) -> bool:
-        return key in self._probes.watched and not self.members.rings.is_peer(key)
+        return key in self._probes.monitored and not self.members.rings.is_peer(key)
 
-    def is_lost_client(self, sender: NodeKey) -> bool:
+    def is_stray_client(self, sender: NodeKey) -> bool:
         """Whether the sender of a heartbeat is a client that this node does not watch. Its own peers are dead, behind a
         partition, or ignore it because its certificate has expired by their clocks."""
-        return sender in self.members and not self.members.rings.is_peer(sender) and sender not in self._probes.watched
+        return (
+            sender in self.members and not self.members.rings.is_peer(sender) and sender not in self._probes.monitored
+        )
 
     def for_answers(self) -> list[NodeKey]:
         """The members with which this node exchanges the answers to epochs."""
@@ -119,15 +121,15 @@ class Recipients:
     def is_metered_client(self, key: NodeKey) -> bool:
         return key in self._metered_clients
 
-    def may_work_for(self, key: NodeKey, units: float, now: float) -> bool:
+    def try_spend_on(self, key: NodeKey, units: float, now: float) -> bool:
         """Whether the budget allows this work for a member. Peers come first, because many clients depend on them."""
-        return self._budget.allows(units, now, is_needed=self.members.rings.is_peer(key))
+        return self._budget.try_spend(units, now, is_essential=self.members.rings.is_peer(key))
 
-    def may_correct(self, key: NodeKey, now: float) -> bool:
+    def try_reserve_reply(self, key: NodeKey, now: float) -> bool:
         """The rate limit for replies to a member that is out of date. If this returns True, the reply is counted."""
         if key not in self.members or now < self._corrected_at.get(key, -CORRECT_EVERY) + CORRECT_EVERY:
             return False
-        if not self.may_work_for(key, Cost.HISTORY, now):
+        if not self.try_spend_on(key, Cost.HISTORY, now):
             return False
         self._corrected_at[key] = now
         return True

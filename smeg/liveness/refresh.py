@@ -31,9 +31,9 @@ FAN_OUT = 2
 MAX_EPOCH = 2**62
 MAX_JUMP = 2**32
 """Epochs that one message may skip. No honest node skips so many, and a malicious one cannot use up the numbers."""
-EPOCHS_AT_ONCE = 4
+EPOCH_BURST = 4
 """Epochs of other nodes that this node enters in a burst."""
-EPOCHS_AN_INTERVAL = 2
+EPOCHS_PER_INTERVAL = 2
 """Epochs of other nodes that this node enters in each interval after a burst. An honest leader starts one."""
 MAX_BACKLOG = 64
 """Epochs that may be entered at once after a stall."""
@@ -70,7 +70,7 @@ class Refresh:
         self._with_unknown_list: set[int] = set()
         self._with_known_list: set[int] = set()
         """The epochs for which answers came that refer to an unknown list of members, and to a known one."""
-        self._epoch_limit = TokenBucket(EPOCHS_AN_INTERVAL / interval, EPOCHS_AT_ONCE)
+        self._epoch_limit = TokenBucket(EPOCHS_PER_INTERVAL / interval, EPOCH_BURST)
         """Limits how fast this node enters epochs that others have started."""
 
     @property
@@ -106,7 +106,7 @@ class Refresh:
 
     # Epochs.
 
-    def admits(self, epoch: int, now: float) -> bool:
+    def try_admit(self, epoch: int, now: float) -> bool:
         """Whether to enter an epoch that another member has started."""
         return epoch > self.epoch and self._epoch_limit.take(now)
 
@@ -126,9 +126,9 @@ class Refresh:
             self._with_unknown_list.discard(old)
             self._with_known_list.discard(old)
 
-    def stalled(self, seconds: float) -> None:
+    def discount_pause(self, seconds: float) -> None:
         """This node has stalled for so long. The epochs and answers of that time still wait to be read."""
-        self._epoch_limit.grant(EPOCHS_AN_INTERVAL * seconds / self.interval, MAX_BACKLOG)
+        self._epoch_limit.grant(EPOCHS_PER_INTERVAL * seconds / self.interval, MAX_BACKLOG)
         self._seen_at = {epoch: at + seconds for epoch, at in self._seen_at.items()}
         if seconds > SILENT_EPOCHS * self.interval:
             self._checked = self.epoch
@@ -153,13 +153,13 @@ class Refresh:
     def merge(self, sender: NodeKey, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
         """Merge the answers that `sender` has collected. Returns the new ones, as epochs and bits by rank. Raises
         `RemoteError`."""
-        news: list[tuple[int, int]] = []
+        new_answers: list[tuple[int, int]] = []
         for epoch, bits in self._decode(tag, items):
             (self._with_unknown_list if bits is None else self._with_known_list).add(epoch)
             if new := (bits or 0) & ~self._answers[epoch]:
                 self._answers[epoch] |= new
-                news.append((epoch, new))
-        return news
+                new_answers.append((epoch, new))
+        return new_answers
 
     def is_incomplete(self, epoch: int, tag: bytes, items: Iterable[bytes]) -> bool:
         """Whether a message lacks this node's answer to its newest epoch, or a member that is known to have answered

@@ -20,7 +20,7 @@ SILENCE_SECONDS = 10.0
 """A node whose watched members are silent tries other peers. If any can be reached, it answers within this time."""
 
 
-class Others(Enum):
+class Reachability(Enum):
     """The state of the members from which this node could hear: for a client the peers, and for a peer all members."""
 
     NONE = auto()
@@ -61,11 +61,11 @@ class LivenessReports:
     def woke_up(self) -> None:
         self._epoch_at_wakeup, self._down = self._refresh.epoch, frozenset()
 
-    def silence(self, others: Others, schedule: Schedule) -> list[Message]:
+    def silence(self, others: Reachability, schedule: Schedule) -> list[Message]:
         """Report when this node stops hearing any member, and when it hears a member again."""
-        self._heard_at = inf if others is Others.NONE else min(self._heard_at, schedule.now)
+        self._heard_at = inf if others is Reachability.NONE else min(self._heard_at, schedule.now)
         ends_at = self._heard_at + SILENCE_SECONDS
-        are_silent = others is Others.SILENT
+        are_silent = others is Reachability.SILENT
         # A node that turns to other peers has not heard anybody yet.
         hears_nobody = bool((are_silent or self._hears_nobody) and schedule.now >= ends_at)
         if are_silent and schedule.now < ends_at:
@@ -73,7 +73,7 @@ class LivenessReports:
         before, self._hears_nobody = self._hears_nobody, hears_nobody
         return [m.HearingChanged(self._mesh, hears_nobody)] if hears_nobody != before else []
 
-    def late_peers(self, peers: Iterable[WatchedMember]) -> list[Message]:
+    def report_peer_lag(self, peers: Iterable[WatchedMember]) -> list[Message]:
         """Report the longest lag of a peer when its whole seconds change."""
         lag = min(MAX_LAG, max((measured_lag(peer.lag) for peer in peers if peer.lag), default=0.0))
         before, self._peer_lag = self._peer_lag, int(lag)
@@ -94,8 +94,8 @@ class LivenessReports:
         self._pruned, self._down = pruned, down
         return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden, self._unseen)]
 
-    def detection_times(self, watched: Mapping[NodeKey, WatchedMember], now: float) -> list[Message]:
+    def detection_times(self, monitored: Mapping[NodeKey, WatchedMember], now: float) -> list[Message]:
         """For the metrics: how long each watched member that is pruned now had been silent."""
-        last_seen = [member.last_seen for key, member in watched.items() if self._states.is_pruned(key)]
+        last_seen = [member.last_seen for key, member in monitored.items() if self._states.is_pruned(key)]
         seconds = tuple(now - at for at in last_seen if at <= now)
         return [m.DetectionTimes(self._mesh, seconds)] if seconds else []

@@ -84,7 +84,7 @@ class WatchedMember:
         self.reset(since)
         self.is_silent = True
 
-    def is_news(self, arrived_at: float, now: float) -> bool:
+    def is_fresh(self, arrived_at: float, now: float) -> bool:
         """Whether a message shows more than the last sign of life did. A message may have waited in a queue."""
         return arrived_at == now or self.last_seen > now or arrived_at > self.last_seen + ARRIVAL_PRECISION
 

@@ -11,7 +11,7 @@ from enum import IntEnum
 from smeg.liveness.lag import LagMonitor
 from smeg.rate_limits import TokenBucket
 
-UNITS_A_SECOND = 4000.0
+UNITS_PER_SECOND = 4000.0
 BURST = 2000.0
 RESERVE = BURST / 2
 """Units that only needed work may use."""
@@ -29,13 +29,13 @@ class Cost(IntEnum):
 class WorkBudget:
     def __init__(self, lag_monitor: LagMonitor) -> None:
         self._lag_monitor = lag_monitor
-        self._units = TokenBucket(UNITS_A_SECOND, BURST)
+        self._units = TokenBucket(UNITS_PER_SECOND, BURST)
 
-    def allows(self, units: float, now: float, *, is_needed: bool) -> bool:
+    def try_spend(self, units: float, now: float, *, is_essential: bool) -> bool:
         """Take the units if there are enough. Pings and all work for peers are needed. Other work can be left out,
         because a later heartbeat asks for it again."""
         time = self._lag_monitor.working_time(now)
-        return self._units.has(time, units + (0.0 if is_needed else RESERVE)) and self._units.take(time, units)
+        return self._units.has(time, units + (0.0 if is_essential else RESERVE)) and self._units.take(time, units)
 
     def is_used_up(self, now: float) -> bool:
         return not self._units.has(self._lag_monitor.working_time(now), Cost.PING)

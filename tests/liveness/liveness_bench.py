@@ -21,7 +21,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.liveness.core import UPDATE_EVERY, Heartbeat
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.refresh import Refresh
 from smeg.model.membership.members import Members, Ranks
 from smeg.wire import PayloadKind, pack
@@ -29,9 +29,9 @@ from tests.helpers.builders import MadeMesh, NodeLedger, grant
 
 MESH = MadeMesh("heartbeat")
 HB = 5.0
-FAST = Detection(HB)
+FAST = DetectionConfig(HB)
 """With heartbeats."""
-SLOW = Detection(HB, fast=False)
+SLOW = DetectionConfig(HB, fast=False)
 """Without heartbeats: the refresh alone finds dead members."""
 
 
@@ -102,7 +102,7 @@ class OneCore:
         self,
         own: NodeKey,
         known: Mapping[NodeKey, Member] = EVERYBODY,
-        detection: Detection = SLOW,
+        detection: DetectionConfig = SLOW,
         seed: int = 1,
     ) -> None:
         self.core = Heartbeat(MESH.id, own, detection, Random(seed))
@@ -211,7 +211,7 @@ class Bench:
     def __init__(
         self,
         known: Members,
-        detection: Detection | None = None,
+        detection: DetectionConfig | None = None,
         seed: int = 1,
         loss: float = 0.0,
         latency: float = 0.04,
@@ -237,7 +237,7 @@ class Bench:
         self.delivered: list[tuple[float, NodeKey, bytes]] = []
         """Time, receiver and payload of every delivered message except heartbeats."""
         self._make: Callable[[NodeKey], Heartbeat] = lambda key: Heartbeat(
-            MESH.id, key, detection or Detection(), Random(self.random.random())
+            MESH.id, key, detection or DetectionConfig(), Random(self.random.random())
         )
         self._cut: Callable[[NodeKey, NodeKey], bool] = lambda one, other: False
         self.lost: dict[tuple[NodeKey, NodeKey], tuple[PayloadKind, ...]] = {}

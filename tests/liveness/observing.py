@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import Beat
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.model.membership.rings import RINGS
 from smeg.model.timeouts import NEWCOMER_GRACE
@@ -35,7 +35,7 @@ class Observer(OneCore):
     """The core of `OWN`, after the grace period of all members. The refresh is too slow to matter."""
 
     def __init__(self) -> None:
-        super().__init__(OWN, KNOWN, Detection(interval=1000.0))
+        super().__init__(OWN, KNOWN, DetectionConfig(interval=1000.0))
         self.dead: set[NodeKey] = set()
         self.suspected: list[tuple[float, NodeKey]] = []
         """When each suspicion was sent, and against whom."""

@@ -6,7 +6,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.wire import PayloadKind, pack
 from tests.helpers.variations import long_cases
@@ -134,7 +134,7 @@ def down(member: NodeKey) -> bytes:
 
 def test_down_stays_reachable_until_the_grace_ends_and_is_pruned_then() -> None:
     """Otherwise the member's routes would stay for ever, although nothing may be there any more."""
-    detection = Detection(HB, restart_grace=10.0, fast=False)
+    detection = DetectionConfig(HB, restart_grace=10.0, fast=False)
     node = OneCore(THIRD, detection=detection)
     node.receive(down(FIRST), LAST)
     assert (node.down, node.pruned, node.leader) == (frozenset({FIRST}), frozenset(), SECOND)
@@ -156,7 +156,7 @@ def test_the_refresh_does_not_prune_a_member_whose_daemon_is_down() -> None:
 
 def test_a_daemon_that_is_down_is_pruned_after_the_grace_or_when_its_host_falls_silent() -> None:
     """Until then its routes lead nowhere."""
-    bench = Bench(members(12), Detection(HB, restart_grace=20.0))
+    bench = Bench(members(12), DetectionConfig(HB, restart_grace=20.0))
     bench.run(12.0)
     one, other = list(bench.known)[3:5]
     bench.refuse(one)

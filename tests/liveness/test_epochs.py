@@ -9,7 +9,7 @@ import pytest
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness import refresh
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.refresh import SILENT_EPOCHS
 from smeg.wire import PayloadKind, unpack
 from tests.liveness.liveness_bench import (
@@ -24,14 +24,14 @@ from tests.liveness.liveness_bench import (
 )
 from tests.liveness.liveness_bench import refresh as answers
 
-QUICK = Detection(0.5, fast=False)
+QUICK = DetectionConfig(0.5, fast=False)
 """So short an interval that two more epochs begin before one is judged."""
 
 
 # How long answers are kept.
 
 
-def finds_the_dead(detection: Detection) -> bool:
+def finds_the_dead(detection: DetectionConfig) -> bool:
     bench = Bench(members(6), detection, latency=0.01)
     bench.run(4 * detection.interval)
     victim = list(bench.known)[-1]

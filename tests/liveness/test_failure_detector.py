@@ -10,7 +10,7 @@ import pytest
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import BEAT_EVERY, Beat
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.failure_detector import RESEND_EVERY, SUSPICION_LIFETIME
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.model.membership.members import Members
@@ -75,7 +75,7 @@ def test_a_newcomer_has_ten_seconds_until_its_first_heartbeat() -> None:
 def test_a_peer_that_becomes_a_client_has_time_to_connect_anew() -> None:
     known = members(2)
     server, laptop = known
-    node = OneCore(server, known, Detection(interval=1000.0))
+    node = OneCore(server, known, DetectionConfig(interval=1000.0))
     beat = Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
     node.receive(beat, laptop)
     as_client = replace(known[laptop], record=replace(known[laptop].record, client="tcp+udp"))
@@ -200,7 +200,9 @@ def test_a_small_mesh_finds_a_death_as_fast_as_a_large_one(size: int) -> None:
 
 @pytest.mark.parametrize("detection", [FAST, SLOW])
 @pytest.mark.parametrize(("size", "dead"), [(2, 1), (4, 3)])
-def test_the_refresh_finds_a_member_that_has_too_few_observers_left(detection: Detection, size: int, dead: int) -> None:
+def test_the_refresh_finds_a_member_that_has_too_few_observers_left(
+    detection: DetectionConfig, size: int, dead: int
+) -> None:
     bench = Bench(members(size), detection)
     bench.run(22.0)
     victims = list(bench.known)[:dead]
@@ -211,7 +213,7 @@ def test_the_refresh_finds_a_member_that_has_too_few_observers_left(detection: D
 def cut_off(known: Members) -> OneCore:
     """The core of the first peer. It hears all other members for a while, and then nobody."""
     own = known.rings.peers[0]
-    node = OneCore(own, known, detection=Detection(interval=60.0))
+    node = OneCore(own, known, detection=DetectionConfig(interval=60.0))
     for _ in range(12):
         for key in known.keys() - {own}:
             node.receive(Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), key)

@@ -6,7 +6,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.keys import NodeKey
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.flap_damping import FLAP_WINDOW, FLAPS, HOLD_TIME, FlapDamping
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.schedule import Schedule
@@ -129,7 +129,7 @@ def test_a_report_is_held_back_only_for_a_member_that_refuted_the_last_ones_quic
 
 def test_without_a_restart_grace_daemon_down_is_held_back_too() -> None:
     for grace, waits in ((0.0, True), (30.0, False)):
-        node = OneCore(SECOND, detection=Detection(HB, fast=False, restart_grace=grace))
+        node = OneCore(SECOND, detection=DetectionConfig(HB, fast=False, restart_grace=grace))
         refutes(node, THIRD, FLAPS, kind=MemberState.DAEMON_DOWN)
         node.receive(report(THIRD, FLAPS, MemberState.DAEMON_DOWN))
         assert (THIRD not in node.pruned | node.down) == waits

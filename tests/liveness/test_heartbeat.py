@@ -15,7 +15,7 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
 from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.liveness.core import Heartbeat
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import FIRST_EPOCH, GRACE, MAX_JUMP, SILENT_EPOCHS
 from smeg.liveness.watched_member import STAGGER
@@ -284,7 +284,7 @@ WORDS = st.sampled_from(
 def test_no_bytes_of_a_member_make_the_core_raise(
     raw: bytes, items: list[bytes], kind: PayloadKind, sender: NodeKey
 ) -> None:
-    for detection in (Detection(HB), Detection(HB, fast=False)):
+    for detection in (DetectionConfig(HB), DetectionConfig(HB, fast=False)):
         node = OneCore(SECOND, detection=detection)
         beat = PayloadKind.BEAT.value + raw
         payloads = (raw, pack(kind, items), pack(PayloadKind.REFRESH, [HEAD + TAG, *items]))
@@ -311,7 +311,7 @@ def test_in_a_quiet_mesh_a_node_wakes_only_for_its_heartbeats_and_once_an_interv
         return handle(core, message, now)
 
     monkeypatch.setattr(Heartbeat, "handle", noted)
-    node = OneCore(SECOND, detection=Detection(HB))
+    node = OneCore(SECOND, detection=DetectionConfig(HB))
     node.receive(refresh(1, {1: EVERYBODY}))
     others = all_but(SECOND)
 
@@ -329,7 +329,7 @@ def test_in_a_quiet_mesh_a_node_wakes_only_for_its_heartbeats_and_once_an_interv
 
 
 def test_a_heartbeat_with_a_later_epoch_begins_that_epoch() -> None:
-    node = OneCore(SECOND, detection=Detection(HB))
+    node = OneCore(SECOND, detection=DetectionConfig(HB))
     node.receive(Beat(4, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value), LAST)
     assert node.epochs == [4]
 
@@ -388,7 +388,7 @@ def remembered(thing: object) -> int:
 
 
 def test_members_that_came_and_went_leave_nothing_behind() -> None:
-    node = OneCore(SECOND, detection=Detection(HB))
+    node = OneCore(SECOND, detection=DetectionConfig(HB))
     sizes = []
     for epoch in range(1, 30):
         node.receive(refresh(epoch, {epoch: EVERYBODY}), THIRD)

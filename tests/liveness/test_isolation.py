@@ -40,7 +40,7 @@ def test_a_node_is_isolated_while_half_of_its_watched_members_are_silent() -> No
     isolation = Isolation(Random(1))
     isolation.update(0.49, 100.0)
     assert not isolation.is_active
-    assert isolation.to_ping(KEYS, Schedule(1e9)) == []
+    assert isolation.take_due_pings(KEYS, Schedule(1e9)) == []
     isolation.update(0.5, 101.0)
     assert isolation.is_active
     isolation.update(0.49, 102.0)
@@ -49,16 +49,18 @@ def test_a_node_is_isolated_while_half_of_its_watched_members_are_silent() -> No
 
 def test_an_isolated_node_pings_64_peers_a_second_and_later_only_a_few() -> None:
     isolation = isolated()
-    rounds = [isolation.to_ping(KEYS, Schedule(100.0 + second)) for second in range(EAGER_ROUNDS + 5)]
+    rounds = [isolation.take_due_pings(KEYS, Schedule(100.0 + second)) for second in range(EAGER_ROUNDS + 5)]
     assert PINGS == 64
     assert [len(set(keys)) for keys in rounds] == [PINGS] * EAGER_ROUNDS + [LATER_PINGS] * 5
     assert len({key for keys in rounds for key in keys}) > 400
-    assert isolation.to_ping(KEYS, Schedule(100.0 + EAGER_ROUNDS + 4.5)) == [], "once a second"
+    assert isolation.take_due_pings(KEYS, Schedule(100.0 + EAGER_ROUNDS + 4.5)) == [], "once a second"
 
 
 def test_an_isolated_client_pings_other_peers_ever_more_seldom() -> None:
     isolation = isolated()
-    pinged_at = [second for second in range(30) if isolation.to_ping(KEYS, Schedule(100.0 + second), is_client=True)]
+    pinged_at = [
+        second for second in range(30) if isolation.take_due_pings(KEYS, Schedule(100.0 + second), is_client=True)
+    ]
     assert pinged_at == [0, 1, 2, 3, 4, 6, 8, 11, 15, 20, 25]
 
 
@@ -66,9 +68,9 @@ def test_pinging_stops_at_twelve_contacts_and_further_contacts_are_limited() -> 
     isolation = isolated()
     for key in KEYS[:11]:
         isolation.add_contact(key)
-    assert isolation.to_ping(KEYS, Schedule(100.0)) != []
+    assert isolation.take_due_pings(KEYS, Schedule(100.0)) != []
     isolation.add_contact(KEYS[11])
-    assert isolation.to_ping(KEYS, Schedule(102.0)) == []
+    assert isolation.take_due_pings(KEYS, Schedule(102.0)) == []
     for key in KEYS:
         isolation.add_contact(key)
     assert len(isolation.contacts) == MAX_CONTACTS
@@ -84,7 +86,7 @@ def search_for_contacts(size: int) -> tuple[int, int]:
         isolation.update(1.0, 100.0)
     for second in range(EAGER_ROUNDS):
         for key, isolation in isolations.items():
-            keys = isolation.to_ping(KEYS, Schedule(100.0 + second))
+            keys = isolation.take_due_pings(KEYS, Schedule(100.0 + second))
             pinged += len(keys)
             for other in isolations.keys() & {*keys} - {key}:
                 isolations[other].add_contact(key)

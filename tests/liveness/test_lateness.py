@@ -10,7 +10,7 @@ from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
 from smeg.liveness.beat import Beat
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import SILENT_EPOCHS, read
 from smeg.liveness.work_budget import BURST, Cost
@@ -48,7 +48,7 @@ class Peer(OneCore):
     def __init__(self, clients: int) -> None:
         self.known = members(1, clients)
         self.clients = self.known.rings.clients
-        super().__init__(self.known.rings.peers[0], self.known, Detection())
+        super().__init__(self.known.rings.peers[0], self.known, DetectionConfig())
         self.ever_pruned: set[NodeKey] = set()
         self._answered = 0
 
@@ -188,7 +188,7 @@ def test_a_newcomer_gets_the_lag_of_the_other_members(lag: float, is_pruned: boo
 
 def test_a_client_pings_its_silent_peer_ever_more_seldom() -> None:
     known = members(1, 3)
-    client = OneCore(known.rings.clients[0], known, Detection(interval=1000.0))
+    client = OneCore(known.rings.clients[0], known, DetectionConfig(interval=1000.0))
     client.pass_time(5.0)
     client.receive(beat(), known.rings.peers[0])
     counts = []
@@ -210,7 +210,7 @@ def test_a_peer_answers_epochs_for_its_clients_until_they_are_silent() -> None:
 
 @pytest.mark.parametrize(("lag", "pruned"), [(0.0, True), (4.0, False)])
 def test_a_member_that_says_that_it_is_late_may_miss_epochs(lag: float, pruned: bool) -> None:
-    observer = OneCore(EVERYBODY.rings.observers(LAST)[0], detection=Detection())
+    observer = OneCore(EVERYBODY.rings.observers(LAST)[0], detection=DetectionConfig())
     for step in range(30):
         epoch = 10 + step // 5
         observer.receive(refresh(epoch, {epoch: all_but(LAST)}), next(iter(all_but(LAST))))
@@ -241,7 +241,7 @@ def test_a_late_node_waits_for_answers_to_epochs_that_have_left_late() -> None:
 def test_a_client_waits_for_the_answers_of_others_by_how_late_its_peer_is(stalls, pruned_after) -> None:
     known = members(1, 3)
     (peer,), (own, other, silent) = known.rings.peers, known.rings.clients
-    client = OneCore(own, known, Detection())
+    client = OneCore(own, known, DetectionConfig())
     answers = refresh_of(known.ranks)
     for second in range(200):
         if second % HB == 0:
@@ -370,7 +370,7 @@ def test_one_long_wait_for_the_gossip_actor_is_an_overload_unless_the_machine_wa
 )
 def test_a_client_reports_how_late_its_peer_is_but_not_that_its_heartbeats_are_rare(lag, expected) -> None:
     known = members(1, 3)
-    client = OneCore(known.rings.clients[0], known, Detection())
+    client = OneCore(known.rings.clients[0], known, DetectionConfig())
     for each in (0.0, lag, lag, 0.0):
         client.receive(beat(lag=each), known.rings.peers[0])
     assert [each.seconds for each in client.emitted if isinstance(each, m.PeerLagChanged)] == expected

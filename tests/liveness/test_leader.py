@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from smeg.liveness.core import UPDATE_EVERY
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.refresh import GRACE, SILENT_EPOCHS
@@ -83,7 +83,7 @@ def test_calm_times_space_the_epochs_out_until_a_member_dies() -> None:
 
 def test_a_node_that_has_just_started_prunes_a_leader_that_never_answers() -> None:
     """Other members wait for the epochs of this node meanwhile."""
-    node = OneCore(SECOND, detection=Detection(interval=2.0))
+    node = OneCore(SECOND, detection=DetectionConfig(interval=2.0))
     node.receive(refresh(1, {1: all_but(FIRST)}), THIRD)
     node.pass_time(SILENT_EPOCHS * 2.0 + GRACE + 0.1)
     assert node.leader == SECOND

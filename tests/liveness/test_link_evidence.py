@@ -14,7 +14,7 @@ from smeg.core import Message
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
-from smeg.liveness.watched_links import QUICK_RETRIES, QUICK_RETRY, RETRY, Outcome, Redial, WatchedLinks
+from smeg.liveness.monitored_links import QUICK_RETRIES, QUICK_RETRY, RETRY, MonitoredLinks, Outcome, Redial
 from smeg.membership.address_book import AddressBook
 from smeg.model.membership.members import Members
 from smeg.replacing import replace
@@ -28,26 +28,26 @@ KEY = x25519_public(PEER.curve)
 Evidence = list[m.LinkRefused | m.LinkSilent]
 
 
-def core(*endpoints: Endpoint, node: Node = PEER) -> WatchedLinks:
+def core(*endpoints: Endpoint, node: Node = PEER) -> MonitoredLinks:
     """The core of a node that watches `node`, whose record has these endpoints."""
     made = AddressBook()
     made.members_changed(members(HOME, {node: endpoints}))
-    watching = WatchedLinks(made, random.Random(1))
-    watching.set_watched(m.Watched(HOME.id, (node.key,)))
+    watching = MonitoredLinks(made, random.Random(1))
+    watching.set_monitored(m.Watched(HOME.id, (node.key,)))
     return watching
 
 
-def next_redial(made: WatchedLinks) -> float | None:
+def next_redial(made: MonitoredLinks) -> float | None:
     schedule = Schedule(0.0)
     assert made.due(schedule) == []
     return schedule.deadline
 
 
-def outcomes(made: WatchedLinks, *tried: tuple[Endpoint, Outcome]) -> list[Message]:
+def outcomes(made: MonitoredLinks, *tried: tuple[Endpoint, Outcome]) -> list[Message]:
     return [message for endpoint, outcome in tried for message in made.attempt_failed(KEY, endpoint, outcome, 10.0)]
 
 
-def disconnected(*endpoints: Endpoint, reached: Endpoint | None = None) -> WatchedLinks:
+def disconnected(*endpoints: Endpoint, reached: Endpoint | None = None) -> MonitoredLinks:
     """The last connection to the member has ended, and its endpoints are being dialled. `reached`: the endpoint at
     which this node had reached it, if any."""
     made = core(*endpoints)
@@ -120,9 +120,9 @@ def test_evidence_goes_to_every_mesh_that_watches_the_key() -> None:
     same = replace(member, certified=replace(member.certified, curve=KEY))
     address_book.members_changed(members(HOME, {PEER: (A,)}))
     address_book.members_changed(m.MembersChanged(work.id, Members.of({key: same})))
-    made = WatchedLinks(address_book, random.Random(1))
-    made.set_watched(m.Watched(HOME.id, (PEER.key,)))
-    made.set_watched(m.Watched(work.id, (key,)))
+    made = MonitoredLinks(address_book, random.Random(1))
+    made.set_monitored(m.Watched(HOME.id, (PEER.key,)))
+    made.set_monitored(m.Watched(work.id, (key,)))
     made.connected(KEY, A)
     made.disconnected(KEY, 10.0)
     assert set(outcomes(made, (A, Outcome.REFUSED))) == {REFUSED, m.LinkRefused(work.id, key)}
@@ -137,7 +137,7 @@ def test_a_restored_connection_is_reported_once() -> None:
     reports += made.connected(KEY, B)
     assert reports == [m.LinkRestored(HOME.id, PEER.key)]
     made.disconnected(KEY, 11.0)
-    made.set_watched(m.Watched(HOME.id, ()))
+    made.set_monitored(m.Watched(HOME.id, ()))
     assert made.connected(KEY, A) == []
 
 
@@ -204,8 +204,8 @@ def test_a_failed_handshake_is_retried_quickly_a_few_times() -> None:
 
 
 def test_a_member_that_is_no_longer_watched_is_not_dialled() -> None:
-    ends: list[Callable[[WatchedLinks], None]] = [
-        lambda made: made.set_watched(m.Watched(HOME.id, ())),
+    ends: list[Callable[[MonitoredLinks], None]] = [
+        lambda made: made.set_monitored(m.Watched(HOME.id, ())),
         lambda made: made.mesh_stopped(HOME.id),
     ]
     for end in ends:

@@ -9,15 +9,15 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness import isolation
 from smeg.liveness import refresh as refreshing
 from smeg.liveness.beat import BEAT_EVERY, Beat
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.liveness.probes import FEW_WATCHED
+from smeg.liveness.probes import FEW_MONITORED
 from smeg.liveness.refresh import GRACE
 from smeg.wire import PayloadKind, pack
 from tests.helpers.variations import long_cases
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, PEERS, SLOW, Bench, OneCore, members, received, refresh
 
-FAST = Detection()
+FAST = DetectionConfig()
 KNOWN = members(40, 4)
 
 
@@ -46,7 +46,7 @@ def test_a_client_whose_peers_and_their_successors_die_stays_alive_and_learns_of
 def test_clients_that_lose_all_peers_do_not_take_each_other_for_dead(peers: int, interval: float) -> None:
     """Hosts behind one router still talk to each other when it loses its connection to the outside."""
     known = members(peers, 4)
-    bench = Bench(known, Detection(interval), seed=1)
+    bench = Bench(known, DetectionConfig(interval), seed=1)
     bench.run(7.3 * interval)
     bench.kill(*known.rings.peers)
     bench.run(60.0)
@@ -272,11 +272,11 @@ def test_one_contact_that_still_answers_keeps_a_lost_client_from_pruning_the_lea
 
 def test_a_client_that_has_lost_both_of_its_crowded_peers_gets_time_to_notice_that() -> None:
     """Crowded peers send rare heartbeats, so their clients wait up to 9 s for the next one."""
-    known = members(4, FEW_WATCHED + 1)
+    known = members(4, FEW_MONITORED + 1)
     client = known.rings.clients[0]
     dead = known.rings.upstream(client, frozenset())
     own, other = (key for key in known.rings.peers if key not in dead)
-    node = OneCore(own, known, Detection(interval=1000.0))
+    node = OneCore(own, known, DetectionConfig(interval=1000.0))
     beat = Beat(0, bytes(8), 0, 0.0).pack(PayloadKind.BEAT.value)
 
     def is_pinged_within(seconds: int) -> bool:

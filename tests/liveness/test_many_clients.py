@@ -9,7 +9,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
 from smeg.liveness.beat import Beat
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.member_states import MemberState, StateUpdate
 from smeg.liveness.probes import Probes
 from smeg.model.timeouts import NEWCOMER_GRACE
@@ -17,7 +17,7 @@ from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import OneCore, members
 
 CLIENTS = 250
-RARE_EPOCHS = Detection(interval=1000.0)
+RARE_EPOCHS = DetectionConfig(interval=1000.0)
 BEAT = Beat(0, EMPTY_ROOT, 0, 0.0).pack(PayloadKind.BEAT.value)
 
 

@@ -8,7 +8,7 @@ from collections import Counter
 import pytest
 
 from smeg.liveness.beat import BEAT_EVERY
-from smeg.liveness.beat_schedule import TO_ALL_EVERY, TO_ALL_FOR
+from smeg.liveness.heartbeat_schedule import TO_ALL_EVERY, TO_ALL_FOR
 from smeg.liveness.watched_member import FIRST_PING_AHEAD, MISSED_AFTER, PRIMARY_OBSERVERS, STAGGER, WatchedMember
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import RINGS
@@ -70,8 +70,8 @@ def test_a_crash_is_known_to_all_within_the_timeout(seed: int) -> None:
     bench = quiet(seed)
     victim = bench.random.choice(bench.living)
     first = KNOWN.rings.observers(victim)[0]
-    heard = bench.cores[first]._probes.watched[victim].last_seen
-    assert bench.run(2.0, lambda: bench.cores[first]._probes.watched[victim].last_seen > heard)
+    heard = bench.cores[first]._probes.monitored[victim].last_seen
+    assert bench.run(2.0, lambda: bench.cores[first]._probes.monitored[victim].last_seen > heard)
     bench.kill(victim)
     assert bench.run(TIMEOUT, lambda: bench.agree(victim))
 

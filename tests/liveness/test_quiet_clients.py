@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.wire import PayloadKind
 from tests.liveness.liveness_bench import HB, Bench, members
 
@@ -28,7 +28,7 @@ def test_a_client_gets_one_message_from_each_peer_in_an_epoch_and_sends_none() -
 @pytest.mark.parametrize(("has_heartbeats", "seed"), [(True, 1), (False, 1), (True, 2), (True, 3), (False, 2)])
 def test_clients_join_two_peers_that_cannot_reach_each_other(has_heartbeats: bool, seed: int) -> None:
     known = members(2, 3)
-    bench = Bench(known, Detection(fast=has_heartbeats), seed)
+    bench = Bench(known, DetectionConfig(fast=has_heartbeats), seed)
     bench.run(3 * HB)
     bench.sever(*known.rings.peers)
     bench.run(60.0)

@@ -10,10 +10,10 @@ from hypothesis import strategies as st
 
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.epochs import Epochs
 from smeg.liveness.member_states import MemberState, StateUpdate
-from smeg.liveness.refresh import EPOCHS_AT_ONCE, GRACE, SILENT_EPOCHS, Refresh, read
+from smeg.liveness.refresh import EPOCH_BURST, GRACE, SILENT_EPOCHS, Refresh, read
 from smeg.model.membership.members import Ranks
 from smeg.model.timeouts import LATE_STEPS, MAX_SINGLE_DELAY
 from smeg.wire import PayloadKind, pack, unpack
@@ -146,8 +146,8 @@ def test_missing_answers_are_fetched_before_anybody_is_pruned(monkeypatch: pytes
     assert sum(lacking) == 0
 
 
-@pytest.mark.parametrize("detection", [SLOW, Detection(0.5, fast=False)])
-def test_a_client_gets_all_answers_in_time(detection: Detection) -> None:
+@pytest.mark.parametrize("detection", [SLOW, DetectionConfig(0.5, fast=False)])
+def test_a_client_gets_all_answers_in_time(detection: DetectionConfig) -> None:
     bench = Bench(members(10, 15), detection)
     bench.run(8 * detection.interval)
     assert not bench.thought_dead
@@ -190,12 +190,12 @@ def test_epochs_that_arrive_at_once_prune_nobody() -> None:
     """A node that stood still or comes back reads many old messages at once. A member that is slow to answer may do so
     too."""
     node = OneCore(SECOND)
-    for epoch in range(1, EPOCHS_AT_ONCE + 1):
+    for epoch in range(1, EPOCH_BURST + 1):
         node.receive(refresh(epoch, {epoch: all_but(LAST)}))
-    assert node.epochs[-1] == EPOCHS_AT_ONCE
+    assert node.epochs[-1] == EPOCH_BURST
     node.pass_time(HB)
     assert node.pruned == frozenset()
-    run_epochs(node, range(EPOCHS_AT_ONCE + 1, EPOCHS_AT_ONCE + 4), LAST)
+    run_epochs(node, range(EPOCH_BURST + 1, EPOCH_BURST + 4), LAST)
     assert node.pruned == {LAST}, "three that take their time do"
 
 
@@ -220,7 +220,7 @@ def test_epochs_that_come_too_fast_are_not_entered_and_the_honest_next_one_is() 
     node = OneCore(SECOND)
     for epoch in range(100, 150):
         node.receive(refresh(epoch, {}), LAST)
-    assert len(node.epochs) == EPOCHS_AT_ONCE
+    assert len(node.epochs) == EPOCH_BURST
     node.pass_time(HB)
     node.receive(refresh(150, {}))
     assert node.epochs[-1] == 150

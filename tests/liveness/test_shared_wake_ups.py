@@ -10,8 +10,8 @@ import pytest
 from smeg.documents.keys import NodeKey
 from smeg.liveness.anti_entropy import EMPTY_ROOT
 from smeg.liveness.beat import BEAT_EVERY, Beat
-from smeg.liveness.beat_schedule import EARLY_SECONDS
-from smeg.liveness.detection import Detection
+from smeg.liveness.detection import DetectionConfig
+from smeg.liveness.heartbeat_schedule import EARLY_SECONDS
 from smeg.liveness.watched_member import FIRST_PING_AHEAD, STAGGER
 from smeg.wire import PayloadKind
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FIRST, SECOND, OneCore, refresh
@@ -21,7 +21,7 @@ STEP = 0.01
 
 def in_an_epoch(own: NodeKey, seed: int) -> OneCore:
     """A node that an epoch has just reached. Nobody is suspected and no other epoch begins while a test lasts."""
-    node = OneCore(own, detection=Detection(interval=60.0, suspect_after=12.0), seed=seed)
+    node = OneCore(own, detection=DetectionConfig(interval=60.0, suspect_after=12.0), seed=seed)
     node.pass_time(seed / 7)
     node.receive(refresh(1, {1: EVERYBODY}))
     return node

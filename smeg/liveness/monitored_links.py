@@ -74,47 +74,47 @@ class _History(Struct):
     dialled_at: float | None = None
 
 
-class WatchedLinks:
+class MonitoredLinks:
     def __init__(self, address_book: AddressBook, random: Random) -> None:
         self._address_book = address_book
         self._random = random
-        self._watched: dict[str, frozenset[NodeKey]] = {}
+        self._monitored: dict[str, frozenset[NodeKey]] = {}
         self._outages: dict[bytes, _Outage] = {}
         self._histories: OrderedDict[bytes, _History] = OrderedDict()
 
     # Watched members.
 
-    def set_watched(self, message: m.Watched) -> set[bytes]:
+    def set_monitored(self, message: m.Watched) -> set[bytes]:
         """All watched members of one mesh. The last message counts, whatever its version: a restarted actor counts from
         one again. Returns the CURVE keys of the members that are no longer watched, mostly because they were pruned."""
-        before = self._watched.get(message.mesh, frozenset())
-        self._watched[message.mesh] = frozenset(message.members)
-        self._drop_unwatched()
+        before = self._monitored.get(message.mesh, frozenset())
+        self._monitored[message.mesh] = frozenset(message.members)
+        self._drop_unmonitored()
         curves = set()
-        for member in before - self._watched[message.mesh]:
+        for member in before - self._monitored[message.mesh]:
             with suppress(RemoteError):
                 curves.add(self._address_book.member(message.mesh, member).curve)
         return curves
 
     def mesh_stopped(self, mesh: str) -> None:
-        self._watched.pop(mesh, None)
-        self._drop_unwatched()
+        self._monitored.pop(mesh, None)
+        self._drop_unmonitored()
 
-    def _drop_unwatched(self) -> None:
-        for curve in [curve for curve in self._outages if not self._watched_as(curve)]:
+    def _drop_unmonitored(self) -> None:
+        for curve in [curve for curve in self._outages if not self._monitored_as(curve)]:
             del self._outages[curve]
 
-    def _watched_as(self, curve: bytes) -> list[tuple[str, NodeKey]]:
+    def _monitored_as(self, curve: bytes) -> list[tuple[str, NodeKey]]:
         """The meshes in which the holder of this CURVE key is watched, and its node key there."""
         nobody: frozenset[NodeKey] = frozenset()
         holders = self._address_book.members_with(curve)
-        return [(mesh, member) for mesh, member in holders if member in self._watched.get(mesh, nobody)]
+        return [(mesh, member) for mesh, member in holders if member in self._monitored.get(mesh, nobody)]
 
     # Connections.
 
     def disconnected(self, curve: bytes, now: float) -> None:
         """The last connection with this member has ended, and this node did not close it."""
-        if curve in self._outages or not self._watched_as(curve) or not self._address_book.endpoints_of(curve):
+        if curve in self._outages or not self._monitored_as(curve) or not self._address_book.endpoints_of(curve):
             return
         dialled_at = self._history(curve).dialled_at
         # Do not dial a member in a loop that accepts connections and drops them at once.
@@ -133,7 +133,7 @@ class WatchedLinks:
     def connected(self, curve: bytes, endpoint: Endpoint) -> list[m.LinkRestored]:
         """This node has connected to a member. Returns a report if the member had been lost."""
         self._history(curve).endpoint = endpoint
-        restored = self._watched_as(curve) if curve in self._outages else []
+        restored = self._monitored_as(curve) if curve in self._outages else []
         self.reached(curve)
         return [m.LinkRestored(mesh, member) for mesh, member in restored]
 
@@ -157,9 +157,9 @@ class WatchedLinks:
             return []
         match outcome:
             case Outcome.REFUSED:
-                return [m.LinkRefused(mesh, member) for mesh, member in self._watched_as(curve)]
+                return [m.LinkRefused(mesh, member) for mesh, member in self._monitored_as(curve)]
             case Outcome.SILENT:
-                return [m.LinkSilent(mesh, member) for mesh, member in self._watched_as(curve)]
+                return [m.LinkSilent(mesh, member) for mesh, member in self._monitored_as(curve)]
         return []
 
     def _combined(self, outage: _Outage, endpoint: Endpoint, outcome: Outcome) -> Outcome:
@@ -180,7 +180,7 @@ class WatchedLinks:
         found = []
         for curve in [curve for curve, outage in self._outages.items() if schedule.is_due(outage.retry_at)]:
             endpoints = self._address_book.endpoints_of(curve)
-            if not endpoints or not self._watched_as(curve):
+            if not endpoints or not self._monitored_as(curve):
                 del self._outages[curve]
                 continue
             self._outages[curve].retry_at = schedule.now + self._retry_delay()

@@ -39,7 +39,7 @@ CLIENT_PHASE = 0.2
 """Seconds by which a client follows a peer, less `EARLY_SECONDS`: halfway from its heartbeat to the first ping."""
 
 
-class BeatSchedule:
+class HeartbeatSchedule:
     def __init__(self, recipients: Recipients, probes: Probes) -> None:
         self._coalesce_for = 0.0
         """How long a peer's heartbeat waits for another to arrive. It differs, so that one peer sets off the rest."""
@@ -99,7 +99,7 @@ class BeatSchedule:
         """The seconds by which the next heartbeats move."""
         phase = self._epoch_began
         if not self._recipients.is_peer:
-            heard = (peer for peer in self._probes.watched_peers if peer.was_heard and not peer.pings)
+            heard = (peer for peer in self._probes.monitored_peers if peer.was_heard and not peer.pings)
             phase = next((peer.last_seen + CLIENT_PHASE for peer in heard if not peer.lag), None)
         if phase is None or self._recipients.is_metered:
             return 0.0
