@@ -1,13 +1,12 @@
-"""The configuration file: its keys, how it is read, and which changes take effect at once.
+"""Declares, parses and validates the configuration file, and decides which changes a reload can apply.
 
-A user changes `mtu` and `backend`, and runs `smeg-cli reload`:
+For example, a user changes `mtu` and `backend`, and runs `smeg-cli reload`:
 
-1. `configuration.parse` gets the text. `yaml_nodes.py` turns it into nodes that know their lines.
-2. `reading.py` looks each key up in `keys.py`, which names its check from `values.py`. All mistakes are reported
-   together, each with its line, and then nothing changes.
+1. `configuration.parse` gets the text. `yaml_nodes.py` turns it into YAML nodes with line numbers.
+2. `reading.py` looks up each key in `keys.py`, and runs the key's validator from `values.py`. All errors are reported
+   together, each with its line, and reject the whole file. `variables.py` then applies the environment variables.
 3. `reloading.py` compares the new `Config` with the running one. `mtu` applies at once. `backend` is marked with
    `restart`, so it keeps its value, and the command says so.
 
-`variables.py` then puts the environment's values on top. `keys.py` says how to add a key.
-Rules and scenarios are read with the same `yaml_reader.py`.
+`keys.py` explains how to add a key. Access rules (ACL) and scenarios are read with the same `yaml_reader.py`.
 """

@@ -1,7 +1,7 @@
-"""The values of `share`, `services` and `exitUse`, which say in the file what commands can set, too.
+"""Validates the keys that are declarative forms of commands: `share`, `services`, `alias`, `exitOffer` and `exitUse`.
 
-An entry of `share` or `services` is a short text, or a mapping with the options of its command. Like those of
-`values.py`, the checks raise `ValueError`.
+An entry of `share` (a shared subnet) or `services` is a short string, or a mapping with the options of its command. As
+in `values.py`, the validators raise `ValueError`.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ Options = Mapping[str, str | list[str] | None]
 """A mapping as the user wrote it."""
 ANY_EXIT = "any"
 NO_EXIT = "off"
-_SWITCHES = {"0": NO_EXIT, "1": ANY_EXIT, "disabled": NO_EXIT, "enabled": ANY_EXIT, "null": ""}
-"""Values of `exitUse` that are meant as a switch. As the name of an exit they would block the host's internet."""
+_BOOLEAN_ALIASES = {"0": NO_EXIT, "1": ANY_EXIT, "disabled": NO_EXIT, "enabled": ANY_EXIT, "null": ""}
+"""Values of `exitUse` that mean on or off. Taken for the name of an exit node, they would trigger the kill switch."""
 _SERVICE = re.compile(r"(?P<name>[^:/ ]+) ?: ?(?P<port>[^:/ ]+)(/(?P<protocol>[a-z]+))?")
 _T = TypeVar("_T")
 
@@ -32,13 +32,14 @@ _T = TypeVar("_T")
 class ConfiguredShare(NamedTuple):
     network: IPv4Network | IPv6Network
     also_as: str = ""
+    """The mapped subnet (1:1 NAT) under which members also reach the network. Empty for the default."""
     site: str = ""
-    """Empty for the name of this node."""
+    """The name that tells equal subnets at different locations apart. Empty for the name of this node."""
     translate: bool = True
     both_ways: bool = False
 
     def request(self, node_name: str) -> ShareRequest:
-        """The arguments of the command that does the same."""
+        """The arguments of the equivalent `share` command."""
         return {
             "network": str(self.network),
             "site": self.site or node_name,
@@ -49,26 +50,25 @@ class ConfiguredShare(NamedTuple):
 
     def options(self) -> dict[str, object]:
         """The entry as a mapping, without defaults."""
-        given = {"network": str(self.network), "as": self.also_as, "site": self.site, "bothWays": self.both_ways}
-        return {name: value for name, value in given.items() if value} | (
-            {} if self.translate else {"translate": False}
-        )
+        values = {"network": str(self.network), "as": self.also_as, "site": self.site, "bothWays": self.both_ways}
+        non_default = {name: value for name, value in values.items() if value}
+        return non_default | ({} if self.translate else {"translate": False})
 
 
 def share(value: str | None) -> ConfiguredShare:
-    return _shareable(ConfiguredShare(_network(value)))
+    return _validated(ConfiguredShare(_network(value)))
 
 
 def share_with_options(options: Options) -> ConfiguredShare:
     _check_names(options, ["network"], ["as", "site", "translate", "bothWays"])
-    found = ConfiguredShare(
+    entry = ConfiguredShare(
         _required(options, "network", _network),
         _optional(options, "as", lambda value: str(_network(value)), ""),
         _optional(options, "site", label, ""),
         _optional(options, "translate", boolean, True),
         _optional(options, "bothWays", boolean, False),
     )
-    return _shareable(found)
+    return _validated(entry)
 
 
 def _network(value: str | None) -> IPv4Network | IPv6Network:
@@ -78,18 +78,19 @@ def _network(value: str | None) -> IPv4Network | IPv6Network:
         raise ValueError(f"is {short_repr(value)}") from None
 
 
-def _shareable(found: ConfiguredShare) -> ConfiguredShare:
+def _validated(entry: ConfiguredShare) -> ConfiguredShare:
+    """Dry-run the `share` command on an empty state, so that the file and the command accept the same entries."""
     try:
-        SharedHere().shared(found.request("node"))
+        SharedHere().shared(entry.request("node"))
     except LocalError as error:
         raise ValueError(error.problem.message) from None
-    return found
+    return entry
 
 
 def check_distinct_networks(shares: list[ConfiguredShare]) -> None:
     networks = [each.network for each in shares]
-    if twice := [each for each in networks if networks.count(each) > 1]:
-        raise ValueError(f"has {twice[0]} twice")
+    if duplicates := [each for each in networks if networks.count(each) > 1]:
+        raise ValueError(f"has {duplicates[0]} twice")
 
 
 def service(value: str | None) -> Service:
@@ -112,13 +113,14 @@ def service_with_options(options: Options) -> Service:
 
 def check_services(services: list[Service]) -> None:
     keys = [each.name_and_protocol for each in services]
-    if twice := [each for each in keys if keys.count(each) > 1]:
-        raise ValueError(f"has {'/'.join(twice[0])} twice")
+    if duplicates := [each for each in keys if keys.count(each) > 1]:
+        raise ValueError(f"has {'/'.join(duplicates[0])} twice")
+    # The constructor enforces the size limit of a node's profile, and raises `ValueError`.
     NodeProfile(services=tuple(sorted(services, key=lambda each: each.name_and_protocol)))
 
 
 def optional_label(value: str | None) -> str:
-    """Empty means none."""
+    """A DNS label, or "" if the value is empty or `none`."""
     return "" if _is_none(value) else label(value)
 
 
@@ -127,15 +129,15 @@ def optional_boolean(value: str | None) -> bool | None:
 
 
 def _is_none(value: str | None) -> bool:
-    """Templates in Python write a missing value as `None`."""
+    """Case is ignored, because Python templates write a missing value as `None`."""
     return value is not None and value.lower() in ("", "none")
 
 
 def exit_choice(value: str | None) -> str:
     """`ANY_EXIT`, `NO_EXIT`, or the name or id of a member. Empty means that the key is not set."""
     text = optional_label(value)
-    if text in _SWITCHES:
-        return _SWITCHES[text]
+    if text in _BOOLEAN_ALIASES:
+        return _BOOLEAN_ALIASES[text]
     try:
         return ANY_EXIT if notation.read_boolean(text) else NO_EXIT
     except ValueError:

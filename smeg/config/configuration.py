@@ -1,7 +1,7 @@
-"""The configuration of a node: its defaults, and how the YAML text of a file is turned into it.
+"""Defines a node's configuration and its defaults, and parses it from YAML.
 
-`parse` reports every mistake in a file at once, each with its line. This module opens no file and asks neither the
-system nor the network: `defaults` gets the host name, the privileges and the environment as arguments.
+`parse` reports all errors in a file at once, each with its line. This module does no I/O: `defaults` gets the host
+name, the privileges and the environment as arguments.
 """
 
 from __future__ import annotations
@@ -38,19 +38,19 @@ _SHORT_TYPE_CHARACTERS = 40
 @accepts_legacy_arguments
 @dataclass(frozen=True, slots=True)
 class Config(FileConfig):
-    """A node's configuration, complete and checked: the keys of the file, and what commands have set."""
+    """A node's validated configuration: the keys of the file, plus the runtime overrides that commands have set."""
 
     meshes: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    """The settings for single meshes: by the name or id of the mesh, and then by field."""
+    """The per-mesh overrides: by the name or id of the mesh, and then by field."""
     exit: ExitOverride = field(default_factory=ExitOverride)
-    """The switch of `smeg-cli exit`. It overrides `accept_defaults` and `advertise_defaults`. `exit_in_force`
-    combines it with the other keys."""
+    """The runtime override of `smeg-cli exit`. It overrides `accept_defaults` and `advertise_defaults`. `exit_in_force`
+    merges it with the other keys."""
     shared: SharedHere = field(default_factory=SharedHere)
-    """The networks of `smeg-cli share`. They come in addition to `advertise`; `shared_in_force` adds `share`."""
+    """The subnets shared with `smeg-cli share`, in addition to `advertise`. `shared_in_force` adds the key `share`."""
     token: Secret | None = field(default=None, repr=False, kw_only=True)
     """The text in `SMEG_TOKEN`. It takes precedence over `token_file`."""
     accepted: Mapping[str, str] = field(default_factory=dict, kw_only=True)
-    """The domains of `smeg-cli name accept`, each with the id of its mesh. `domains_in_force` adds `accept_names`."""
+    """The external DNS domains of `smeg-cli name accept`, each with the id of the mesh that may serve it."""
 
     @property
     def control_socket(self) -> Path:
@@ -59,12 +59,12 @@ class Config(FileConfig):
 
     @property
     def is_client(self) -> bool:
-        """Whether this node is a client in any case, even if other members could connect to it."""
+        """Whether the configuration forces the client role, even if other members could connect to this node."""
         return self.metered or self.role == "client"
 
     @property
     def has_interfaces(self) -> bool:
-        """False if the interfaces are only planned. Then nothing on the host is changed, and no packet arrives."""
+        """False for the dry-run backend, which changes nothing on the host and carries no packets."""
         return self.backend != "dry-run"
 
     @property
@@ -79,7 +79,7 @@ class Config(FileConfig):
 
     @property
     def exit_in_force(self) -> ExitOverride:
-        """The keys take precedence over what the commands have set, except over `exit off`."""
+        """The effective exit node settings. The keys take precedence over the commands, except over `exit off`."""
         offer = self.exit.offer if self.exit_offer is None else self.exit_offer
         if not self.exit_use:
             return replace(self.exit, offer=offer, turned_off="")
@@ -90,60 +90,60 @@ class Config(FileConfig):
 
     @property
     def shared_in_force(self) -> SharedHere:
-        """The key takes precedence for its networks. Raises `LocalError` if there are too many in all."""
+        """All shared subnets. The key `share` takes precedence. Raises `LocalError` if there are too many."""
         shared = self.shared
         for each in self.share:
             shared = shared.shared(each.request(self.name))
         return shared
 
     def domains_by_key(self, meshes: Mapping[str, str]) -> dict[str, str]:
-        """The domains of `accept_names`, each with the id of its mesh. `meshes` has the names of this node's meshes by
-        id. A domain that would go to several meshes goes to none, so a mesh that is joined later cannot take it."""
-        takers: dict[str, set[str]] = {}
+        """The domains of the key `acceptNames`, each with the id of its mesh. `meshes` maps mesh ids to names. A domain
+        that applies to several meshes is dropped, so that a mesh that is joined later cannot take it over."""
+        claimants: dict[str, set[str]] = {}
         for mesh, name in meshes.items():
             for domain in (of_mesh(self.meshes, mesh, name) or {}).get("accept_names", self.accept_names):
-                takers.setdefault(domain, set()).add(mesh)
-        return {domain: min(ids) for domain, ids in takers.items() if len(ids) == 1}
+                claimants.setdefault(domain, set()).add(mesh)
+        return {domain: min(ids) for domain, ids in claimants.items() if len(ids) == 1}
 
     def domains_in_force(self, meshes: Mapping[str, str]) -> dict[str, str]:
-        """The key takes precedence over the command."""
+        """All accepted domains, each with the id of its mesh. `acceptNames` takes precedence over `name accept`."""
         return {domain: mesh for domain, mesh in self.accepted.items() if mesh in meshes} | self.domains_by_key(meshes)
 
     def for_mesh(self, mesh: str, name: str) -> Config:
-        """The configuration with the settings of the mesh that has this id and name."""
+        """The configuration with the overrides for the mesh that has this id and name."""
         return replace(self, **of_mesh(self.meshes, mesh, name) or {})
 
     @property
     def hooks(self) -> HookPolicy:
-        """The commands to run when interfaces come and go, in general and for each mesh."""
+        """The commands to run when an interface is created or removed: the defaults, and those of each mesh."""
         return HookPolicy(
             _hooks(self), {mesh: _hooks(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
         )
 
     @property
     def routes(self) -> RoutePolicy:
-        """The settings for routes, in general and for each mesh."""
-        switch, shared = self.exit_in_force, self.shared_in_force
-        is_exit = self.advertise_defaults if switch.offer is None else switch.offer
-        behind = {*self.advertise, *shared.ipv6, *([DEFAULT] if is_exit else [])}
+        """The routing policy: the defaults, and the overrides of each mesh."""
+        exit_settings, shared = self.exit_in_force, self.shared_in_force
+        is_exit = self.advertise_defaults if exit_settings.offer is None else exit_settings.offer
+        advertised = {*self.advertise, *shared.ipv6, *([DEFAULT] if is_exit else [])}
         meshes = {mesh: _mesh_policy(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
         shard_bits = self.shards.bit_length() - 1
         both_ways = shared.both_ways
         return RoutePolicy(
-            frozenset(behind),
+            frozenset(advertised),
             self.weight,
             shard_bits,
             bool(self.exit_probe),
             _mesh_policy(self),
             meshes,
-            ipv4=bool(switch.use or switch.offer or shared.ipv4_for_all),
+            ipv4=bool(exit_settings.use or exit_settings.offer or shared.ipv4_for_all),
             shares=tuple(replace(each, both_ways=each.network in both_ways) for each in shared.ipv4),
             ipv4_for_all=shared.ipv4_for_all,
-            paused_until=switch.paused_until,
+            paused_until=exit_settings.paused_until,
             both_ways=both_ways,
-            chains_exits=switch.use_now is True,
-            or_direct=switch.or_direct,
-            local_names=switch.local_names,
+            chains_exits=exit_settings.use_now is True,
+            or_direct=exit_settings.or_direct,
+            local_names=exit_settings.local_names,
             awaits_host=self.has_interfaces,
         )
 
@@ -161,9 +161,9 @@ def _hooks(config: Config) -> Hooks:
 def _mesh_policy(config: Config) -> MeshPolicy:
     imports = PrefixFilter(config.import_routes)
     exports = PrefixFilter(config.export_routes)
-    switch = config.exit_in_force
-    uses_exit = config.accept_defaults if switch.use_now is None else switch.use_now
-    exit_node = switch.node if switch.use else ""
+    exit_settings = config.exit_in_force
+    uses_exit = config.accept_defaults if exit_settings.use_now is None else exit_settings.use_now
+    exit_node = exit_settings.node if exit_settings.use else ""
     return MeshPolicy(config.advertise_routes, uses_exit, imports, exports, exit_node, config.ipv4_address)
 
 
@@ -205,26 +205,25 @@ def table() -> str:
     return "\n".join(lines) + "\n"
 
 
-_read_once = lru_cache(maxsize=1)(read)
-"""A starting daemon parses the same text six times, and YAML is slow. The result is shared, and must not be changed."""
+_read_cached = lru_cache(maxsize=1)(read)
+"""A starting daemon parses the same text six times, and PyYAML is slow. Callers must not mutate the shared result."""
 
 
 def parse(text: str, source: str, base: Config | None = None) -> Config:
-    """The configuration in the YAML `text` of the file called `source`. Keys that are not set there come from `base`
+    """Parse YAML `text`. `source` is the file name for error messages. Keys that the text does not set come from `base`
     (default: root's defaults, with the name `node`).
 
-    Raises `LocalError` (`bad-configuration`). Its message has one line for each mistake: `FILE:LINE: key: what;
-    expected …`.
+    Raises `LocalError` (`bad-configuration`) with one line for each error: `FILE:LINE: key: what; expected …`.
     """
     base = defaults("node", True, {}) if base is None else base
-    reading = _read_once(text)
-    config = replace(base, **reading.values, meshes={**base.meshes, **reading.meshes})
+    parsed = _read_cached(text)
+    config = replace(base, **parsed.values, meshes={**base.meshes, **parsed.meshes})
     if config.state_dir == config.runtime_dir:
-        reading = read(text)
-        line = reading.lines.get("runtimeDir") or reading.lines.get("stateDir", 1)
-        reading.add_mistake(line, "runtimeDir", "is the same folder as stateDir", "a separate folder")
-    if reading.mistakes:
-        message = "\n".join(f"{source}:{line}: {mistake}" for line, mistake in sorted(reading.mistakes))
+        parsed = read(text)  # A private copy, because the next lines mutate it.
+        line = parsed.lines.get("runtimeDir") or parsed.lines.get("stateDir", 1)
+        parsed.add_mistake(line, "runtimeDir", "is the same folder as stateDir", "a separate folder")
+    if parsed.mistakes:
+        message = "\n".join(f"{source}:{line}: {mistake}" for line, mistake in sorted(parsed.mistakes))
         hint = "correct these lines; `smeg-cli manual configuration` explains every key"
         raise LocalError("bad-configuration", message, hint)
     return config

@@ -1,4 +1,4 @@
-"""How a key of the configuration and the type of its value are declared. `keys.py` has the declarations."""
+"""Defines the types with which `keys.py` declares each configuration key and validates its value."""
 
 from collections.abc import Callable
 from typing import Any
@@ -17,20 +17,20 @@ class ValueType(Struct, frozen=True):
     check: Check
     unit: str = ""
     check_mapping: Callable[[command_keys.Options], object] | None = None
-    """The check for a value that is written as a mapping. None if it cannot be."""
+    """The validator for a value written as a mapping. None if mappings are not accepted."""
     check_together: Callable[[list[Any]], None] = lambda values: None
-    """The check for the values of a list as a whole."""
+    """Validates a list as a whole, after each item has been validated."""
 
 
 class Key(Struct, frozen=True):
     type: ValueType
     meaning: str
     default: str = ""
-    """The default in words, if the default of the field does not show it."""
+    """The default in words, if it cannot be derived from the default of the field."""
     max_values: int = 0
-    """The longest list that is accepted. A single value is accepted, too. 0 means that lists are not accepted."""
+    """The maximum length of a list; a single value is accepted too. 0 means that lists are not accepted."""
     each_mesh: bool = False
-    """Whether `meshes` may set it for one mesh."""
+    """Whether the key can be overridden for a single mesh, under `meshes`."""
     restart: bool = False
     """Whether a new value takes effect only after a restart. Otherwise a reload applies it."""
     field: str = ""
@@ -49,7 +49,8 @@ class Key(Struct, frozen=True):
 
     @property
     def may_be_none(self) -> bool:
-        """Whether `none` stands for an empty list. For a filter of routes, it could mean all routes or no routes."""
+        """Whether `none` is accepted for an empty list. In a route filter it would be ambiguous: all routes, or
+        none."""
         return self.max_values > 0 and self.type is not ROUTE_FILTER
 
 

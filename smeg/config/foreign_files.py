@@ -1,4 +1,4 @@
-"""Recognises the files and keys of other VPNs, so that an error can name their counterpart instead of a typo.
+"""Recognises the files of other VPNs, so that an error can point to the migration guide instead of reporting typos.
 
 Such a file may contain a private key, so no message quotes it.
 """
@@ -44,7 +44,7 @@ _FILES = (
 
 
 def detect_foreign_file(text: str) -> tuple[int, ForeignFile] | None:
-    """The kind of a text from another VPN, after the number of the line that shows it."""
+    """The number of the first matching line, and the kind of file. None if no pattern matches."""
     for kind in _FILES:
         if found := re.search(kind.pattern, text, re.MULTILINE):
             return text.count("\n", 0, found.end()) + 1, kind

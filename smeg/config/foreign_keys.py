@@ -1,4 +1,4 @@
-"""The keys of the predecessor and of other programs, and what to use instead."""
+"""Maps configuration keys of smegd (the predecessor of smegmesh), wg-quick and Tailscale to their replacements."""
 
 from collections.abc import Mapping
 
@@ -29,7 +29,7 @@ NO_LONGER_USED: Mapping[str, str] = {
     "pullInterval": "use repairInterval",
     "syncInterval": _SELF_PACED,
 }
-"""Keys of the predecessor, and the replacement of each."""
+"""The obsolete keys of smegd, each with advice for the user."""
 
 OTHER_VPN_KEYS: Mapping[str, str] = {
     "acceptroutes": "importRoutes",
@@ -46,4 +46,4 @@ OTHER_VPN_KEYS: Mapping[str, str] = {
     "persistentkeepalive": "keepAliveWg",
     "port": "wireguardPort, or gossipPort",
 }
-"""Keys and options of wg-quick and Tailscale, in lower case without - and _, and the keys that do the same here."""
+"""The equivalents of wg-quick's keys and Tailscale's options, which are in lower case without - and _."""

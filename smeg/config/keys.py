@@ -1,4 +1,4 @@
-"""The keys of the configuration file, with their types, defaults, meanings and checks.
+"""Declares the keys of the configuration file, with their types, defaults, help texts and validators.
 
 To add a key:
 
@@ -57,9 +57,9 @@ from smeg.ports import DEFAULT_WIREGUARD_PORT as DEFAULT_WIREGUARD_PORT
 from smeg.replacing import replace
 
 MAX_TEXT = 64 * 1024
-"""Characters of a configuration file."""
+"""The maximum length of a configuration file, in characters."""
 WEB_PORTS = (80, 443)
-"""A peer takes one of these as its gossip port if members are in networks that allow nothing else."""
+"""A peer can use one of these as its gossip port, to serve members behind firewalls that allow only web traffic."""
 MIN_MTU = 1280
 MAX_MTU = 9000
 MAX_PUBLIC_ENDPOINTS = 8
@@ -171,7 +171,7 @@ class FileConfig:
         "The WireGuard keepalive of a client, which keeps its NAT mapping open. 0 means never.",
     )] = 25
 
-    # Liveness and repair.
+    # Failure detection and anti-entropy.
 
     heart_beat_interval: Annotated[float, Key(
         duration_in(0.2, 3600),
@@ -238,7 +238,7 @@ class FileConfig:
         "behind it only while one of the servers accepts TCP connections.",
         max_values=MAX_TARGETS)] = ()
 
-    # The settings of `share` and `exit`.
+    # Subnet routers and exit nodes.
 
     share: Annotated[tuple[command_keys.ConfiguredShare, ...], Key(
         ValueType("a network, or a mapping of network, as, site, translate and bothWays; or a list of them",
@@ -264,7 +264,7 @@ class FileConfig:
         "Whether queries to the LAN's DNS server bypass the exit node of exitUse.",
     )] = field(default=False, kw_only=True)
 
-    # Names.
+    # DNS.
 
     alias: Annotated[str, Key(
         ValueType(f"a name: {NAME_WORDS}", command_keys.optional_label),

@@ -1,4 +1,4 @@
-"""Lets `Config` take positional arguments in the order of any release.
+"""Keeps `Config(...)` compatible with the order of positional arguments in every earlier release.
 
 Each release up to the fourth had another order. The signature has that of release 3, and all later fields are
 keyword-only. The orders agree in the first five arguments, and the types of the next two tell them apart:
@@ -44,9 +44,9 @@ _RELEASE_4 = """
 """
 
 
-def _former_order(values: Sequence[object]) -> list[str] | None:
-    """The names of these positional arguments. None if they are in the order of the signature."""
-    match values[5:7]:
+def _legacy_order(args: Sequence[object]) -> list[str] | None:
+    """The field names for these positional arguments. None if they follow the present signature."""
+    match args[5:7]:
         case [int(port), *_] if not isinstance(port, bool):
             return _RELEASE_1.split()
         case [_, int()]:
@@ -56,19 +56,19 @@ def _former_order(values: Sequence[object]) -> list[str] | None:
     return None
 
 
-def accepts_legacy_arguments(kind: type[T]) -> type[T]:
-    """A decorator for the dataclasses of the configuration. The fields of a subclass follow those of `Config`."""
-    by_signature = kind.__init__
+def accepts_legacy_arguments(cls: type[T]) -> type[T]:
+    """Wrap the `__init__` of a configuration dataclass. The fields of a subclass follow those of `Config`."""
+    original_init = cls.__init__
 
-    @wraps(by_signature)
-    def by_any_order(self: T, /, *values: Any, **named: Any) -> None:
-        order = _former_order(values)
+    @wraps(original_init)
+    def init(self: T, /, *args: Any, **kwargs: Any) -> None:
+        order = _legacy_order(args)
         if order is None:
-            return by_signature(self, *values, **named)
-        order += [name for name in get_annotations(kind) if name not in order]
-        if len(values) > len(order):
-            raise TypeError(f"{kind.__name__}() takes at most {len(order)} positional arguments")
-        return by_signature(self, **dict(zip(order, values, strict=False)), **named)
+            return original_init(self, *args, **kwargs)
+        order += [name for name in get_annotations(cls) if name not in order]
+        if len(args) > len(order):
+            raise TypeError(f"{cls.__name__}() takes at most {len(order)} positional arguments")
+        return original_init(self, **dict(zip(order, args, strict=False)), **kwargs)
 
-    kind.__init__ = by_any_order  # type: ignore[method-assign, assignment]
-    return kind
+    cls.__init__ = init  # type: ignore[method-assign, assignment]
+    return cls

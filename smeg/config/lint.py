@@ -13,26 +13,26 @@ from smeg.model.per_mesh_config import without_mesh
 
 
 def lint(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:
-    """Returns one line for each remark, with the name of the file and the line number. `meshes` are the names of this
-    node's meshes by id, or None if they are not known."""
+    """One `FILE:LINE: text` warning for each finding. `meshes` maps the ids of this node's meshes to their names, and
+    is None if they are unknown."""
     parsed = read(text)
-    found = []
+    warnings = []
     for endpoint in parsed.values.get("metrics_listen", ()):
         if ip_address(endpoint.host).is_unspecified:
-            remark = "metricsListen: every address of this host serves the metrics to anyone who can reach it"
-            found.append((parsed.lines["metricsListen"], remark))
+            warning = "metricsListen: every address of this host serves the metrics to anyone who can reach it"
+            warnings.append((parsed.lines["metricsListen"], warning))
     if parsed.values.get("advertise_defaults"):
-        found.append((parsed.lines["advertiseDefaults"], f"advertiseDefaults: {EXIT_WARNING}"))
+        warnings.append((parsed.lines["advertiseDefaults"], f"advertiseDefaults: {EXIT_WARNING}"))
     if parsed.values.get("metered") and parsed.values.get("role") == "peer":
-        found.append((parsed.lines["role"], "role: has no effect, because a node with `metered: true` is a client"))
+        warnings.append((parsed.lines["role"], "role: has no effect, because a node with `metered: true` is a client"))
     for field, name in (("exit_or_direct", "exitOrDirect"), ("exit_local_names", "exitLocalNames")):
         if parsed.values.get(field) and not parsed.values.get("exit_use"):
-            found.append((parsed.lines[name], f"{name}: has no effect without exitUse"))
+            warnings.append((parsed.lines[name], f"{name}: has no effect without exitUse"))
     if meshes is not None:
         for name in without_mesh(parsed.meshes, meshes):
-            remark = f"{MESHES}.{name}: this node is in no mesh with this name or id{_did_you_mean(name, meshes)}"
-            found.append((parsed.mesh_lines[name], f"{remark}; the settings will apply if it joins one"))
-    return [f"{source}:{line}: {remark}" for line, remark in sorted(found)]
+            warning = f"{MESHES}.{name}: this node is in no mesh with this name or id{_did_you_mean(name, meshes)}"
+            warnings.append((parsed.mesh_lines[name], f"{warning}; the settings will apply if it joins one"))
+    return [f"{source}:{line}: {warning}" for line, warning in sorted(warnings)]
 
 
 def _did_you_mean(name: str, meshes: Mapping[str, str]) -> str:

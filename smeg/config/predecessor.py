@@ -1,9 +1,7 @@
-"""Translates a configuration file of the predecessor. It reports the result for each key, and makes a new file that
-means the same.
+"""Translates a configuration file of smegd, the predecessor of smegmesh, and reports the result for each key.
 
-Later files of the predecessor keep some keys within `baseConfiguration`. These are found, too. A value that is not
-valid here is left out and reported. This module is pure, and raises only `LocalError`, for text that is not a YAML
-mapping.
+Later versions of smegd nest some keys in `baseConfiguration`; these are translated too. Invalid values are left out and
+reported. The only exception raised is `LocalError`, for text that is not a YAML mapping.
 """
 
 from __future__ import annotations
@@ -37,7 +35,7 @@ RENAMED: Mapping[str, str] = {
     "publicIP": "publicEndpoint",
     "KeepAliveWg": "keepAliveWg",
 }
-"""Keys whose value goes to another key."""
+"""The present name of each key that was renamed."""
 EXIT_WARNING = (
     "this makes the node an exit node, to which others may send their internet traffic; leave it out if that is not "
     "intended"
@@ -49,7 +47,7 @@ _NEW_KEYS = {*_KEYS, MESHES} - {
     "role", "publicEndpoint", "advertiseRoutes", "advertiseDefaults", "keepAliveWg", "logLevel", "heartBeatInterval",
     "ipDiscovery", "preUp", "postUp", "preDown", "postDown"
 }  # fmt: skip
-"""Keys that no file of the predecessor has."""
+"""The keys that smegd did not have."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +59,7 @@ class TranslatedKey:
     value: str
     """The value as it was written, shortened."""
     now: str
-    """`key: value` in this configuration, or empty if there is no such key."""
+    """The `key: value` line in the new file. Empty if the key is left out."""
     why: str
     """An explanation if the key was changed or left out."""
 
@@ -74,7 +72,7 @@ class Translation:
 
 
 def is_predecessor_file(text: str) -> bool:
-    """Whether a file has keys that only the predecessor knew, and none that only this configuration knows."""
+    """Whether a file has keys that only smegd knew, and none that only smegmesh knows."""
     try:
         names = {name for _, name, _ in _entries(_root(text))}
     except LocalError:
@@ -88,7 +86,7 @@ def translate(text: str) -> Translation:
     settings: dict[str, str] = {}
     rows = []
     for line, name, node in _entries(_root(text)):
-        row = TranslatedKey(line, name, _shown(node), *_translate_key(name, node))
+        row = TranslatedKey(line, name, _display_value(node), *_translate_key(name, node))
         target = row.now.partition(":")[0]
         if target and target in settings:
             row = TranslatedKey(line, name, row.value, "", f"{target} is already set")
@@ -102,18 +100,18 @@ def translate(text: str) -> Translation:
 
 def _translate_key(name: str, node: Node) -> tuple[str, str]:
     """Returns the line for the new file, and the explanation. Either may be empty."""
-    if name == "stubWg" and _is(node, "true"):
+    if name == "stubWg" and _is_one_of(node, "true"):
         return "backend: dry-run", ""
     if name == "stubWg":
         return "", "interfaces are made unless `backend: dry-run` is set"
-    if name == "ipDiscovery" and _is(node, *_EXTERNAL_DISCOVERY):
+    if name == "ipDiscovery" and _is_one_of(node, *_EXTERNAL_DISCOVERY):
         return "ipDiscovery: peers", "a node learns its address from other peers, not an outside service"
     target = RENAMED.get(name, name)
     key = _KEYS.get(target)
     if key is None:
         return "", NO_LONGER_USED.get(name, "not a key of the predecessor either")
     try:
-        setting = f"{target}: {value_text(_checked(key, node))}"
+        setting = f"{target}: {value_text(_parse_value(key, node))}"
     except ValueError as error:
         return "", f"{target} {error}; expected {key.type.expected}"
     if setting == "advertiseDefaults: true":
@@ -121,25 +119,25 @@ def _translate_key(name: str, node: Node) -> tuple[str, str]:
     return setting, "" if target == name else f"now called {target}"
 
 
-def _checked(key: Key, node: Node) -> Any:
-    """The value in the form that this configuration uses. Raises `ValueError`."""
+def _parse_value(key: Key, node: Node) -> Any:
+    """Validate a YAML node as the value of `key`. Raises `ValueError`."""
     if isinstance(node, SequenceNode) and key.max_values:
-        return tuple(key.type.check(_text(item)) for item in node.value)
-    return key.type.check(_text(node))
+        return tuple(key.type.check(_scalar_text(item)) for item in node.value)
+    return key.type.check(_scalar_text(node))
 
 
-def _is(node: Node, *words: str) -> bool:
+def _is_one_of(node: Node, *words: str) -> bool:
     return isinstance(node, ScalarNode) and node.value.lower() in words
 
 
-def _text(node: Node) -> str | None:
+def _scalar_text(node: Node) -> str | None:
     """Raises `ValueError`."""
     if not isinstance(node, ScalarNode):
         raise ValueError(f"is {shape(node)}")
     return scalar(node)
 
 
-def _shown(node: Node) -> str:
+def _display_value(node: Node) -> str:
     return short_repr(str(node.value))[1:-1] if isinstance(node, ScalarNode) else shape(node)
 
 

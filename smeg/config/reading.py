@@ -1,4 +1,4 @@
-"""Reads the text of a configuration by the table of keys, with every mistake and its line."""
+"""Parses configuration text according to the key table in `keys.py`, and collects every error with its line number."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from smeg.config.yaml_nodes import is_empty, line_of, scalar, shown_key
 from smeg.config.yaml_reader import YamlReader, read_with_diagnostics
 
 _MAX_SUGGESTIONS = 50
-"""Unknown keys that get a "did you mean", because the search for a similar key is slow."""
+"""How many unknown keys get a "did you mean". The fuzzy search is slow."""
 _EXPECTED_SYNTAX = 'YAML; a value that contains [ ] * & # or ends in : needs "quotes"'
 _EXPECTED_MESHES = "a mapping: a mesh's name or id, then its own keys"
 
@@ -29,7 +29,7 @@ class _AllowedKeys:
     def __init__(self, keys: Iterable[Key], *other: str) -> None:
         self.keys = {key.name: key for key in keys}
         self.normalised = {re.sub("[-_]", "", name).lower(): name for name in (*self.keys, *other)}
-        """The names by their form in lower case without - and _."""
+        """Maps each name in lower case without - and _ to its real spelling."""
 
 
 _ALL = _AllowedKeys(KEYS, MESHES, *NO_LONGER_USED)
@@ -37,8 +37,8 @@ _OF_ONE_MESH = _AllowedKeys(FOR_ONE_MESH)
 
 
 class ParsedFile(YamlReader):
-    """The result of reading one text: `values` by field of `Config`, the same for each mesh in `meshes`, and `mistakes`
-    with their lines."""
+    """The parsed text: `values` by field of `Config`, the per-mesh overrides in `meshes`, and the errors in
+    `mistakes`."""
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -58,7 +58,7 @@ class ParsedFile(YamlReader):
     def _read_mapping(
         self, node: MappingNode, prefix: str, allowed: _AllowedKeys, values: dict[str, Any]
     ) -> dict[str, int]:
-        """Read the keys of a mapping. In reports, `prefix` stands before their names. Returns their lines."""
+        """Read a mapping into `values`, and return the line of each key. Errors show `prefix` before a key's name."""
         entries = self._entries(node, prefix.rstrip(".") or "file", "")
         for name, (line, item) in entries.items():
             key = allowed.keys.get(name)
@@ -106,9 +106,9 @@ class ParsedFile(YamlReader):
         if isinstance(node, ScalarNode) and node.value.strip().lower() == "none" and key.may_be_none:
             nodes = []
         found = [value for item in nodes for value in self._item(key, path, item)]
-        different = len(set(found))
-        if len(found) > key.max_values or different < len(found):
-            mistake = f"has {len(found)} values, {different} of them different"
+        distinct = len(set(found))
+        if len(found) > key.max_values or distinct < len(found):
+            mistake = f"has {len(found)} values, {distinct} of them different"
             self.add_mistake(line_of(node), path, mistake, f"at most {key.max_values} different ones")
         else:
             try:
@@ -118,13 +118,13 @@ class ParsedFile(YamlReader):
         values[key.field] = tuple(found)
 
     def _item(self, key: Key, path: str, node: Node) -> Iterator[object]:
-        """Like `_value`, for one value of a list."""
+        """Like `_value`, for one item of a list. An item may be a mapping of options."""
         if key.type.check_mapping is None or not isinstance(node, MappingNode):
             yield from self._value(node, path, key.type.expected, key.type.check)
             return
         entries = self._entries(node, path, key.type.expected)
         try:
-            options: Options = {name: _texts(name, item) for name, (_, item) in entries.items()}
+            options: Options = {name: _option_value(name, item) for name, (_, item) in entries.items()}
             yield key.type.check_mapping(options)
         except ValueError as error:
             self.add_mistake(line_of(node), path, str(error), key.type.expected)
@@ -140,8 +140,8 @@ class ParsedFile(YamlReader):
         self.add_mistake(line, prefix + shown_key(name), "is not a key", expected)
 
 
-def _texts(name: str, node: Node) -> str | list[str] | None:
-    """The value of the key `name` in a mapping that is itself a value. Raises `ValueError`."""
+def _option_value(name: str, node: Node) -> str | list[str] | None:
+    """The value of the option `name` in a list item that is a mapping. Raises `ValueError`."""
     if isinstance(node, ScalarNode):
         return scalar(node)
     if isinstance(node, SequenceNode) and all(isinstance(item, ScalarNode) for item in node.value):
@@ -154,8 +154,8 @@ def _suggestion(name: str, value: Node, allowed: _AllowedKeys) -> str:
     bare = re.sub("[-_]", "", name[:64]).lower()
     equivalent = OTHER_VPN_KEYS.get(bare, "")
     first_key = re.split("[ ,]", equivalent)[0]
-    # `advertise-routes: true` means advertiseRoutes. With a network as its value, it is an option of other programs,
-    # which is called advertise here.
+    # `advertise-routes: true` means advertiseRoutes. With a prefix as its value it is Tailscale's option, which is
+    # called `advertise` here.
     is_boolean = isinstance(value, ScalarNode) and value.value.lower() in ("true", "false")
     if first_key in allowed.keys and not (is_boolean and bare in allowed.normalised):
         return equivalent

@@ -17,7 +17,7 @@ from smeg.replacing import replace
 
 class Change(Struct, frozen=True):
     effective: Config
-    """The daemon's configuration from now on: that of the file, except for keys that need a restart."""
+    """The configuration to run with: the new one, except that keys that need a restart keep their values."""
     at_once: tuple[str, ...]
     """Keys whose new values take effect now."""
     restart: tuple[str, ...]
@@ -33,6 +33,6 @@ def compare(running: Config, wanted: Config) -> Change:
 
 
 def _names(config_fields: Iterable[str]) -> tuple[str, ...]:
-    """The keys for these fields. `meshes`, `exit` and `shared` are not in `KEYS`, and keep their names."""
+    """The YAML names of these fields. Fields that are not in `KEYS`, such as `meshes`, keep their own names."""
     names = {key.field: key.name for key in KEYS}
     return tuple(sorted(names.get(field, field) for field in config_fields))

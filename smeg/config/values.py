@@ -1,7 +1,7 @@
-"""Checks for the values in a configuration file, one for each kind of value.
+"""Validates and converts configuration values, with one function for each type.
 
-A check gets the text that the user wrote, or None if there is none. Its error says in words what is wrong. This
-module knows nothing of keys and lines. The error is printed after the name of the key, so it often begins with "is".
+A validator (`Check`) gets the text that the user wrote, or None for an empty value, and raises `ValueError`. The
+message is printed after the name of the key, so it often begins with "is".
 """
 
 from __future__ import annotations
@@ -35,14 +35,14 @@ _RESERVED_ZONES = {
     "arpa": "which is reserved for reverse DNS",
 }
 _HOME_ZONE = ".home.arpa"
-"""The one zone in `arpa` that is for names: those of a home network (RFC 8375)."""
+"""The zone for home networks (RFC 8375), which is the only one allowed under `arpa`."""
 _LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _ENDPOINT = re.compile(r"\[(?P<v6>[^\[\]]*)\](:(?P<port6>[0-9]{1,5}))?|(?P<host>[^:\[\]]+)(:(?P<port>[0-9]{1,5}))?")
 
 
 @dataclass(frozen=True, slots=True)
 class PublicEndpoint:
-    """An endpoint at which others dial this node: an address (without brackets) or a DNS name, and a port if it is not
+    """An IP address (without brackets) or a DNS name, with an optional port. In `publicEndpoint`, the default port is
     `gossipPort`."""
 
     host: str
@@ -87,7 +87,7 @@ def host_and_port(text: str) -> PublicEndpoint:
     if _is_address(host):
         host = str(address(host))
     else:
-        # A dot at the end marks a complete name. The names here are complete anyway.
+        # Names here are always fully qualified, so a trailing dot adds nothing.
         host = host.lower().removesuffix(".")
         if len(host) > 253 or not all(_LABEL.fullmatch(part) for part in host.split(".")):
             raise ValueError(f"{short_repr(text)} is neither an address nor a host name")
@@ -123,13 +123,11 @@ def _address_suggestion(text: str) -> str:
     return ""
 
 
-# The checks. Each raises `ValueError` that says what is wrong.
-
 Check = Callable[[str | None], object]
 
 
 def text_line(value: str | None) -> str:
-    """Text that is not empty, and has no characters that would be hard to see."""
+    """A non-empty line without control or invisible characters."""
     if value is None or not value.strip():
         raise ValueError(_EMPTY)
     if mistake := one_line_problem(value):
@@ -138,7 +136,7 @@ def text_line(value: str | None) -> str:
 
 
 def normalised_text(value: str | None) -> str:
-    """Text without blanks around it. Unusual forms of letters, such as wide ones, are replaced by the usual ones."""
+    """Like `text_line`, after NFKC normalisation and with whitespace collapsed."""
     if value and not value.isascii():
         value = normalize("NFKC", value)
     return text_line(notation.single_spaced(value or ""))
@@ -152,7 +150,7 @@ def folder(value: str | None) -> Path:
 
 
 def optional_file(value: str | None) -> str:
-    """The absolute path of a file. Empty means none."""
+    """An absolute path, or "" if the value is empty or `none`."""
     return "" if value in ("", "none") else str(folder(value))
 
 
@@ -171,12 +169,12 @@ def runtime_folder(value: str | None) -> Path:
 
 
 def label(value: str | None) -> str:
-    """A name as a DNS label. It may be in any script."""
+    """A name as a DNS label. Unicode is allowed."""
     return dns_labels.label(text_line(notation.single_spaced(value or "")))
 
 
 def tag(text: str) -> str:
-    """A tag as a DNS label. Only rules write `tag:` before it."""
+    """A tag as a DNS label. The prefix `tag:` belongs only in access rules, and is refused here."""
     prefix, colon, name = text.strip().partition(":")
     if colon and prefix.lower() == "tag" and dns_labels.is_label(name := dns_labels.label_or_text(name)):
         raise ValueError(f"is {short_repr(text)} (did you mean {dns_labels.readable(name)}?)")
@@ -184,7 +182,7 @@ def tag(text: str) -> str:
 
 
 def zone(value: str | None) -> str:
-    """A DNS zone that this host may answer for, without dots at its ends."""
+    """A DNS zone that this host may serve, without leading or trailing dots."""
     text = text_line(value).strip(".")
     found = ".".join(dns_labels.label(each) for each in text.split("."))
     why = _RESERVED_ZONES.get(found.rpartition(".")[2])
@@ -198,7 +196,7 @@ def accepted_domain(value: str | None) -> str:
 
 
 def group(value: str | None) -> str:
-    """The name of a group of this host. It is not checked whether the group exists. Empty means none."""
+    """The name of a Unix group, which need not exist, or "" if the value is empty or `none`."""
     text = normalised_text(value) if value != "" else ""
     if text in ("", "none"):
         return ""
@@ -220,7 +218,7 @@ def bind_address(value: str | None) -> str:
 
 
 def private_address(value: str | None) -> IPv4Address | IPv6Address:
-    """An address that only this host has (loopback, RFC 1122 and 4291), or one of a private network (RFC 4193)."""
+    """A loopback address (RFC 1122 and 4291), or a unique local IPv6 address (RFC 4193)."""
     text = normalised_text(value)
     found = address(text)
     if not found.is_loopback and not (isinstance(found, IPv6Address) and found in _UNIQUE_LOCAL):
@@ -254,7 +252,7 @@ def prefix_to_advertise(value: str | None) -> IPv6Network:
 def prefix(text: str) -> IPv6Network:
     """Read an IPv6 prefix, such as `2001:db8::/32`. Raises `ValueError` that says what is wrong."""
     if "/" not in text:
-        # An address alone would mean a prefix with a single address, which hardly anybody wants.
+        # A bare address would be parsed as a /128, which is rarely intended.
         raise ValueError(
             f"is {short_repr(text)}, which has no length (2001:db8::/32 has one; a single address ends in /128)"
         )
@@ -271,7 +269,7 @@ def prefix(text: str) -> IPv6Network:
 
 
 def granted_prefix(text: str) -> IPv4Network | IPv6Network:
-    """Read an IPv4 or IPv6 prefix that a node may offer to others. Raises `ValueError`."""
+    """Parse an IPv4 or IPv6 prefix, such as one that a node is allowed to advertise. Raises `ValueError`."""
     if not _is_ipv4(text):
         return prefix(text)
     try:
@@ -285,7 +283,7 @@ def _is_ipv4(text: str) -> bool:
 
 
 def _prefix_suggestion(text: str) -> str:
-    """A hint at the prefix that the user probably meant, if the text has an address within it."""
+    """If the text is a prefix with host bits set, a hint that suggests the masked prefix."""
     try:
         return f" (did you mean {ip_network(text, strict=False)}?)"
     except ValueError:
@@ -293,8 +291,8 @@ def _prefix_suggestion(text: str) -> str:
 
 
 def read_prefix_rule(value: str | None) -> PrefixRule:
-    """`2001:db8::/32` lets routes to this prefix, or within it, pass. `!2001:db8::/32` stops them. The same goes for
-    an IPv4 network, and a single IPv4 address stands for a /32, as in `smeg-cli share`."""
+    """Parse a route filter entry. `2001:db8::/32` permits routes within this prefix, and `!2001:db8::/32` denies them.
+    IPv4 works alike, and a bare IPv4 address means a /32, as in `smeg-cli share`."""
     text = normalised_text(value)
     if text.lower() == "none":
         raise ValueError("is 'none', which could mean all routes or no routes (leave the line out, or write \"!::/0\")")
@@ -304,7 +302,7 @@ def read_prefix_rule(value: str | None) -> PrefixRule:
 
 
 def probe_target(value: str | None) -> PublicEndpoint:
-    """The endpoint that a probe dials: an IPv6 address and a port."""
+    """The target of a TCP health check: an IPv6 address and a port."""
     found = _with_address_and_port(public_endpoint(normalised_text(value)), value)
     if ":" not in found.host:
         raise ValueError(f"is {short_repr(value)}, which is not an IPv6 address")
@@ -355,7 +353,7 @@ def boolean(value: str | None) -> bool:
 
 
 def integer(low: int, high: int, read: Callable[[str], float] = notation.whole_number) -> Callable[[str | None], int]:
-    """A check for a whole number. `read` turns text into a number."""
+    """A validator for an integer from `low` to `high`. `read` parses the text, and may accept units."""
 
     def check(value: str | None) -> int:
         number = read(normalised_text(value))
@@ -367,7 +365,7 @@ def integer(low: int, high: int, read: Callable[[str], float] = notation.whole_n
 
 
 def seconds(low: float, high: float) -> Check:
-    """A check for a duration. A number alone is in seconds."""
+    """A validator for a duration. A bare number is in seconds."""
     return lambda value: float(_within(notation.seconds(normalised_text(value)), low, high))
 
 

@@ -1,6 +1,6 @@
-"""Explains text that is not valid YAML, or that means something else in YAML than its writer intended.
+"""Diagnoses common YAML mistakes: syntax errors, and text that YAML reads differently than its author intended.
 
-A parser reports what it expected at the position where it gave up. People want to know which line to change, and how.
+PyYAML reports only where it gave up. These heuristics find the line that the user has to change, and suggest a fix.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ LINE_BREAK = re.compile(r"\r\n|[\n\r\x85\u2028\u2029]")
 """The line breaks of YAML 1.1."""
 _INVISIBLE = "\u200b-\u200f\u202a-\u202e\u2060\ufeff"
 _BLANKS = "\t\xa0\u1680\u2000-\u200a\u202f\u205f\u3000"
-# These patterns are only needed for a file with mistakes, so they are not compiled at each start.
-_UNUSUAL_BLANK = rf"""(?mx)
+# These patterns are only needed for a file with errors, so they are not compiled at import time.
+_UNUSUAL_WHITESPACE = rf"""(?mx)
     (?P<indent>^\ *\t[ \t]*) | (?<![^\s\[{{,:-]) (?P<quoted>"(?:\\.|[^"\\\n])*"|'(?:''|[^'\n])*')
     | (?P<blank>[{_BLANKS}]) | (?P<invisible>[{_INVISIBLE}])"""
 _LINE = r"(?P<indent>[ \t]*)(?:-[ ]+)?(?:(?P<key>[^\s:=#'\"\[{][^:=#]*?):(?:[ ]+|$))?(?P<value>.*?)(?:[ ]+#.*)?"
-"""A line of YAML as people read it: an optional key, a value, and a comment."""
+"""A line as its author probably meant it: an optional key, a value, and a comment."""
 _RESERVED = "!&*%@`|>,]}"
 _BRACKETED = r"\[[^\[\]]*\]|\{[^{}]*\}"
 _RESERVED_IN_LIST = r"\[(?:.*,)? *[!&*%@`]"
@@ -28,31 +28,30 @@ Diagnosis = tuple[str, str]
 
 
 def normalise_whitespace(text: str) -> str:
-    """Replace tabs, no-break spaces and the like by spaces, and remove invisible characters. Text in quotes stays as it
-    is.
+    """Replace tabs and Unicode spaces by plain spaces, and remove zero-width characters, except within quotes.
 
-    A tab at the beginning of a line stays, too, except in JSON. YAML allows none there, because its width is not known.
+    Tabs in the indentation stay, except in JSON, because their intended width is unknown. YAML then rejects them.
     """
     is_json = text.lstrip()[:1] in ("{", "[")
 
-    def usual(found: re.Match[str]) -> str:
+    def replacement(found: re.Match[str]) -> str:
         if found["indent"]:
             return found["indent"].replace("\t", " ") if is_json else found["indent"]
         return found["quoted"] or (" " if found["blank"] else "")
 
-    return re.sub(_UNUSUAL_BLANK, usual, text)
+    return re.sub(_UNUSUAL_WHITESPACE, replacement, text)
 
 
 def diagnose(text: str, first: int, last: int) -> tuple[int, Diagnosis] | None:
-    """Find the last line from `first` to `last`, counted from 0, that YAML understands differently than people do."""
+    """The index and diagnosis of the last suspicious line from `first` to `last` (0-based, inclusive), if any."""
     lines = LINE_BREAK.split(text)
     for index in range(min(last, len(lines) - 1), first - 1, -1):
-        if found := _cause(lines[index]):
+        if found := _diagnose_line(lines[index]):
             return index, found
     return None
 
 
-def _cause(line: str) -> Diagnosis | None:
+def _diagnose_line(line: str) -> Diagnosis | None:
     found = re.fullmatch(_LINE, line)
     if found is None or not line.strip() or line.lstrip().startswith("#"):
         return None

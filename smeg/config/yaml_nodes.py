@@ -1,4 +1,4 @@
-"""Reads YAML text as nodes that know their lines, and describes mistakes in them for people."""
+"""Parses YAML text into nodes with line numbers, and describes syntax errors in terms that users understand."""
 
 from __future__ import annotations
 
@@ -14,17 +14,16 @@ from smeg.text_decoding import UNDECODED, encoding_problem, with_straight_quotes
 
 ONE_A_LINE = "one `key: value` per line"
 _MAX_DEPTH = 100
-"""Brackets that may be open. The time that the parser takes grows with the square of their number."""
+"""The maximum nesting of brackets. PyYAML's parsing time grows with the square of the depth."""
 ReportMistake = Callable[[int, str, str], None]
-"""Takes the line, the mistake, and what was expected instead. The last is empty if valid YAML was expected."""
+"""Takes a line number, the error, and what was expected instead (empty for a plain syntax error)."""
 _SCALARS = frozenset(
     f"tag:yaml.org,2002:{kind}" for kind in ("bool", "int", "float", "str", "timestamp", "value", "merge")
 )
 
 
 class _Loader(yaml.SafeLoader):
-    """Accepts bytes that could not be decoded, in the form that `smeg.text_decoding.decode` gives them. Most are in
-    comments."""
+    """Accepts the placeholders that `smeg.text_decoding.decode` leaves for undecodable bytes, as in old comments."""
 
     def check_printable(self, data: str) -> None:
         super().check_printable(UNDECODED.sub("?", data))
@@ -35,7 +34,7 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
     if len(text) > max_length:
         report(1, f"the file has {len(text)} characters", f"at most {max_length}")
         return None
-    if (index := _too_deep(text)) is not None:
+    if (index := _index_of_excess_nesting(text)) is not None:
         report(1 + len(LINE_BREAK.findall(text[:index])), "the file is nested too deeply", ONE_A_LINE)
         return None
     try:
@@ -47,7 +46,7 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
     try:
         node: Node | None = loader.get_single_node()
     except yaml.MarkedYAMLError as error:
-        _explain(text, error, loader.line, report)
+        _report_syntax_error(text, error, loader.line, report)
     except (ValueError, OverflowError) as error:
         # The scanner itself fails on some text, such as an escape beyond Unicode, or a version with a thousand digits.
         report(loader.line + 1, f"the line cannot be read: {error}", "")
@@ -60,7 +59,7 @@ def compose(text: str, max_length: int, report: ReportMistake) -> Node | None:
     return None
 
 
-def _too_deep(text: str) -> int | None:
+def _index_of_excess_nesting(text: str) -> int | None:
     """The first index at which more than `_MAX_DEPTH` brackets are open, if there is one."""
     depth = 0
     for bracket in re.finditer(r"[\[\]{}]", text):
@@ -70,8 +69,8 @@ def _too_deep(text: str) -> int | None:
     return None
 
 
-def _explain(text: str, error: yaml.MarkedYAMLError, line: int, report: ReportMistake) -> None:
-    """Report the line that a person has to change, if it can be found. Otherwise report the parser's own words."""
+def _report_syntax_error(text: str, error: yaml.MarkedYAMLError, line: int, report: ReportMistake) -> None:
+    """Report the line that the user has to change, or PyYAML's own message if that line cannot be found."""
     last = error.problem_mark.line if error.problem_mark else line
     first = error.context_mark.line if error.context_mark else last
     found = diagnose(text, min(first, last), last)
@@ -83,8 +82,8 @@ def _explain(text: str, error: yaml.MarkedYAMLError, line: int, report: ReportMi
 
 
 def explain_non_mapping(text: str, node: Node, expected: str, subject: str = "") -> tuple[int, str, str]:
-    """Explain why a node in `text` is not a mapping, although it should be. Returns the line, what is wrong, and what
-    was expected. If possible, this is the line that keeps the node from being a mapping."""
+    """Explain why a node is not a mapping: returns the line number, the error, and what was expected. If a typo such as
+    a missing space has turned the mapping into a scalar, the result points at that typo."""
     found = diagnose(text, node.start_mark.line, node.end_mark.line) if isinstance(node, ScalarNode) else None
     if found is None:
         return line_of(node), f"{subject}is {shape(node)}", expected
@@ -93,7 +92,7 @@ def explain_non_mapping(text: str, node: Node, expected: str, subject: str = "")
 
 
 def scalar(node: ScalarNode) -> str | None:
-    """The text that the user wrote, whatever type YAML gives it. None if there is nothing. Raises `ValueError`."""
+    """The text of a scalar as the user wrote it, ignoring YAML's implicit types. None for null. Raises `ValueError`."""
     if is_empty(node):
         return None
     if node.tag not in _SCALARS:
@@ -110,17 +109,17 @@ def scalar(node: ScalarNode) -> str | None:
 
 
 def is_empty(node: Node) -> bool:
-    """Whether there is nothing, or only comments."""
+    """Whether the node is YAML's null, as for a key without a value."""
     return isinstance(node, ScalarNode) and node.tag == "tag:yaml.org,2002:null"
 
 
 def last_line(text: str) -> int:
-    """The number of the last line. If the text ends with a line break, YAML counts one more, which is not a line."""
+    """The number of the last line. PyYAML counts one more if the text ends with a line break."""
     return max(1, len(LINE_BREAK.split(text)) - (1 if LINE_BREAK.search(text[-1:]) else 0))
 
 
 def shown_key(name: str) -> str:
-    """A name from the file, on one line. It is quoted only if necessary."""
+    """A key from the file, formatted for an error message. It is quoted only if necessary."""
     return name if re.fullmatch(r"[A-Za-z0-9_.-]{1,60}", name) else short_repr(name)
 
 

@@ -1,7 +1,7 @@
-"""Reads YAML files that people write: the configuration, and scenarios. Every mistake is collected with its line.
+"""Reads hand-written YAML (the configuration, access rules, scenarios), and collects every error with its line number.
 
-Subclasses say which keys a file has. Each scalar is taken as text, whatever type YAML 1.1 gives it: to people `060` is
-sixty, and `no` may be a name. The `check` of each value decides what the text means.
+Subclasses define the keys. Every scalar is read as a string, ignoring the implicit types of YAML 1.1: to a user `060`
+is sixty, and `no` may be a name. Each value's validator (`check`) converts the string.
 """
 
 from __future__ import annotations
@@ -36,14 +36,14 @@ class YamlReader:
         self._last_line = last_line(text)
 
     def add_mistake(self, line: int, path: str, mistake: str, expected: str) -> None:
-        """Note a mistake. `expected` may also be a question that begins with `DID_YOU_MEAN`. `path` is empty if the
-        mistake says itself where it is."""
+        """Record an error. `expected` may also be a question that begins with `DID_YOU_MEAN`. `path` is the dotted path
+        of the key, or empty if `mistake` already names the location."""
         instead = expected if expected.startswith(DID_YOU_MEAN) else f"expected {expected}"
         self.mistakes.append((min(line, self._last_line), f"{path}{': ' if path else ''}{mistake}; {instead}"))
 
     def _root(self, max_length: int, syntax: str) -> MappingNode | None:
-        """The whole file as a mapping. None if it is empty, wrong or too long. `syntax` says what is expected where the
-        text is not YAML."""
+        """The top-level mapping. None if the file is empty, invalid or too long. `syntax` is the text for "expected …"
+        in a syntax error."""
         node = compose(
             self._text, max_length, lambda line, mistake, hint: self.add_mistake(line, "", mistake, hint or syntax)
         )
@@ -60,7 +60,7 @@ class YamlReader:
         self.add_mistake(line, path, mistake, instead)
 
     def _entries(self, node: Node, path: str, expected: str) -> Entries:
-        """The entries of a mapping. Keys that are not text or that are set twice are mistakes."""
+        """The entries of a mapping. Records an error for each duplicate or non-scalar key."""
         found: Entries = {}
         if not isinstance(node, MappingNode):
             self._no_mapping(node, path, expected)
@@ -79,7 +79,7 @@ class YamlReader:
         return found
 
     def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], object]) -> Iterator[object]:
-        """Yields the value of a scalar. If it is wrong, yields nothing and notes the mistake."""
+        """Yield the validated value of a scalar, or record an error and yield nothing. None can be a valid value."""
         if not isinstance(node, ScalarNode):
             self.add_mistake(line_of(node), path, f"is {shape(node)}", expected)
             return
@@ -95,12 +95,12 @@ Reader = TypeVar("Reader", bound=YamlReader)
 
 
 def read_with_diagnostics(text: str, read: Callable[[str], Reader]) -> Reader:
-    """Read the text. If there are mistakes, report those that remain when unusual blanks are replaced: people cannot
-    see that a no-break space differs from any other. A file of another VPN has only that one mistake."""
-    found = read(text)
-    if found.mistakes and (usual := normalise_whitespace(text)) != text:
-        found = read(usual)
-    if found.mistakes and (foreign := detect_foreign_file(text)):
+    """Read the text. If it has errors, read it again with normalised whitespace, because users cannot see a no-break
+    space. If it still has errors and is a file of another VPN, replace them by one error that says so."""
+    reader = read(text)
+    if reader.mistakes and (normalised := normalise_whitespace(text)) != text:
+        reader = read(normalised)
+    if reader.mistakes and (foreign := detect_foreign_file(text)):
         line, kind = foreign
-        found.mistakes[:] = [(line, f"this looks like {kind.what}; {kind.advice}")]
-    return found
+        reader.mistakes[:] = [(line, f"this looks like {kind.what}; {kind.advice}")]
+    return reader
