@@ -24,11 +24,11 @@ from tests.helpers.nodes import wait_for
 
 HELPER = """
 import os, pathlib, socket, sys
-from smeg.edges.as_root.request_handler import Duties
+from smeg.edges.as_root.request_handler import RequestHandler
 from smeg.edges.as_root.serving import serve
 from smeg.edges.system.config_source import ConfigSource
 source = ConfigSource(pathlib.Path(sys.argv[1]), None, os.environ)
-serve(socket.socket(fileno=0), Duties(source, source.parse(source.read()), (os.getuid(), os.getgid())))
+serve(socket.socket(fileno=0), RequestHandler(source, source.parse(source.read()), (os.getuid(), os.getgid())))
 """
 OTHERS = "127.0.0.1 localhost\n10.0.0.9 www.example.org\n"
 ADDRESS = ip_address("fd00::1")

@@ -19,11 +19,11 @@ STATE = "/var/lib/smegmesh"
 DROP_IN = "/etc/systemd/system/smeg-node.service.d/test.conf"
 LYING_DAEMON = """
 import os, pathlib
-from smeg.edges.as_root.privilege_separation import give_up_root
+from smeg.edges.as_root.privilege_separation import separate_privileges
 from smeg.edges.serving.control import ControlServer
 from smeg.edges.system.config_source import ConfigSource
 from smeg.edges.system.sd_notify import READY, notify
-give_up_root(ConfigSource(None, None, os.environ), clean_up=False)
+separate_privileges(ConfigSource(None, None, os.environ), clean_up=False)
 server = ControlServer(pathlib.Path("/run/smegmesh/control.sock"))
 notify(READY)
 while server.socket.poll(120_000):

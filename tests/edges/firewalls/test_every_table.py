@@ -22,7 +22,7 @@ exec "$@"
 TABLES = """
 import json, sys
 from pathlib import Path
-from smeg.edges.host_setup.tables import Tables, instead_of_rules
+from smeg.edges.host_setup.tables import Tables, fallback_filtering
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.settings.enforced_rules import Instead
 from smeg.rules.access import targets
@@ -34,7 +34,7 @@ from tests.rules.entities import ENTITIES, MESH, RANGE, key
 everything_at_once_is_set_up(Path(sys.argv[1]))
 
 tables = Tables()
-assert tables.ensure_rules("smeg-x", None) == "" and instead_of_rules("smeg-x") is Instead.CLOSED
+assert tables.ensure_rules("smeg-x", None) == "" and fallback_filtering("smeg-x") is Instead.CLOSED
 assert tables.ensure_rules("smeg-x", open_filter("smeg-x")) == ""
 ports = ["icmp", "ssh", "53/udp", "20-30"]
 allow = [{"from": ["ada", "site:office"], "to": ["all"], "ports": ports}, {"from": ["bo"], "to": ["internet"]}]

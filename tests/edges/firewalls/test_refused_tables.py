@@ -25,7 +25,7 @@ echo "$text" | {nft} "$@"
 """An `nft` that refuses input with the pattern in `REFUSED`."""
 RULES = """
 import os
-from smeg.edges.host_setup.tables import Tables, instead_of_rules
+from smeg.edges.host_setup.tables import Tables, fallback_filtering
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.settings.enforced_rules import Instead
 from smeg.rules.access import Target
@@ -34,7 +34,7 @@ def after_a_refusal(tables):
     os.environ["REFUSED"] = "."
     assert tables.ensure_rules("eth0", rules_filter("eth0", [Target((), is_self=True)], 1)) == "Error: refused"
     os.environ["REFUSED"] = "nothing at all"
-    return instead_of_rules("eth0")
+    return fallback_filtering("eth0")
 
 tables = Tables()
 assert after_a_refusal(tables) is Instead.OPEN
