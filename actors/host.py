@@ -166,7 +166,7 @@ class HostActor(Actor):
         if (
             self._replies.waiting
             or self._meshes.has_kill_switch != self._has_kill_switch
-            or self._meshes.knows(inherited)
+            or self._meshes.has_inputs_for(inherited)
         ):
             return False
         return not schedule.is_due(self._startup_ends)
@@ -265,7 +265,7 @@ class HostActor(Actor):
             yield self._outcome.ipv4_routed
             yield m.ContainerBridges(self._outcome.layout.facts.container_bridges)
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
-        yield m.ExitDegraded(self.kind.value, _NO_INTERNET if self._counters.internet.is_lasting else "")
+        yield m.ExitDegraded(self.kind.value, _NO_INTERNET if self._counters.internet.is_down else "")
         for blocked in filter(None, blocks):
             if self._meshes.last_exit or not self._meshes.has_kill_switch or schedule.now >= self._exit_due_at:
                 problems[blocked.code] = blocked

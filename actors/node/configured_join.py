@@ -18,7 +18,7 @@ from smeg.config.configuration import Config
 from smeg.config.variables import TOKEN_VARIABLE
 from smeg.documents.pasted_tokens import without_comments
 from smeg.documents.tokens import Token, read_token
-from smeg.edges.as_root.protected_files import token_text
+from smeg.edges.as_root.protected_files import read_configured_token
 from smeg.errors import LocalError, Problem
 from smeg.problems.members import NOT_JOINED, STAYS_OUT
 from smeg.schedule import Schedule
@@ -137,7 +137,7 @@ class ConfiguredJoin:
             return
         self._read_from, self._read_at = config, schedule.now
         try:
-            text = token_text(config.token_file) if config.token is None else decode(config.token.reveal())
+            text = read_configured_token(config.token_file) if config.token is None else decode(config.token.reveal())
             if not text.strip():
                 raise LocalError("token-empty", "it is empty", "put a token from `smeg-cli invite` into it")
             if not without_comments(text).strip():

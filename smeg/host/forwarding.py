@@ -45,7 +45,7 @@ class ForwardingPlan(Struct, frozen=True):
     is_filtered: bool
 
     @property
-    def _owners(self) -> Sysctls:
+    def _baseline(self) -> Sysctls:
         return self.layout.facts.sysctls
 
     # The packets that have to pass.
@@ -58,16 +58,16 @@ class ForwardingPlan(Struct, frozen=True):
     def beyond(self, mesh: MeshOnHost, family: int) -> bool:
         """Whether members reach networks outside the meshes through this host."""
         if family == 6:
-            return self._by_command(6) or self._by_configuration
-        return self._by_command(4) and mesh.address is not None
+            return self._offers_by_command(6) or self._offers_by_configuration
+        return self._offers_by_command(4) and mesh.address is not None
 
-    def _by_command(self, family: int) -> bool:
+    def _offers_by_command(self, family: int) -> bool:
         layout = self.layout
         is_offered = layout.is_exit or any(each.version == family for each in layout.shares)
         return is_offered and self.is_filtered and any(family == 6 or mesh.address for mesh in layout.meshes)
 
     @property
-    def _by_configuration(self) -> bool:
+    def _offers_by_configuration(self) -> bool:
         layout = self.layout
         return bool(layout.advertised) or (layout.advertises_default and not layout.is_exit)
 
@@ -85,17 +85,17 @@ class ForwardingPlan(Struct, frozen=True):
         if family == 6 and self._ipv6_setting is Setting.HOST:
             # A container engine that starts later finds forwarding on, and relies on it.
             return [link.name for link in self.layout.facts.links if not link.is_for_containers]
-        return [link.name for link in self.outer_links(family) if not forwards(self._owners, link.name, family)]
+        return [link.name for link in self.outer_links(family) if not forwards(self._baseline, link.name, family)]
 
     def inside(self, family: int) -> list[str]:
         """The interfaces with machines for which this host is the router, by the will of its owner."""
         behind = {link.name for link in self.outer_links(family) if self.layout.is_behind(link)}
-        return [name for name in behind.difference(self.opened(family)) if forwards(self._owners, name, family)]
+        return [name for name in behind.difference(self.opened(family)) if forwards(self._baseline, name, family)]
 
     def _opens(self, family: int) -> bool:
         if family == 6 and (self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router):
             return False
-        return (self._by_command(family) or self._for_devices(family)) and self._owners.get(
+        return (self._offers_by_command(family) or self._for_devices(family)) and self._baseline.get(
             GLOBAL_FORWARDING[family]
         ) != _ON
 
@@ -105,27 +105,29 @@ class ForwardingPlan(Struct, frozen=True):
 
     @property
     def _ipv6_setting(self) -> Setting:
-        return Setting.INTERFACE if forwarding_sysctl("all", 6) in self._owners else Setting.HOST
+        return Setting.INTERFACE if forwarding_sysctl("all", 6) in self._baseline else Setting.HOST
 
     @property
     def _is_ipv6_router(self) -> bool:
         """Whether `forwarding: host` turns on forwarding for the whole host, for good."""
         meshes = self.layout.meshes
         between = any(mesh.forwards_between_members for mesh in meshes) and self._ipv6_setting is Setting.HOST
-        return self.layout.settings.forwarding is Mode.HOST and bool(meshes) and (between or self._by_configuration)
+        return (
+            self.layout.settings.forwarding is Mode.HOST and bool(meshes) and (between or self._offers_by_configuration)
+        )
 
     # Settings.
 
     def sysctls(self) -> Sysctls:
         wanted = dict([*self._reverse_path(), *self._forwarding(4), *self._forwarding(6)])
-        return {name: value for name, value in wanted.items() if name in self._owners}
+        return {name: value for name, value in wanted.items() if name in self._baseline}
 
     def lasting_sysctls(self) -> frozenset[str]:
         return frozenset(dict(self._whole_host_ipv6()) if self._is_ipv6_router else ())
 
     def _forwarding(self, family: int) -> Iterator[tuple[str, str]]:
         if family == 6:
-            if self._owners.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
+            if self._baseline.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
                 return
             if self._is_ipv6_router or (self._opens(6) and self._ipv6_setting is Setting.HOST):
                 yield from self._whole_host_ipv6()
@@ -138,7 +140,7 @@ class ForwardingPlan(Struct, frozen=True):
 
     def _whole_host_ipv6(self) -> Iterator[tuple[str, str]]:
         """A host that forwards ignores router advertisements by default, and would lose a default route from one."""
-        accepting = (name for name, value in self._owners.items() if name.endswith("/accept_ra") and value == _ON)
+        accepting = (name for name, value in self._baseline.items() if name.endswith("/accept_ra") and value == _ON)
         yield from ((name, _ALSO_AS_ROUTER) for name in accepting)
         yield GLOBAL_FORWARDING[6], _ON
 
@@ -152,14 +154,14 @@ class ForwardingPlan(Struct, frozen=True):
             ):
                 # WireGuard has checked the sender already.
                 yield f"ipv4/conf/{mesh.interface}/rp_filter", _LOOSE
-        needs_mark = 4 in self.layout.exit_families and self._owners.get("ipv4/conf/all/src_valid_mark") != _ON
+        needs_mark = 4 in self.layout.exit_families and self._baseline.get("ipv4/conf/all/src_valid_mark") != _ON
         links = self.layout.facts.links if needs_mark else ()
         for name in filter(self._is_strict, (link.name for link in links)):
             # The filter stays strict. With this it sees the mark of the packets that bypass the exit.
             yield f"ipv4/conf/{name}/src_valid_mark", _ON
 
     def _is_strict(self, interface: str) -> bool:
-        return max(int(self._owners.get(f"ipv4/conf/{name}/rp_filter", 0)) for name in ("all", interface)) == _STRICT
+        return max(int(self._baseline.get(f"ipv4/conf/{name}/rp_filter", 0)) for name in ("all", interface)) == _STRICT
 
     # The firewalls of other programs.
 

@@ -119,16 +119,16 @@ class Layout(Struct, frozen=True, dict=True):
         homes = (link for link in self.facts.links if 6 not in link.default_routes or _has_private_ipv4(link))
         return [*NOT_INTERNET, *(each for each in _networks(homes) if each.version == 6)]
 
-    def ranges(self) -> Iterator[tuple[MeshOnHost, Share, IPv4Network]]:
+    def mapped_subnets(self) -> Iterator[tuple[MeshOnHost, Share, IPv4Network]]:
         """The shares of this host that have a range, in each mesh."""
         for mesh in self.meshes:
             for share in mesh.shares:
                 if mesh.address is not None and (part := range_of(mesh.address.network, share)):
                     yield mesh, share, part
 
-    def own_in_ranges(self) -> Iterator[tuple[MeshOnHost, IPv4Address]]:
+    def own_mapped_addresses(self) -> Iterator[tuple[MeshOnHost, IPv4Address]]:
         """The addresses in the ranges that stand for this host itself."""
-        for mesh, share, part in self.ranges():
+        for mesh, share, part in self.mapped_subnets():
             for address in (each.ip for link in self.facts.links for each in link.addresses):
                 if address in share.network:
                     yield mesh, part[int(address) - int(share.network.network_address)]
@@ -140,7 +140,7 @@ class Layout(Struct, frozen=True, dict=True):
         ipv4 = (mesh.address.network for mesh in self.meshes if mesh.address is not None)
         return [*(mesh.overlay for mesh in self.meshes), *ipv4, *self.phones]
 
-    def own_elsewhere(self, mesh: MeshOnHost) -> Iterator[Address]:
+    def addresses_hidden_from(self, mesh: MeshOnHost) -> Iterator[Address]:
         """This host's addresses in the other meshes that the members of this one do not reach. No bridge has IPv4."""
         for other in (each for each in self.meshes if each is not mesh):
             if other.address is not None:
@@ -165,7 +165,7 @@ class Layout(Struct, frozen=True, dict=True):
         return [network for mesh in self.meshes for network in mesh.shared]
 
     @cached_property
-    def hidden_servers(self) -> list[Network]:
+    def shadowed_servers(self) -> list[Network]:
         """The gateways and DNS servers of this host whose addresses are also in a shared network."""
         return [host for host in map(ip_network, self.facts.servers) if _within(host, self.shared)]
 
@@ -176,7 +176,7 @@ class Layout(Struct, frozen=True, dict=True):
 
     def networks(self) -> Mapping[str, Collection[Network]]:
         """The sets of networks in the rules."""
-        own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_in_ranges())]
+        own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_mapped_addresses())]
         own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
         return {
             "own": list(map(ip_network, own)),
@@ -185,7 +185,7 @@ class Layout(Struct, frozen=True, dict=True):
             "exit_devices": self.exit_devices,
             "foreign_devices": [address for mesh in self.meshes for address in mesh.foreign_devices],
             "shared": self.shared,
-            "local": [*_networks(self.facts.links), *self.hidden_servers],
+            "local": [*_networks(self.facts.links), *self.shadowed_servers],
             "public_links": self.public_links,
             "not_internet": NOT_INTERNET,
             "private": self.private,

@@ -143,7 +143,7 @@ class HostMeshes:
         )
         return {record.name: _packets_to(record.wireguard) for record in records if record.wireguard}
 
-    def knows(self, interfaces: Collection[str]) -> bool:
+    def has_inputs_for(self, interfaces: Collection[str]) -> bool:
         """Whether all inputs have come for these interfaces."""
         incomplete = {mesh.on_host.interface for mesh in self._meshes.values() if mesh.awaited}
         return set(interfaces) <= self.interfaces - incomplete

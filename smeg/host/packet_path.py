@@ -108,7 +108,7 @@ def _guard_addresses(layout: Layout) -> Chains:
         *(
             f'{FAMILIES[address.version]} daddr {address} iifname "{mesh.interface}" drop'
             for mesh in layout.meshes
-            for address in layout.own_elsewhere(mesh)
+            for address in layout.addresses_hidden_from(mesh)
         ),
     ]
     yield "guard", "filter hook prerouting priority raw", rules
@@ -152,7 +152,7 @@ def _redirect_queries(layout: Layout) -> Chains:
         # The daemon would ask this host's resolvers, which may be asked beside the exit that it uses.
         rules.append("saddr @exit_devices accept" if 4 in layout.exit_families else "")
         # Users of release 3 send their queries to any address.
-        rules += [f"ip daddr {part} accept" for _, _, part in layout.ranges()]
+        rules += [f"ip daddr {part} accept" for _, _, part in layout.mapped_subnets()]
         rules += [f'iifname "{mesh.interface}" accept' for mesh in layout.meshes if DEFAULT in mesh.forbidden]
         rules += [
             f"{only(each.version)} daddr != @closed_to_users {FAMILIES[each.version]} daddr != {each} "
@@ -332,7 +332,7 @@ def _translate_sources(layout: Layout) -> Chains:
     yield "exit_sources", "nat hook postrouting priority srcnat - 10", rules
     as_range = (
         f'oifname "{mesh.interface}" iifname != {MESHES} snat ip prefix to ip saddr map {{ {share.network} : {part} }}'
-        for mesh, share, part in layout.ranges()
+        for mesh, share, part in layout.mapped_subnets()
         if share.translated and share.network in layout.both_ways
     )
     rules = [

@@ -79,7 +79,7 @@ def _ipv4_routes(layout: Layout) -> Iterator[HostRoute]:
     yield from (HostRoute(UNMARKED_TABLE, network, interface, METRIC) for network, interface in shared.items())
     for mesh in layout.meshes:
         yield from _mtu_routes(mesh, shared)
-    for mesh, address in layout.own_in_ranges():
+    for mesh, address in layout.own_mapped_addresses():
         yield HostRoute(LOCAL_TABLE, IPv4Network(address), mesh.interface, METRIC, "local")
 
 

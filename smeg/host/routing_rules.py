@@ -138,7 +138,7 @@ def _share_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     and other VPNs, because a tunnel may itself lead through such a network."""
     if not collapsed(layout.shared, family):
         return
-    for server in collapsed(layout.hidden_servers, family):
+    for server in collapsed(layout.shadowed_servers, family):
         yield RoutingRule(_HIDDEN, MAIN_TABLE, destination=str(server))
     senders = [RoutingRule(0, mark=SHARED_MARK)]
     if family == 4:

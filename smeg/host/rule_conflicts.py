@@ -32,7 +32,7 @@ class RulePreemption:
         self._priority: int | None = None
         self._has_given_up = False
 
-    def follow(self, diversion: Diversion | None, now: float) -> int | None:
+    def update(self, diversion: Diversion | None, now: float) -> int | None:
         """The priority before which smegmesh's rules have to be. None if no such rules are needed, or possible."""
         if diversion is None or diversion.priority - PREEMPTING_PRIORITIES < LOWEST_PRIORITY:
             self._priority, self._has_given_up = None, False

@@ -59,7 +59,7 @@ class UplinkMonitor:
     """Times are monotonic seconds."""
 
     def __init__(self) -> None:
-        self.is_lasting = False
+        self.is_down = False
         self._unanswered: set[str] = set()
         self._first_at = self._last_at = 0.0
         self._answered_at = -inf
@@ -76,17 +76,17 @@ class UplinkMonitor:
         elif groups := self._telling_groups(new, now):
             self._first_at, self._last_at = self._first_at if self._unanswered else now, now
             self._unanswered |= groups
-            if self._are_enough() and now - self._first_at >= SILENT_SECONDS and not self.is_lasting:
-                self.is_lasting, self._forget_after = True, self._backoff.failed(now)
+            if self._are_enough() and now - self._first_at >= SILENT_SECONDS and not self.is_down:
+                self.is_down, self._forget_after = True, self._backoff.failed(now)
 
     def forget(self) -> None:
         """The requests so far no longer count."""
-        self.is_lasting, self._unanswered, self._forget_after = False, set(), FORGET_SECONDS
+        self.is_down, self._unanswered, self._forget_after = False, set(), FORGET_SECONDS
 
     def _telling_groups(self, new: Counter[str], now: float) -> set[str]:
         """Unknown destinations begin a silence only while there is no known destination. Then all groups are needed."""
         knows_none = now - self._answered_at > RECENT_SECONDS
-        return {name for name in (*_KNOWN_GROUPS, *(_GROUPS if knows_none or self.is_lasting else ())) if new[name]}
+        return {name for name in (*_KNOWN_GROUPS, *(_GROUPS if knows_none or self.is_down else ())) if new[name]}
 
     def _are_enough(self) -> bool:
         known = self._unanswered.intersection(_KNOWN_GROUPS)

@@ -38,8 +38,8 @@ class ChosenAddress:
         """0 if no address is chosen, or an unfit one."""
         return 0 if self.address is None else ipv4.number_of(self.address)
 
-    def back_off(self, rivals: Collection[NodeKey], now: float) -> None:
-        self.retry_at = now + BACKOFF * sum(rival < self._own for rival in rivals)
+    def back_off(self, competitors: Collection[NodeKey], now: float) -> None:
+        self.retry_at = now + BACKOFF * sum(competitor < self._own for competitor in competitors)
 
     def is_free(self, taken: Collection[int], now: float) -> bool:
         return bool(self.number) and self.number not in taken and now >= self.retry_at

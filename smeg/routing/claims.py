@@ -45,7 +45,7 @@ class _Claim(Struct):
 
 class Conflict(Struct, frozen=True):
     claim: str
-    rivals: Collection[NodeKey]
+    competitors: Collection[NodeKey]
     holder: NodeKey | None
     """The rival that the members count as the holder; None if they count none of the rivals."""
 
@@ -80,32 +80,32 @@ class OwnClaims:
             if held.since is None and knows_all:
                 held.since = now
 
-    def is_fresh(self, claim: str, now: float) -> bool:
+    def is_tentative(self, claim: str, now: float) -> bool:
         since = self._claims[claim].since
         return since is None or now - since < TENTATIVE_SECONDS
 
-    def keeps(
-        self, contest: Conflict, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]], now: float
+    def try_keep(
+        self, conflict: Conflict, members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]], now: float
     ) -> bool:
-        held = self._claims[contest.claim]
-        if not contest.rivals:
+        held = self._claims[conflict.claim]
+        if not conflict.competitors:
             held.seconds, held.outranked_since = 0, None
             return True
-        if held.since is None or self.is_fresh(contest.claim, now):
+        if held.since is None or self.is_tentative(conflict.claim, now):
             return False
         age = int(now - held.since)
-        longest, first = min((-seniority.held_for(annexes[key], contest.claim), key) for key in contest.rivals)
+        longest, first = min((-seniority.held_for(annexes[key], conflict.claim), key) for key in conflict.competitors)
         # A rival that was off has counted on, while the duration of this node stood still in its annex.
         if not held.seconds or held.seconds <= -longest < age - MARGIN:
             held.seconds = age
         if (longest, first) < (-held.seconds, self._own):
             return False
-        if contest.holder is None:
+        if conflict.holder is None:
             held.outranked_since = None
             return True
         if held.outranked_since is None:
             held.outranked_since = now
-        return not seniority.knows_only_keys(members[contest.holder]) and now < held.outranked_since + YIELD_TIMEOUT
+        return not seniority.knows_only_keys(members[conflict.holder]) and now < held.outranked_since + YIELD_TIMEOUT
 
     def contested(self) -> dict[str, int]:
         """The seconds to publish, by claim, and the start of each chosen claim."""
@@ -113,6 +113,6 @@ class OwnClaims:
         return starts | {claim: held.seconds for claim, held in self._claims.items() if held.seconds}
 
     def next_check(self) -> float | None:
-        """When to call `keeps` again, even if nothing changes."""
+        """When to call `try_keep` again, even if nothing changes."""
         times = (held.outranked_since for held in self._claims.values())
         return min((since + YIELD_TIMEOUT for since in times if since is not None), default=None)

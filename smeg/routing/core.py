@@ -65,9 +65,9 @@ class RoutingTable(Scheduled):
         self._verifier = verifier or Verifier()
         self._meshes: dict[str, RoutedMesh] = {}
         self._reached = UplinkHealth()
-        self._behind = self._reached.behind(policy)
+        self._originated = self._reached.behind(policy)
         """The prefixes behind this node that it can reach now."""
-        self._table = PathVector(own, self._behind, policy.weight)
+        self._table = PathVector(own, self._originated, policy.weight)
         self._table.set_chained_exit(policy.is_chained_exit)
         self._changed_meshes: set[str] = set()
         """The meshes whose input has changed."""
@@ -118,13 +118,13 @@ class RoutingTable(Scheduled):
                 self._set_policies()
             case m.UplinkChanged():
                 self._reached.uplink = message.reached
-                self._update_behind()
+                self._update_originated()
             case m.ExitDegraded():
                 self._reached.impairments[message.source] = message.reason
             case m.NetworksLost():
                 self._reached.lost = message.networks
                 self._changed_meshes |= self._meshes.keys()
-                self._update_behind()
+                self._update_originated()
             case m.AdvertisementsChecked(mesh) if mesh in self._meshes:
                 self._meshes[mesh].offers.set_report(message)
             case m.AdvertisementsChecked(mesh):
@@ -142,7 +142,7 @@ class RoutingTable(Scheduled):
         self._update_routes(changed | self._update_offers())
         for routed in self._meshes.values():
             routed.update_own_routes(schedule, self._policy.shard_bits)
-            routed.update_dns_stand_in()
+            routed.update_dns_fallback()
         meshes = sorted(self._meshes)
         out: list[Message] = []
         for mesh in meshes:
@@ -162,7 +162,7 @@ class RoutingTable(Scheduled):
                 routed.own_table.recompute_all()
         self._policy = policy
         self._changed_meshes |= self._meshes.keys()
-        self._update_behind()
+        self._update_originated()
         self._table.set_weight(policy.weight)
         self._table.set_chained_exit(policy.is_chained_exit)
         self._set_policies()
@@ -179,10 +179,10 @@ class RoutingTable(Scheduled):
                     prefix, read_advertisement(prefix, annex).length - 1, now + WITHDRAWN_WITHIN
                 )
 
-    def _update_behind(self) -> None:
-        self._behind = self._reached.behind(self._policy)
+    def _update_originated(self) -> None:
+        self._originated = self._reached.behind(self._policy)
         for table in self._tables():
-            table.set_behind(self._behind)
+            table.set_originated(self._originated)
 
     def _tables(self) -> list[PathVector]:
         return [self._table, *(routed.own_table for routed in self._meshes.values() if routed.own_table is not None)]
@@ -269,7 +269,7 @@ class RoutingTable(Scheduled):
         """If this node has several addresses, keep a table for each of them."""
         joined = [routed for routed in self._meshes.values() if routed.position is not None]
         for routed in joined:
-            routed.update_own_table(self._behind, has_other_addresses=len(joined) > 1)
+            routed.update_own_table(self._originated, has_other_addresses=len(joined) > 1)
 
     # Routes and own advertisements.
 
@@ -314,7 +314,7 @@ class RoutingTable(Scheduled):
         routed = self._meshes[mesh]
         if not schedule.is_due(routed.routes_due_at()):
             return []
-        return [routed.routes_message(schedule.now)]
+        return [routed.take_routes_message(schedule.now)]
 
     def _unsent_routes(self) -> frozenset[IPv6Network]:
         """Prefixes whose new routes have not been sent to all interfaces yet."""

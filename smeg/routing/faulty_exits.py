@@ -42,7 +42,7 @@ class FaultyExits:
             node for node, record in exits.items() if node in with_ipv4 and record.protocol >= Since.EXIT_DNS
         )
 
-    def dns_stand_in(self, used: Collection[NodeKey]) -> NodeKey | None:
+    def dns_fallback(self, used: Collection[NodeKey]) -> NodeKey | None:
         """The exit that gets all queries while the daemon of a `used` exit is down."""
         if not self._without_daemon(used):
             return None
@@ -52,7 +52,7 @@ class FaultyExits:
         for node in sorted(self.impaired.keys() & used):
             name = self._names[node]
             yield EXIT_IMPAIRED.problem(f"the exit node {name} reports that {self.impaired[node]}", name=name)
-        if self.dns_stand_in(used) is None:
+        if self.dns_fallback(used) is None:
             for node in self._without_daemon(used):
                 name = self._names[node]
                 message = f"smeg-node is down on the exit node {name}, so DNS queries through it get no answer"

@@ -68,7 +68,7 @@ class MemberAdvertisements:
         """The reasons why the others are not valid, by label."""
         self.problem: Problem | None = None
         """The problem to show while some of the advertisements are rejected."""
-        self._allowance = TokenBucket(CHECK_RATE, CHECK_BURST)
+        self._rate_limit = TokenBucket(CHECK_RATE, CHECK_BURST)
         self.foreign_proofs = ForeignMembers((), verifier)
         """The members of other meshes that the member's certificates prove."""
         self.advertisements: Mapping[IPv6Network, Advertisement] = {}
@@ -91,15 +91,15 @@ class MemberAdvertisements:
         meshes."""
         self.check_at = None
         has_new_annexes = annexes is not self._annexes
-        if has_new_annexes and not self._allowance.has(now):
-            self.check_at = now + self._allowance.seconds_until_token()
+        if has_new_annexes and not self._rate_limit.has(now):
+            self.check_at = now + self._rate_limit.seconds_until_token()
             has_new_annexes = False
         if not has_new_annexes and self._is_current(member.certified, overlays, wall):
             return
         changed = set[str]()
         if has_new_annexes:
             cost, changed = self._read_changes(annexes)
-            self._allowance.spend(now, cost)
+            self._rate_limit.spend(now, cost)
         if self._is_current(member.certified, overlays, wall):
             # The valid advertisements are still valid. Only the rejected ones have to be checked again.
             changed |= self._refused.keys()

@@ -158,13 +158,13 @@ class MeshIpv4:
             self.number = number
 
     def _gives_up(
-        self, contest: Conflict, members: Members, annexes: Annexes, loss: Problem | None, now: float
+        self, conflict: Conflict, members: Members, annexes: Annexes, loss: Problem | None, now: float
     ) -> bool:
         """Whether this node has to give up a claim. Then `loss` is reported, unless the claim was new."""
-        if self._claims.keeps(contest, members, annexes, now):
+        if self._claims.try_keep(conflict, members, annexes, now):
             return False
-        self._given_up.add(contest.claim)
-        if loss is not None and not self._claims.is_fresh(contest.claim, now):
+        self._given_up.add(conflict.claim)
+        if loss is not None and not self._claims.is_tentative(conflict.claim, now):
             self._losses.append((now + REPORTED_FOR, loss))
         return True
 
@@ -203,7 +203,7 @@ class MeshIpv4:
         self, share: Share, members: Members, annexes: Annexes, shared: Mapping[NodeKey, Collection[Share]], now: float
     ) -> bool:
         """Whether this node keeps the range of one of its shares."""
-        rivals = {
+        competitors = {
             node: other.location
             for node, of_node in shared.items()
             for other in of_node
@@ -211,16 +211,16 @@ class MeshIpv4:
         }
         claim = range_claim(share.range)
         # Another gateway of this site may hold the range for both.
-        if not rivals or shares.holders({**shared, self._own: ()})[share.range] == share.location:
-            return self._claims.keeps(Conflict(claim, (), None), members, annexes, now)
+        if not competitors or shares.holders({**shared, self._own: ()})[share.range] == share.location:
+            return self._claims.try_keep(Conflict(claim, (), None), members, annexes, now)
         if all(each.range != share.range for each in shared.get(self._own, ())):
             # The others do not know the range of a share that is held back, so it lasts only until one takes it.
             return False
         winner = shares.holders({**shared, self._own: self._ranked((share,), shared)})[share.range]
-        holder = min((node for node, location in rivals.items() if location == winner), default=None)
+        holder = min((node for node, location in competitors.items() if location == winner), default=None)
         part = shares.range_of(self._network, share)
-        loss = problems.range_lost(share.network, part, members[holder or min(rivals)].record.name)
-        return not self._gives_up(Conflict(claim, rivals, holder), members, annexes, loss, now)
+        loss = problems.range_lost(share.network, part, members[holder or min(competitors)].record.name)
+        return not self._gives_up(Conflict(claim, competitors, holder), members, annexes, loss, now)
 
     def _ranked(self, own: Collection[Share], shared: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
         """These shares of this node, with the seniority that the other members see."""
@@ -238,7 +238,7 @@ class MeshIpv4:
         kept = facts.numbers.kept
         if self.number and not self._keeps_number(facts, now):
             if self.number == self.chosen.number:
-                self.chosen.back_off(self._rivals(facts), now)
+                self.chosen.back_off(self._competitors(facts), now)
             self.number = 0
         knows_taken = self.taken_numbers is not None or not self.initial_sync.is_awaited
         if knows_taken and self.number != self.chosen.number and self.chosen.is_free(self._taken(facts), now):
@@ -249,28 +249,28 @@ class MeshIpv4:
             self.number = drawn or ipv4.choose(self._own, 0, {*kept.values()})
             self._lacks += [] if self.number else [problems.ipv4_full(self._network)]
         # A rival that has the number for the moment gets no route, because the address is still this host's.
-        self._numbers = kept.change(dict.fromkeys((self._own, *self._rivals(facts))))
+        self._numbers = kept.change(dict.fromkeys((self._own, *self._competitors(facts))))
 
     def _taken(self, facts: MeshFacts) -> Collection[int]:
         """The published numbers. A node in quarantine, or one whose certificate has ended, may be a member again."""
         publishers = facts.numbers.publishers
         return {*publishers, *self.taken_numbers} if self.taken_numbers else publishers
 
-    def _rivals(self, facts: MeshFacts) -> list[NodeKey]:
+    def _competitors(self, facts: MeshFacts) -> list[NodeKey]:
         """The other members that have published this node's number."""
         publishers = facts.numbers.publishers.get(self.number, ())
         return sorted(node for node in publishers if node != self._own and node in facts.members)
 
     def _keeps_number(self, facts: MeshFacts, now: float) -> bool:
         members, annexes = facts.members, facts.annexes
-        rivals = self._rivals(facts)
-        holder = next((node for node in rivals if node in facts.numbers.kept), None)
-        contest = Conflict(number_claim(self.number), rivals, holder)
-        if not rivals:
-            return self._claims.keeps(contest, members, annexes, now)
-        loss = problems.address_lost(self._network[self.number], members[holder or min(rivals)].record.name)
+        competitors = self._competitors(facts)
+        holder = next((node for node in competitors if node in facts.numbers.kept), None)
+        conflict = Conflict(number_claim(self.number), competitors, holder)
+        if not competitors:
+            return self._claims.try_keep(conflict, members, annexes, now)
+        loss = problems.address_lost(self._network[self.number], members[holder or min(competitors)].record.name)
         # A chosen address is reported as taken, for as long as it is.
-        return not self._gives_up(contest, members, annexes, None if self.number == self.chosen.number else loss, now)
+        return not self._gives_up(conflict, members, annexes, None if self.number == self.chosen.number else loss, now)
 
     @property
     def address(self) -> IPv4Interface | None:

@@ -67,7 +67,7 @@ class CandidateRoute(Struct, frozen=True):
         return self.route.hops[-1].node
 
     @property
-    def is_exit(self) -> bool:
+    def is_originator(self) -> bool:
         """Whether the next hop has the prefix behind itself."""
         return not self.route.hops[-1].mesh
 
@@ -97,12 +97,12 @@ class _State(Struct):
 
 
 class PathVector:
-    """`behind` are the prefixes behind this node itself."""
+    """`originated` are the prefixes behind this node itself."""
 
-    def __init__(self, own: NodeKey, behind: Iterable[IPv6Network] = (), weight: int = 1) -> None:
+    def __init__(self, own: NodeKey, originated: Iterable[IPv6Network] = (), weight: int = 1) -> None:
         self._own = own
         self._weight = weight
-        self._behind = frozenset(behind)
+        self._originated = frozenset(originated)
         self._is_chained_exit = False
         self._meshes: dict[str, _OwnMesh] = {}
         self._overlays: dict[IPv6Network, str] = {}
@@ -135,10 +135,10 @@ class PathVector:
             self._formerly_own.add(overlay_prefix(mesh))
             self._update_overlays()
 
-    def set_behind(self, behind: Iterable[IPv6Network]) -> None:
+    def set_originated(self, originated: Iterable[IPv6Network]) -> None:
         """Set the prefixes behind this node."""
-        before, self._behind = self._behind, frozenset(behind)
-        if before != self._behind:
+        before, self._originated = self._originated, frozenset(originated)
+        if before != self._originated:
             self._formerly_own |= before
             self._topology_changed = True
 
@@ -202,7 +202,7 @@ class PathVector:
             if not state.chosen and state.held_until is None:
                 del self._states[prefix]
         if self._topology_changed:
-            changed |= due | self._overlays.keys() | self._behind | self._formerly_own
+            changed |= due | self._overlays.keys() | self._originated | self._formerly_own
         self._dirty.clear()
         self._formerly_own.clear()
         self._topology_changed = False
@@ -226,7 +226,7 @@ class PathVector:
 
     def candidates(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All advertised routes to a prefix that are not loops."""
-        ends_here = prefix in self._behind and not (self._is_chained_exit and prefix == DEFAULT)
+        ends_here = prefix in self._originated and not (self._is_chained_exit and prefix == DEFAULT)
         if ends_here or prefix in self._overlays:
             return []
         meshes = self._meshes
@@ -280,7 +280,7 @@ class PathVector:
         """For each part of a prefix, the cheapest of these equally long routes."""
         if len(found) <= 1:
             return tuple(found)
-        if not self._is_transit() and all(candidate.is_exit for candidate in found):
+        if not self._is_transit() and all(candidate.is_originator for candidate in found):
             return tuple(sorted(found, key=lambda candidate: (candidate.mesh, candidate.via)))
         costs = [self._costs(candidate) for candidate in found]
         masks: dict[int, int] = {}
@@ -338,7 +338,7 @@ class PathVector:
     def advertisement(self, mesh: str, prefix: IPv6Network) -> Advertisement | None:
         """This node's own advertisement for a prefix in one of its meshes."""
         own_mesh = self._meshes[mesh]
-        if prefix in self._behind:
+        if prefix in self._originated:
             return Advertisement(prefix, (AdvertisedRoute((Hop("", self._own, 0, own_mesh.position, self._weight),)),))
         if not own_mesh.bridged:
             return None

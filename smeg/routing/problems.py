@@ -69,8 +69,8 @@ def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
     return IPV4_CLASH.problem(message, free=free)
 
 
-def address_lost(address: IPv4Address, rival: str) -> Problem:
-    message = f"this node has another IPv4 address now: {rival} had taken {address}, too, and keeps it"
+def address_lost(address: IPv4Address, competitor: str) -> Problem:
+    message = f"this node has another IPv4 address now: {competitor} had taken {address}, too, and keeps it"
     return IPV4_CHANGED.problem(message)
 
 
@@ -89,8 +89,8 @@ def address_unused(chosen: IPv4Address) -> Problem:
     return IPV4_UNUSED.problem(f"this node does not use the IPv4 address {chosen}, because IPv4 is off in the mesh")
 
 
-def range_lost(network: IPv4Network, part: IPv4Network | None, rival: str) -> Problem:
-    message = f"{network} no longer has the mapped subnet {part}: {rival} had taken it, too, and keeps it"
+def range_lost(network: IPv4Network, part: IPv4Network | None, competitor: str) -> Problem:
+    message = f"{network} no longer has the mapped subnet {part}: {competitor} had taken it, too, and keeps it"
     return RANGE_CHANGED.problem(message)
 
 

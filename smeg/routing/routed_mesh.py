@@ -46,7 +46,7 @@ class RoutedMesh:
         self.received = ReceivedAdvertisements(mesh, own, verifier)
         self.lost = UnusableNextHops(mesh)
         self.faulty_exits = FaultyExits()
-        self._dns_stand_in: NodeKey | None = None
+        self._dns_fallback: NodeKey | None = None
         self.policy = MeshPolicy()
         self.started_at: float | None = None
         self.name = ""
@@ -130,15 +130,15 @@ class RoutedMesh:
         """The exits that get any part of this node's traffic."""
         return {route.via for route in self._routes.get(DEFAULT, ())}
 
-    def update_dns_stand_in(self) -> None:
-        before, self._dns_stand_in = self._dns_stand_in, self.faulty_exits.dns_stand_in(self.used_exits())
-        self._routes_changed |= self._dns_stand_in != before
+    def update_dns_fallback(self) -> None:
+        before, self._dns_fallback = self._dns_fallback, self.faulty_exits.dns_fallback(self.used_exits())
+        self._routes_changed |= self._dns_fallback != before
 
     def next_check(self) -> float | None:
         """When to update the advertisements and shared networks again, even if nothing is received."""
         return min((at for at in (self.received.next_check(), self.ipv4.next_check) if at is not None), default=None)
 
-    def update_own_table(self, behind: Iterable[IPv6Network], has_other_addresses: bool) -> None:
+    def update_own_table(self, originated: Iterable[IPv6Network], has_other_addresses: bool) -> None:
         """Keep a separate table for this node's address in this mesh, if it also has addresses in other meshes."""
         assert self.position is not None
         if not has_other_addresses:
@@ -148,7 +148,7 @@ class RoutedMesh:
                 self._routes_changed = True
             return
         if self.own_table is None:
-            self.own_table = PathVector(self._own, behind)
+            self.own_table = PathVector(self._own, originated)
             self.own_table.join(self.id, self.position, bridged=False)
             for node, advertisements in (*self.received.valid().items(), (self._own, dict(self.advertisements))):
                 self.own_table.receive(self.id, node, advertisements)
@@ -187,7 +187,7 @@ class RoutedMesh:
         self.chain = chain if self.may_offer(DEFAULT) else ExitChain()
         if self.ipv4.hold_back(self.offers.held_back) or before != (self.withheld, self.chain):
             self.must_publish = True
-        return changed & policy.behind
+        return changed & policy.originated
 
     def may_offer(self, prefix: IPv6Network) -> bool:
         granted = self.grant(self._own)
@@ -199,19 +199,19 @@ class RoutedMesh:
         `refused`."""
         prefix = advertisement.prefix
         first = advertisement.routes[0].hops[0]
-        is_behind = not first.mesh and first.node == self._own
-        if prefix == DEFAULT and not is_behind:
+        is_originator = not first.mesh and first.node == self._own
+        if prefix == DEFAULT and not is_originator:
             # A default route from another member is only for this node. Others choose their exits themselves.
             return False
         if prefix != DEFAULT and not self.policy.exports.passes(prefix):
             return False
         granted = self.grant(self._own)
         allowed = advertisement.overlay or (granted is not None and may_advertise(granted, prefix))
-        if is_behind and not allowed:
+        if is_originator and not allowed:
             self.refused.add(prefix)
         else:
             self.refused.discard(prefix)
-        return allowed and not (is_behind and prefix in self.offers.held_back)
+        return allowed and not (is_originator and prefix in self.offers.held_back)
 
     def set_advertisement(self, prefix: IPv6Network, advertisement: Advertisement | None) -> None:
         """Set this node's advertisement for a prefix."""
@@ -252,7 +252,7 @@ class RoutedMesh:
     def routes_due_at(self) -> float | None:
         return self._next_routes_at if self.position is not None and self._routes_changed else None
 
-    def routes_message(self, now: float) -> m.RoutesChanged:
+    def take_routes_message(self, now: float) -> m.RoutesChanged:
         """The message with all routes of the interface."""
         self._routes_changed = False
         self._next_routes_at = now + ROUTES_INTERVAL
@@ -262,9 +262,9 @@ class RoutedMesh:
         }
         routes = _flatten({**self._routes, **self._static_client_routes})
         ipv4 = self.ipv4.routes(self._exits())
-        if self._dns_stand_in is not None:
-            ipv4 += (Route(mapped_host(int(ANY_DNS_SERVER[0])), self._dns_stand_in),)
-            routes += (Route(host_prefix(ANY_DNS_SERVER[1]), self._dns_stand_in),)
+        if self._dns_fallback is not None:
+            ipv4 += (Route(mapped_host(int(ANY_DNS_SERVER[0])), self._dns_fallback),)
+            routes += (Route(host_prefix(ANY_DNS_SERVER[1]), self._dns_fallback),)
         return m.RoutesChanged(
             self.id,
             routes,

@@ -176,10 +176,10 @@ def ipv6_forwarding_for_the_whole_host_becomes_the_owners_when_the_owner_turns_i
         settings = _settings(folder)
         assert settings.ensure({accept_ra: "2", switch: "1"}, ()) is None
         settings = _settings(folder) if restarts_before else settings
-        assert (settings.read(())[switch], settings.owners(())[switch]) == ("1", "0")
+        assert (settings.read(())[switch], settings.update_baseline(())[switch]) == ("1", "0")
         sh(f"echo 1 >/proc/sys/net/{switch}")
         settings = _settings(folder) if restarts_after else settings
-        assert settings.owners(())[switch] == "1"
+        assert settings.update_baseline(())[switch] == "1"
         assert settings.restore(()) is None
         assert sh(f"cd /proc/sys/net; cat {switch} {accept_ra}").split() == ["1", "2"]
 
@@ -189,7 +189,7 @@ def ipv6_forwarding_that_release_4_turned_on_is_not_the_owners(folder: Path) -> 
     (folder / "sysctls.json").write_text(json.dumps({"boot": boot, "former": {switch: "0"}}))
     sh(f"echo 1 >/proc/sys/net/{switch}")
     settings = _settings(folder)
-    assert settings.owners(())[switch] == "0"
+    assert settings.update_baseline(())[switch] == "0"
     assert settings.ensure({switch: "1"}, ()) is None
     assert _settings(folder).restore(()) is None
     assert sh(f"cat /proc/sys/net/{switch}") == "0\n"

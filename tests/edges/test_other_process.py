@@ -16,7 +16,7 @@ def test_it_ends_by_a_signal_that_it_obeys_and_by_one_that_it_cannot_ignore() ->
     with subprocess.Popen(["sh", "-c", script], stdout=subprocess.PIPE) as stubborn:
         stubborn.stdout.readline()
         found = OtherProcess.find(stubborn.pid)
-        assert found.runs
+        assert found.is_running
         assert not found.end(signal.SIGTERM, 0.1)
         assert found.end(signal.SIGKILL, 10)
         # The process has ended, although its parent has not read its exit status yet.
@@ -27,6 +27,6 @@ def test_it_ends_by_a_signal_that_it_obeys_and_by_one_that_it_cannot_ignore() ->
 def test_a_later_process_with_its_number_is_left_alone() -> None:
     this = OtherProcess.find(os.getpid())
     former = replace(this, _start_time="1")
-    assert this.runs
-    assert not former.runs
+    assert this.is_running
+    assert not former.is_running
     assert former.end(signal.SIGKILL, 0)

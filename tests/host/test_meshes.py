@@ -65,10 +65,10 @@ def test_an_interface_is_known_when_all_its_inputs_have_come() -> None:
     meshes = HostMeshes(HostSettings(), had_kill_switch=False)
     rules = (m.FilterWanted(HOME, "smeg-home", each) for each in (None, Filter("")))
     for message in (WITHOUT_EXIT, m.DevicesServed(HOME, ()), READY, m.ForwardingNeeded(HOME, False), *rules):
-        assert not meshes.knows(["smeg-home", "smeg-home-1"])
+        assert not meshes.has_inputs_for(["smeg-home", "smeg-home-1"])
         meshes.handle(message)
-    assert meshes.knows(["smeg-home", "smeg-home-1"])
-    assert not meshes.knows(["smeg-work"])
+    assert meshes.has_inputs_for(["smeg-home", "smeg-home-1"])
+    assert not meshes.has_inputs_for(["smeg-work"])
 
 
 def test_routes_are_sorted_into_shared_networks_and_other_meshes() -> None:

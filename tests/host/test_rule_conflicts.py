@@ -10,12 +10,12 @@ def vpn(priority):
 
 def test_a_program_that_keeps_overtaking_wins_until_its_rule_goes():
     overtaking = RulePreemption()
-    assert [overtaking.follow(vpn(900 - 5 * n), n) for n in range(5)] == [900, 895, 890, 885, 885]
-    assert overtaking.follow(vpn(880), 1000) == 885
-    assert overtaking.follow(None, 1001) is None
-    assert overtaking.follow(vpn(880), 1002) == 880
+    assert [overtaking.update(vpn(900 - 5 * n), n) for n in range(5)] == [900, 895, 890, 885, 885]
+    assert overtaking.update(vpn(880), 1000) == 885
+    assert overtaking.update(None, 1001) is None
+    assert overtaking.update(vpn(880), 1002) == 880
 
 
 def test_a_vpn_that_moves_rarely_is_overtaken_down_to_priority_3():
     overtaking = RulePreemption()
-    assert [overtaking.follow(vpn(10 - n), 30 * n) for n in range(6)] == [10, 9, 8, 7, 6, None]
+    assert [overtaking.update(vpn(10 - n), 30 * n) for n in range(6)] == [10, 9, 8, 7, 6, None]

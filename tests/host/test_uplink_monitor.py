@@ -31,16 +31,16 @@ def requests(destinations):
         ([unknown(8)] * 11, True),
     ],
 )
-def test_several_destinations_have_to_be_silent_for_a_while(seconds, is_lasting):
+def test_several_destinations_have_to_be_silent_for_a_while(seconds, is_down):
     silence = UplinkMonitor()
     for now, new in enumerate(seconds):
         silence.record(new, now)
-    assert silence.is_lasting is is_lasting
+    assert silence.is_down is is_down
 
 
 def test_users_come_back_ever_more_rarely_to_an_exit_that_stays_silent():
     silence, states = UplinkMonitor(), []
     for now in range(2770):
-        silence.record(requests(0 if silence.is_lasting else 3), now)
-        states.append(silence.is_lasting)
+        silence.record(requests(0 if silence.is_down else 3), now)
+        states.append(silence.is_down)
     assert [len(list(each)) for is_away, each in groupby(states) if is_away] == [60, 120, 240, 480, 900, 900]

@@ -19,7 +19,7 @@ _policy = Policy()
 _changing_policy = threading.Lock()
 
 
-def carry_out(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, config: Config) -> object:
+def handle_request(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, config: Config) -> object:
     match request:
         case HasLegacyIptables(family, table):
             return has_legacy(family, table)

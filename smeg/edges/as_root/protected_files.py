@@ -15,7 +15,7 @@ from smeg.edges.system.root_requests import ReadAcceptedNames, ReadToken
 from smeg.errors import LocalError
 from smeg.replacing import replace
 
-token_text = here_or_in_helper(read_token_file, lambda path: ask(ReadToken(), str))
+read_configured_token = here_or_in_helper(read_token_file, lambda path: ask(ReadToken(), str))
 read_accepted_domains = here_or_in_helper(read_accepted, lambda folder: ask(ReadAcceptedNames(), dict[str, str]))
 
 

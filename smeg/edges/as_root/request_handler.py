@@ -61,7 +61,7 @@ class RequestHandler:
         self._output = OutputFiles()
         self._removes_later = False
 
-    def carry_out(self, request: r.Request, caller: Caller) -> object:
+    def handle(self, request: r.Request, caller: Caller) -> object:
         """Returns the answer. Raises `ValueError` to refuse the request; also `LocalError` and `OSError`."""
         config = self._configs[-1]
         match request:
@@ -94,9 +94,9 @@ class RequestHandler:
 
                 return caller.wait_for(register(request, self._configs, cache(self._accepted_domains)))
             case r.HasLegacyIptables() | r.ChangeIptables() | r.EnsurePolicy():
-                from smeg.edges.as_root.firewalls import carry_out
+                from smeg.edges.as_root.firewalls import handle
 
-                return carry_out(request, config)
+                return handle(request, config)
             case r.OpenTun():
                 caller.give(os.open(TUN, os.O_RDWR))
             case r.BindWireGuardSocket(interface):

@@ -74,7 +74,7 @@ def _serve_call(descriptor: int, decoder: json.Decoder[Request], duties: Request
 
 def _answer(line: bytes, decoder: json.Decoder[Request], duties: RequestHandler, caller: Caller) -> Response:
     try:
-        return Response(duties.carry_out(decoder.decode(line), caller))
+        return Response(duties.handle(decoder.decode(line), caller))
     except LocalError as error:
         return Response(problem=error.problem)
     except (DecodeError, ValueError) as error:

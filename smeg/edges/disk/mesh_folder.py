@@ -134,7 +134,7 @@ class MeshFolder:
         """Whether this mesh has a root key that is nowhere else."""
         return self.has_keys_without_copy() and (self.path / "root.key").exists()
 
-    def prepare(self) -> bool:
+    def recover(self) -> bool:
         """Complete an interrupted save, or set a damaged folder aside. Returns whether the mesh exists."""
         if not os.path.lexists(self.path):
             return False

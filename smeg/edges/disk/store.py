@@ -167,7 +167,7 @@ class Store:
         _check_sizes(mesh.documents)
         with store_errors(f"save mesh {mesh.id} in {folder.path}"):
             ensure_private_folder(self._meshes)
-            exists = folder.prepare()
+            exists = folder.recover()
             try:
                 folder.stage(mesh)
                 if exists:

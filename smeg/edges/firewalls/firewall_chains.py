@@ -94,7 +94,7 @@ class FilterChain(Struct, frozen=True):
         return "nftables" if self.program == "nft" else "iptables"
 
     @property
-    def for_changes(self) -> FilterChain:
+    def writable_view(self) -> FilterChain:
         """The chain under the program that may add any rule to it. Where iptables is not installed, as in a container,
         nft shows the chains of the host's iptables. After a rule with `ct state`, iptables cannot read them."""
         table, _, name = self.name.rpartition(" ")

@@ -105,7 +105,7 @@ def interface_of(rule: FilterRule) -> str:
 def insertions(chain: FilterChain, rules: Collection[AcceptRule]) -> list[RuleChange]:
     """iptables can read the rules of nft that name only interfaces and addresses."""
     is_stateful = any(rule.established or rule.redirected_to for rule in rules)
-    return [_insertion(chain.for_changes if is_stateful else chain, rule) for rule in rules]
+    return [_insertion(chain.writable_view if is_stateful else chain, rule) for rule in rules]
 
 
 def _insertion(chain: FilterChain, rule: AcceptRule) -> RuleChange:
@@ -128,7 +128,7 @@ def command_for_user(chain: FilterChain, rule: AcceptRule) -> str:
     """
     if chain.manager == "ufw":
         return rule.ufw()
-    return shlex.join(_insertion(chain.for_changes, replace(rule, comment="", family=None)).command)
+    return shlex.join(_insertion(chain.writable_view, replace(rule, comment="", family=None)).command)
 
 
 def _name(opening: Opening) -> str:
@@ -142,7 +142,7 @@ def _forward_rules(chain: FilterChain, opening: Opening) -> Iterator[AcceptRule]
         yield AcceptRule(f"{name} from members", f"{MESH_PREFIX}*", interface)
     if opening.beyond:
         yield AcceptRule(f"{name} out", interface)
-        if opening.guarded and chain.for_changes != chain:
+        if opening.guarded and chain.writable_view != chain:
             yield from (AcceptRule(f"{name} answers of {each}", "", interface, each) for each in opening.guarded)
         else:
             yield AcceptRule(f"{name} answers", "", interface, established=True)

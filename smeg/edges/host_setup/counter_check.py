@@ -72,7 +72,7 @@ class CounterCheck:
             self._drops.record(new, now)
             self.internet.record(new, now)
             self.problems = list(self._drops.problems(self._dropping_chains, now))
-            self.problems += [_NO_INTERNET] if self.internet.is_lasting else []
+            self.problems += [_NO_INTERNET] if self.internet.is_down else []
             if new:
                 self._busy_until = now + IDLE_SECONDS
         self._read_at = now + (BUSY_SECONDS if now < self._busy_until else IDLE_SECONDS)

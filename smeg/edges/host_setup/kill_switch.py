@@ -65,7 +65,7 @@ def restore_routing(config: Config) -> None:
     sysctls = SysctlManager(folder, lambda *_: None)
     with closing(RouteSocket()) as ip:
         facts = read_facts(ip)
-        facts = replace(facts, sysctls=sysctls.owners(link.name for link in facts.links))
+        facts = replace(facts, sysctls=sysctls.update_baseline(link.name for link in facts.links))
         _, plan = plan_host(HostSettings(exit=switch), (), facts, has_kill_switch=True)
         # Without these, a strict `rp_filter` would drop what the routing rules exempt.
         problem = sysctls.ensure({name: value for name, value in plan.sysctls.items() if "valid_mark" in name}, ())

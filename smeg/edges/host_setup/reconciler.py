@@ -53,7 +53,7 @@ class HostReconciler:
     def read(self, networks: Collection[Network] = ()) -> HostFacts:
         """The facts include the routes to these networks. Raises `LocalError`."""
         facts = read_facts(self._ip, networks)
-        return replace(facts, sysctls=self._settings.owners(_interface_names(facts)))
+        return replace(facts, sysctls=self._settings.update_baseline(_interface_names(facts)))
 
     def apply(
         self,
@@ -76,7 +76,7 @@ class HostReconciler:
         return ApplyResult(
             table_error=error,
             kill_switch_remains=bool(error) and not plan.has_kill_switch and tables.has_kill_switch(),
-            holding_error=self.tables.held.error,
+            holding_error=self.tables.owned.error,
             boot_problem=boot_problem,
             routing_problems=routing_problems,
             sysctl_problem=sysctl_problem,

@@ -67,7 +67,7 @@ class SysctlManager:
         found = {name: value for name in (GLOBAL_FORWARDING[6], *names) if (value := read_kernel_file(_NET / name))}
         return found | {GLOBAL_FORWARDING[6]: _ON} if found.get(GLOBAL_FORWARDING[6]) == _BORROWED else found
 
-    def owners(self, interfaces: Iterable[str]) -> Sysctls:
+    def update_baseline(self, interfaces: Iterable[str]) -> Sysctls:
         """The values that these settings would have without smegmesh."""
         present = self.read(interfaces)
         if present.get(GLOBAL_FORWARDING[4]) == _ON:

@@ -27,7 +27,7 @@ class Tables:
     """The methods that change a table return an error message, which is empty on success. `close` has to be called."""
 
     def __init__(self) -> None:
-        self.held = OwnedTables()
+        self.owned = OwnedTables()
         self._can_rewrite: bool | None = None
         self._tables: dict[str, NftablesTable] = {}
         self._loaded: dict[str, Filter] = {}
@@ -39,7 +39,7 @@ class Tables:
         """The interfaces whose tables of earlier releases are gone. None before the first success."""
 
     def close(self) -> None:
-        self.held.close()
+        self.owned.close()
 
     def can_rewrite_packets(self) -> bool:
         """Any other failure of `nft` shows when a table is loaded."""
@@ -81,7 +81,7 @@ class Tables:
         name = table_name(interface)
         table = self._table(name)
         was_in_use = name in self._loaded or interface in self._inherited
-        if not was_in_use or name in self.held or (name in self._loaded and table.is_intact()) or table.exists():
+        if not was_in_use or name in self.owned or (name in self._loaded and table.is_intact()) or table.exists():
             return self._ensure(name, wanted)
         # Connections may have begun while there was no table.
         self._loaded.pop(name, None)
@@ -108,7 +108,7 @@ class Tables:
         elif not error:
             self._loaded[name] = wanted
         if wanted is None or not error:
-            self.held.ensure(name, wanted if wanted is not None and wanted.is_held else None)
+            self.owned.ensure(name, wanted if wanted is not None and wanted.is_held else None)
         return error
 
     def _table(self, name: str) -> NftablesTable:

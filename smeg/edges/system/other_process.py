@@ -30,16 +30,16 @@ class OtherProcess(Struct, frozen=True):
         return None if start_time is None else cls(pid, start_time)
 
     @property
-    def runs(self) -> bool:
+    def is_running(self) -> bool:
         return _start_time_of(self.pid) == self._start_time
 
     def end(self, how: signal.Signals, seconds: float) -> bool:
         """Send a signal, and wait up to `seconds` for the process to end. Returns whether it has ended."""
-        if self.runs:
+        if self.is_running:
             with suppress(ProcessLookupError):
                 os.kill(self.pid, how)
         deadline = time.monotonic() + seconds
-        while self.runs:
+        while self.is_running:
             if time.monotonic() > deadline:
                 return False
             time.sleep(_PAUSE_SECONDS)

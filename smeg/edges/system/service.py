@@ -128,7 +128,7 @@ class Systemd:
             return False
         _systemctl("stop", self._unit)
         for name in self._companions:
-            if Systemd(name).runs:
+            if Systemd(name).is_running:
                 _systemctl("stop", f"{name}.service")
         if self.at_boot:
             _systemctl("disable", self._unit)
@@ -147,7 +147,7 @@ class Systemd:
         return bool(self._unit_file())
 
     @property
-    def runs(self) -> bool:
+    def is_running(self) -> bool:
         return _query("is-active", self._unit) == "active"
 
     def _unit_file(self) -> str:
