@@ -77,8 +77,8 @@ class Beats:
                 if name in meshes and (sender := self._address_book.holder(meshes[name], each.curve)) is not None:
                     shared_mesh = meshes[name]
                     senders.setdefault((shared_mesh, beat, arrived_at), []).append(sender)
-            if each.answer is not None and shared_mesh is not None:
-                transport.send(each.curve, shared_mesh, HEARTBEAT.value, each.answer)
+            if each.ack is not None and shared_mesh is not None:
+                transport.send(each.curve, shared_mesh, HEARTBEAT.value, each.ack)
         self._read_at = now
         was_paused = self.paused_until is not None
         pauses = bool(senders) and (was_paused or not self._reads.take(now))

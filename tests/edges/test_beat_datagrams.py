@@ -73,8 +73,8 @@ class Pair:
         for each in self.receiver.receive():
             assert each.curve == SENDER
             found += each.beats
-            if each.answer is not None:
-                self.sender.negotiate(RECEIVER, *unpack(each.answer))
+            if each.ack is not None:
+                self.sender.negotiate(RECEIVER, *unpack(each.ack))
         return found
 
     def agree(self) -> None:
@@ -349,7 +349,7 @@ def deliver(receiver: BeatDatagrams, sender: BeatDatagrams, receiver_key: bytes)
     """Wait for datagrams, and pass on the answers to them. Returns how many were accepted."""
     assert select([receiver.descriptor], [], [], PATIENCE)[0], "a datagram arrives"
     accepted = receiver.receive()
-    for answer in filter(None, (each.answer for each in accepted)):
+    for answer in filter(None, (each.ack for each in accepted)):
         sender.negotiate(receiver_key, *unpack(answer))
     return len(accepted)
 

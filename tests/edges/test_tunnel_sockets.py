@@ -64,8 +64,8 @@ def ends():
     """The first end has chosen TCP, and the second end serves it."""
     with ExitStack() as stack:
         nas, server = End(stack), End(stack)
-        nas.sockets.set_members(MESH, [MEMBER], 0.0, served=())
-        server.sockets.set_members(MESH, [], 0.0, served=[MEMBER])
+        nas.sockets.set_members(MESH, [MEMBER], 0.0, requesters=())
+        server.sockets.set_members(MESH, [], 0.0, requesters=[MEMBER])
         nas.send(INITIATION, 0.0)
         nas.deliver_to(server, 0.0)
         server.deliver_to(nas, 0.0)
@@ -87,7 +87,7 @@ def test_a_tunnel_that_one_end_has_chosen_stays(ends):
 def test_a_late_handshake_does_not_keep_both_ends_on_tcp(ends, late):
     nas, server = ends
     server.send(INITIATION, 0.0)
-    nas.sockets.set_members(MESH, [], 0.0, served=())
+    nas.sockets.set_members(MESH, [], 0.0, requesters=())
     nas.report(late)
     server.deliver_to(nas, late)
     if nas.report(late).served:
@@ -101,7 +101,7 @@ def test_a_late_handshake_does_not_keep_both_ends_on_tcp(ends, late):
 def test_a_socket_that_has_just_ended_opens_again_only_for_a_member_that_has_asked(ends, has_asked):
     """Up to release 5, a member would not say that it has not chosen TCP."""
     nas, server = ends
-    nas.sockets.set_members(MESH, [], 0.0, served=[MEMBER] if has_asked else [])
+    nas.sockets.set_members(MESH, [], 0.0, requesters=[MEMBER] if has_asked else [])
     server.send(INITIATION, 1.0)
     server.deliver_to(nas, 1.0)
     assert bool(nas.report(1.0).served) is has_asked

@@ -1,9 +1,9 @@
-"""The UDP sockets for heartbeats. This file does not look at the contents of datagrams.
+"""Owns the three UDP sockets for heartbeats. It does not parse datagrams.
 
-- The *listening* socket has the gossip port. A datagram to a client leaves from it, because the client's NAT lets in
-  only what comes from the address and the port to which the client has sent.
-- The *sending* socket has a random port, and receives nothing.
-- The *return* socket has a random port, too. Its datagrams open the way on which a peer's datagrams come back.
+- The *listening* socket is bound to the gossip port. Datagrams to a client leave from it, because the client's NAT
+  accepts only packets from the address and port that the client sent to.
+- The *sending* socket has an ephemeral port, and is never read.
+- The *return* socket has an ephemeral port too. Its datagrams create the NAT mapping for a peer's datagrams.
 """
 
 from __future__ import annotations
@@ -24,10 +24,9 @@ from smeg.edges.system.sockets import IP_PKTINFO, set_receive_buffer, set_send_b
 
 DATAGRAMS_PER_SECOND = 4096
 RECEIVE_BUFFER = DATAGRAMS_PER_SECOND * 1024
-"""In bytes. The kernel counts nearly a kilobyte for each datagram and doubles this number, so the heartbeats of two
-seconds fit."""
+"""In bytes. The kernel doubles the value and charges nearly 1 KiB per datagram, so it holds 2 s of heartbeats."""
 MAX_WAITING = 3 * DATAGRAMS_PER_SECOND
-"""More datagrams than the buffer holds. One read takes all that wait, and still ends during a flood."""
+"""Bounds one `read` during a flood. It exceeds the buffer's capacity, so `read` normally drains the socket."""
 SEND_BUFFER = RECEIVE_BUFFER
 """A peer sends to all its clients at once."""
 _SO_TIMESTAMP = 29
@@ -38,15 +37,15 @@ _ANY_INTERFACE = bytes(4)
 
 
 class Origin(Struct, frozen=True):
-    """The way by which a datagram has reached the listening socket."""
+    """The source and destination of a datagram that reached the listening socket."""
 
     source: tuple[object, ...]
     """The sender's socket address."""
     packet_info: list[tuple[int, int, bytes]]
-    """The ancillary data that names the address of this host at which the datagram has arrived."""
+    """The IP_PKTINFO or IPV6_PKTINFO ancillary data, with the local address."""
 
-    def for_answers(self) -> Origin:
-        """The same way without the network interface, because the routes decide by which interface answers leave."""
+    def without_interface(self) -> Origin:
+        """A copy with the interface index zeroed, so that routing chooses the interface for replies."""
         info = [
             (level, kind, _ANY_INTERFACE + data[4:] if level == socket.IPPROTO_IP else data[:16] + _ANY_INTERFACE)
             for level, kind, data in self.packet_info
@@ -55,10 +54,10 @@ class Origin(Struct, frozen=True):
 
 
 class BeatSockets:
-    """Each socket is opened when it is first needed. A datagram that cannot be sent is lost like any other."""
+    """Opens each socket on first use. Send errors are treated as packet loss."""
 
     def __init__(self) -> None:
-        # The descriptor of the epoll object stays the same when a socket is opened or moved.
+        # Callers poll this descriptor, which stays the same when a socket is opened or rebound.
         self._epoll = select.epoll()
         self._listening: socket.socket | None = None
         self._sending: socket.socket | None = None
@@ -67,13 +66,13 @@ class BeatSockets:
 
     @property
     def descriptor(self) -> int:
-        """Readable when datagrams have come."""
+        """Readable when datagrams have arrived."""
         return self._epoll.fileno()
 
-    def set_polling_enabled(self, is_reported: bool) -> None:
-        """Set whether `descriptor` reports the datagrams that wait."""
+    def set_polling_enabled(self, enabled: bool) -> None:
+        """While disabled, waiting datagrams do not make `descriptor` readable."""
         for each in filter(None, (self._listening, self._return)):
-            self._epoll.modify(each, select.EPOLLIN if is_reported else 0)
+            self._epoll.modify(each, select.EPOLLIN if enabled else 0)
 
     def close(self) -> None:
         for each in filter(None, (self._listening, self._sending, self._return)):
@@ -81,22 +80,22 @@ class BeatSockets:
         self._epoll.close()
 
     def listen(self, at: tuple[str, int]) -> bool:
-        """Open the listening socket at this address and port, unless it is open there. Returns whether it is open."""
+        """Bind the listening socket to this address and port, unless that was already tried. Returns whether it is
+        bound."""
         if at != self._bound_to:
             if self._listening is not None:
                 self._epoll.unregister(self._listening)
                 self._listening.close()
             self._bound_to = at
             address, port = at
-            self._listening = _bound("" if address == ANY else address, port)
+            self._listening = _try_bind("" if address == ANY else address, port)
             if self._listening is not None:
                 self._epoll.register(self._listening, select.EPOLLIN)
         return self._listening is not None
 
     def read(self) -> Iterator[tuple[bytes, Origin | None, float]]:
-        """The datagrams that wait, each with the seconds since its arrival. Only those at the listening socket have an
-        origin."""
-        wall = time.time()
+        """Yield (datagram, origin, age in seconds) for all waiting datagrams. The return socket's have no origin."""
+        wall_time = time.time()
         for each in filter(None, (self._listening, self._return)):
             with suppress(OSError):
                 for _ in range(MAX_WAITING):
@@ -104,16 +103,16 @@ class BeatSockets:
                     # The kernel puts the timestamp first.
                     seconds, microseconds = _TIMESTAMP.unpack(info.pop(0)[2])
                     origin = Origin(source, info) if each is self._listening else None
-                    yield datagram, origin, wall - seconds - microseconds / 1e6
+                    yield datagram, origin, wall_time - seconds - microseconds / 1e6
 
     def send(self, datagram: bytes, endpoint: Endpoint) -> None:
         if self._sending is None:
-            self._sending = _any_family()
+            self._sending = _open_dual_stack()
         _send_to(self._sending, datagram, endpoint)
 
-    def send_and_open_way_back(self, datagram: bytes, endpoint: Endpoint) -> None:
+    def send_from_return_socket(self, datagram: bytes, endpoint: Endpoint) -> None:
         if self._return is None:
-            self._return = _any_family()
+            self._return = _open_dual_stack()
             self._return.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMP, 1)
             self._epoll.register(self._return, select.EPOLLIN)
         _send_to(self._return, datagram, endpoint)
@@ -130,31 +129,31 @@ def _send_to(sender: socket.socket, datagram: bytes, endpoint: Endpoint) -> None
         sender.sendto(datagram, (f"::ffff:{endpoint.host}" if needs_mapping else endpoint.host, endpoint.port))
 
 
-def _any_family() -> socket.socket:
-    """A socket that sends to IPv6 and, by mapped addresses, to IPv4. If this host has no IPv6, the socket is for IPv4
-    only. Heartbeats show whether an exit is alive, so they must not go through it."""
+def _open_dual_stack() -> socket.socket:
+    """Open a dual-stack socket, or an IPv4 one on a host without IPv6. It bypasses the tunnels: heartbeats detect the
+    failure of an exit node, so they must not be routed through one."""
     try:
-        made = underlay_socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-        made.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        sock = underlay_socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
     except OSError:
-        made = underlay_socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-    return made
+        sock = underlay_socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+    return sock
 
 
-def _bound(address: str, port: int) -> socket.socket | None:
-    """None if another program has the port. Then heartbeats go over connections."""
-    made = _any_family() if not address or ":" in address else underlay_socket(socket.AF_INET, socket.SOCK_DGRAM)
-    made.setblocking(False)
-    set_receive_buffer(made, RECEIVE_BUFFER)
-    set_send_buffer(made, SEND_BUFFER)
-    made.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMP, 1)
-    if made.family is socket.AF_INET6:
-        made.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
+def _try_bind(address: str, port: int) -> socket.socket | None:
+    """Returns None if the port cannot be bound. Heartbeats then stay on TCP."""
+    sock = _open_dual_stack() if not address or ":" in address else underlay_socket(socket.AF_INET, socket.SOCK_DGRAM)
+    sock.setblocking(False)
+    set_receive_buffer(sock, RECEIVE_BUFFER)
+    set_send_buffer(sock, SEND_BUFFER)
+    sock.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMP, 1)
+    if sock.family is socket.AF_INET6:
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
     else:
-        made.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
+        sock.setsockopt(socket.IPPROTO_IP, IP_PKTINFO, 1)
     try:
-        made.bind((address, port))
+        sock.bind((address, port))
     except OSError:
-        made.close()
+        sock.close()
         return None
-    return made
+    return sock

@@ -1,4 +1,4 @@
-"""Limits how much one member may send, and how much it may be sent. WireGuard packets are counted apart from gossip."""
+"""Rate-limits the bytes exchanged with each member. Gossip and WireGuard over TCP have separate token buckets."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _TUNNEL = Channel.TUNNEL.value
 
 
 class MemberRateLimiter:
-    """Each member has its own budget, so a member that sends too much does not slow down the others."""
+    """Limits one direction. Buckets are per member, so one member cannot starve the others."""
 
     def __init__(self, limits: Limits) -> None:
         self._gossip = TokenBuckets(limits.member_bytes_rate, limits.member_bytes_burst, None, limits.max_inbound)
@@ -18,7 +18,7 @@ class MemberRateLimiter:
         self._bytes_per_message = limits.member_message_bytes
 
     def take(self, curve: bytes, channel: bytes, size: int, now: float) -> bool:
-        """Count a message of this many bytes. Returns whether it is within the budget."""
+        """Take tokens for a message of `size` bytes. Returns False if the member is over its limit."""
         if channel == _TUNNEL:
             return self._tunnels.take(curve, now, size)
         return self._gossip.take(curve, now, size + self._bytes_per_message)

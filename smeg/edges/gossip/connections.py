@@ -1,12 +1,12 @@
-"""The TCP connections that others made to this node. Connections that misuse it are cut.
+"""Tracks inbound TCP connections, and cuts (shuts down) abusive ones. It reads no messages.
 
-libzmq limits the size of a frame and the number of messages in a queue, but not the number of frames in a message. So a
-message of endless frames would fill its memory, and no reader would ever see it. The kernel knows how many bytes have
-arrived on each connection. If many more have arrived than were delivered, the connection is cut.
+- Endless messages: libzmq limits frame size and queue length, but not the frames per message, so one message could
+  exhaust memory unseen. A connection is cut if TCP_INFO counts far more bytes than libzmq has delivered.
+- Non-members: a connection that does not authenticate as a member is cut after a timeout.
+- Floods: at the connection limit, the oldest *silent* connection (one without a message yet) of the address with the
+  most is cut. So a flooder loses its own connections, and a new node elsewhere has time to send.
 
-Connections of strangers that stay too long are cut, too. When there are too many connections, a silent one is cut: the
-oldest of the address that holds most. So an address that opens thousands loses its own, and a node that has just
-connected from elsewhere has time to send something. This file reads no messages.
+The same periodic sweep detects and replies to key queries (`key_queries.py`).
 """
 
 from __future__ import annotations
@@ -34,34 +34,33 @@ from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.schedule import Schedule
 
-SWEEP_STRANGERS_EVERY = 0.25
-"""Seconds between two checks of the connections that have not proved a member's key, while there are any."""
+SWEEP_NON_MEMBERS_EVERY = 0.25
+"""Seconds between sweeps of non-member connections."""
 SWEEP_ALL_EVERY = 2.0
-"""Seconds between two checks of the connections of members."""
+"""Seconds between sweeps that include members' connections."""
 MAX_SWEPT = 512
-"""Connections of members that one check looks at. If there are more, they take turns."""
+"""Member connections per sweep, taken round-robin."""
 MAX_MEASURED = 128
-"""Connections whose round-trip times are read at once."""
+"""Connections whose RTT one call of `rtts` reads."""
 TIMER_SLACK = 0.6
-"""Regular work, like that check, may wait this long for a heartbeat, which wakes the Gossip actor anyway."""
+"""Seconds by which periodic work may be deferred, so that it shares the Gossip actor's wake-up for a heartbeat."""
 FLOOD_THRESHOLD = 8
-"""Silent connections of one address that are no flood. Several hosts behind a NAT may connect at the same moment."""
+"""More silent connections than this from one address count as a flood. Hosts behind a NAT may open a few at once."""
 _PING_BYTES_RATE = 64.0
-"""Bytes a second that may arrive without being delivered: the ZeroMQ pings and pongs of older versions never are."""
+"""Bytes per second tolerated for the ZMTP pings and pongs of older versions, which libzmq never delivers."""
 
 
 class _Connection(Struct):
-    since: float
+    opened_at: float
     address: str
     delivered: int = 0
     curve: bytes = b""
-    """The key that the connection has proved, known from its first message on."""
+    """The authenticated CURVE key. Like `routing_id`, it is empty until the first message."""
     routing_id: bytes = b""
-    """Also known from its first message on."""
 
 
 class ClosedConnection(Struct, frozen=True):
-    """A connection that had proved a key has ended, and this node did not cut it."""
+    """An authenticated connection that has closed, other than by `cut`."""
 
     curve: bytes
     routing_id: bytes
@@ -84,7 +83,6 @@ class SilentConnections:
         self._by_source.setdefault(source, {})[descriptor] = None
 
     def discard(self, descriptor: int) -> None:
-        """Something has arrived on the connection, or it has ended."""
         source = self._sources.pop(descriptor, None)
         if source is not None:
             del self._by_source[source][descriptor]
@@ -95,25 +93,23 @@ class SilentConnections:
         return len(self._by_source.get(source, ()))
 
     def surplus(self, source: str) -> int | None:
-        """The connection to end if this address holds too many."""
+        """The oldest connection of `source`, if that address is over its limit."""
         connections = self._by_source.get(source, {})
         return next(iter(connections)) if len(connections) > self._max_per_source else None
 
     def oldest_of_busiest(self) -> tuple[int, str]:
-        """The connection to end if there are too many in total, and its source address. There has to be at least
-        one."""
+        """The oldest connection of the address with the most, and that address. There must be a connection."""
         source = max(self._by_source, key=lambda each: len(self._by_source[each]))
         return next(iter(self._by_source[source])), source
 
 
 class Connections:
-    """Connections are named by descriptor, as in the events of the socket monitor and in the messages.
+    """The inbound connections, by file descriptor, as in libzmq's monitor events and message metadata.
 
-    libzmq may close a descriptor and open it again as something else, before the end of the old connection is reported
-    or its last messages are read. So a message counts for a connection only if both come from the same address. The
-    wrong connection may still be cut, or counted for another key of its address until its next message. Both do little
-    harm: only sockets can be shut down, a connection that was cut is made again, and no message is accepted because of
-    the key that is noted here.
+    libzmq may reuse a descriptor before the old connection's close event or last messages are read. So a message is
+    attributed to a connection only if their addresses match. The wrong connection can still be cut, or be attributed to
+    another key at that address until its next message. Both do little harm: shutdown(2) affects only sockets, the
+    remote node reconnects, and no message is authorised by the key recorded here.
     """
 
     def __init__(self, limits: Limits) -> None:
@@ -121,27 +117,26 @@ class Connections:
         self._by_key: dict[bytes, list[int]] = {}
         """The open connections of each key, the oldest first."""
         self._to_measure: OrderedDict[int, None] = OrderedDict()
-        """The connections that have proved a key, in the order in which `rtts` reads them."""
+        """The authenticated connections, in the order in which `rtts` reads them."""
         self._to_sweep: list[int] = []
-        """The connections that have not had their turn in the current round of checks."""
-        self._of_strangers: set[int] = set()
-        """The open connections that have not proved a member's key."""
+        """The rest of the current round-robin pass."""
+        self._non_members: set[int] = set()
+        """The open connections that have not authenticated as a member."""
         self._silent = SilentConnections(limits.max_silent_per_address)
         self._max_open = limits.max_inbound
         self._max_undelivered = limits.max_undelivered + limits.receive_queue * MAX_PAYLOAD_BYTES
         self._limits = limits
-        self._strangers_swept_at = self._all_swept_at = -math.inf
+        self._non_members_swept_at = self._members_swept_at = -math.inf
         self.key_answer: Callable[[], bytes] = bytes
-        """Makes the answer to a key query (`key_queries.py`)."""
+        """Builds the reply to a key query."""
         self.cuts = 0
         self.flooded_by = ""
-        """The address whose silent connection was last cut because there were too many."""
+        """The address that last lost a connection for flooding, at `flooded_at`."""
         self.flooded_at = -math.inf
-        """The time at which that happened."""
         self.full_at = -math.inf
-        """When a connection was last cut for lack of room, although no address held many silent ones."""
+        """When a connection was last cut at the connection limit, without a flood."""
         self.ended: list[ClosedConnection] = []
-        """The connections that have ended since the owner last emptied this list."""
+        """The caller consumes and clears this list."""
 
     def __len__(self) -> int:
         return len(self._open)
@@ -150,7 +145,7 @@ class Connections:
         return descriptor in self._open
 
     def is_from(self, descriptor: int, address: str) -> bool:
-        """Whether this is an open connection from the `Peer-Address` of a message."""
+        """Whether the connection is open and its remote address is `address`, a message's `Peer-Address`."""
         connection = self._open.get(descriptor)
         return connection is not None and connection.address == address.partition("%")[0]
 
@@ -161,39 +156,37 @@ class Connections:
 
     @property
     def member_count(self) -> int:
-        """The number of connections that have proved a member's key."""
-        return len(self._open) - len(self._of_strangers)
+        """The number of connections that have authenticated as a member."""
+        return len(self._open) - len(self._non_members)
 
     def is_connected(self, curve: bytes) -> bool:
-        """Whether there is an open connection that has proved this key."""
         return curve in self._by_key
 
     def routing_ids(self, curve: bytes) -> list[bytes]:
-        """The routing ids of all open connections that have proved this key, the oldest first."""
+        """The routing ids of all open connections authenticated with this key, oldest first."""
         return [self._open[descriptor].routing_id for descriptor in self._by_key.get(curve, ())]
 
     def opened(self, descriptor: int, now: float) -> None:
+        """Track an accepted connection. If it exceeds a limit, evict a silent one."""
         self.closed(descriptor)
         self._open[descriptor] = _Connection(now, remote_address(descriptor))
         origin = source(descriptor)
         self._silent.add(descriptor, origin)
-        self._of_strangers.add(descriptor)
-        surplus = self._silent.surplus(origin)
-        is_flood = surplus is not None
-        if surplus is None and len(self._open) > self._max_open:
-            surplus, origin = self._silent.oldest_of_busiest()
-            is_flood = self._silent.count(origin) > FLOOD_THRESHOLD
-        if surplus is None:
-            return
-        if is_flood:
+        self._non_members.add(descriptor)
+        if (victim := self._silent.surplus(origin)) is not None:
             self.flooded_by, self.flooded_at = origin, now
-        else:
-            self.full_at = now
-        self.cut(surplus)
+            self.cut(victim)
+        elif len(self._open) > self._max_open:
+            victim, busiest = self._silent.oldest_of_busiest()
+            if self._silent.count(busiest) > FLOOD_THRESHOLD:
+                self.flooded_by, self.flooded_at = busiest, now
+            else:
+                self.full_at = now
+            self.cut(victim)
 
     def rtts(self) -> Iterator[tuple[bytes, RoundTrip]]:
-        """The current round-trip time of at most `MAX_MEASURED` connections that have proved a key, with that key.
-        Those on which a message has just arrived come first, and the others take turns."""
+        """Yield (key, RTT) for the next `MAX_MEASURED` authenticated connections, and move them to the back of the
+        queue. A message moves its connection to the front."""
         for descriptor in list(islice(self._to_measure, MAX_MEASURED)):
             self._to_measure.move_to_end(descriptor)
             yield self._open[descriptor].curve, round_trip(descriptor)
@@ -206,7 +199,7 @@ class Connections:
     def _forget(self, descriptor: int) -> _Connection | None:
         connection = self._open.pop(descriptor, None)
         self._silent.discard(descriptor)
-        self._of_strangers.discard(descriptor)
+        self._non_members.discard(descriptor)
         self._to_measure.pop(descriptor, None)
         if connection is not None:
             self._forget_key(descriptor, connection.curve)
@@ -217,14 +210,13 @@ class Connections:
             self._by_key[curve] = others
 
     def delivered(self, descriptor: int, size: int) -> None:
-        """`size` bytes of a message were read from this connection."""
+        """Record that libzmq has delivered `size` bytes from this connection."""
         if connection := self._open.get(descriptor):
             connection.delivered += size
             self._silent.discard(descriptor)
 
     def authenticated(self, descriptor: int, curve: bytes, routing_id: bytes, members: Container[bytes]) -> bool:
-        """A message on this connection proved this key, and came under this routing id. Returns whether it is the
-        first message."""
+        """Record the key and routing id of a received message. Returns whether it is the connection's first."""
         connection = self._open.get(descriptor)
         if connection is None:
             return False
@@ -232,77 +224,77 @@ class Connections:
         if is_first:
             self._forget_key(descriptor, connection.curve)
             self._by_key.setdefault(curve, []).append(descriptor)
-            self._by_key[curve].sort(key=lambda each: self._open[each].since)
+            self._by_key[curve].sort(key=lambda each: self._open[each].opened_at)
             self._to_measure[descriptor] = None
             connection.curve = curve
             connection.routing_id = routing_id
-            self._of_strangers.add(descriptor)
+            self._non_members.add(descriptor)
         self._to_measure.move_to_end(descriptor, last=False)
-        if descriptor in self._of_strangers and curve in members:
-            self._of_strangers.remove(descriptor)
+        if descriptor in self._non_members and curve in members:
+            self._non_members.remove(descriptor)
         return is_first
 
     def set_members(self, members: Container[bytes]) -> None:
-        """Apply a new list of members. A former member is a stranger from now on, and its connection may stay as long
-        as a stranger's."""
+        """Demote the connections of former members. Their non-member timeout starts at the last sweep."""
         for descriptor, connection in self._open.items():
-            if descriptor not in self._of_strangers and connection.curve not in members:
-                self._of_strangers.add(descriptor)
-                connection.since = max(connection.since, self._strangers_swept_at)
+            if descriptor not in self._non_members and connection.curve not in members:
+                self._non_members.add(descriptor)
+                connection.opened_at = max(connection.opened_at, self._non_members_swept_at)
 
     def sweep(self, schedule: Schedule) -> None:
-        """Cut the connections that buffer too much, and those that stay too long without being a member's."""
+        """When due, reply to key queries, and cut connections that buffer too much or exceed the non-member timeout."""
         now = schedule.now
-        check_members = bool(self._open) and schedule.is_due(self._all_swept_at + SWEEP_ALL_EVERY, TIMER_SLACK)
+        check_members = bool(self._open) and schedule.is_due(self._members_swept_at + SWEEP_ALL_EVERY, TIMER_SLACK)
         if check_members:
-            self._all_swept_at = now
-        elif not (self._of_strangers and schedule.is_due(self._strangers_swept_at + SWEEP_STRANGERS_EVERY)):
+            self._members_swept_at = now
+        elif not (self._non_members and schedule.is_due(self._non_members_swept_at + SWEEP_NON_MEMBERS_EVERY)):
             return
-        self._strangers_swept_at = now
-        for descriptor in self._of_strangers.union(self._next_to_sweep() if check_members else ()):
-            connection, is_stranger = self._open[descriptor], descriptor in self._of_strangers
-            age = now - connection.since
-            measured = tcp_info(descriptor)
-            if measured is None:
-                self.closed(descriptor)
-                continue
-            # libzmq reports a connection before its own thread has sent the greeting, which the answer has to follow.
-            if measured.received == len(QUERY) and measured.sent >= GREETING_BYTES and not connection.delivered:
-                write_raw_reply(descriptor, len(QUERY), self.key_answer())
-                self._forget(descriptor)
-                shut_down(descriptor)
-                continue
-            is_buffering = measured.received - connection.delivered - age * _PING_BYTES_RATE > self._max_undelivered
-            if is_buffering or (is_stranger and age > self._stranger_timeout(connection, measured.round_trip)):
-                self.cut(descriptor)
+        self._non_members_swept_at = now
+        for descriptor in self._non_members.union(self._next_to_sweep() if check_members else ()):
+            self._check(descriptor, now)
+
+    def _check(self, descriptor: int, now: float) -> None:
+        connection, info = self._open[descriptor], tcp_info(descriptor)
+        if info is None:
+            self.closed(descriptor)
+            return
+        # libzmq reports a connection before its I/O thread has sent the ZMTP greeting, which the reply must follow.
+        if info.received == len(QUERY) and info.sent >= GREETING_BYTES and not connection.delivered:
+            write_raw_reply(descriptor, len(QUERY), self.key_answer())
+            self._forget(descriptor)
+            shut_down(descriptor)
+            return
+        age = now - connection.opened_at
+        is_buffering = info.received - connection.delivered - age * _PING_BYTES_RATE > self._max_undelivered
+        is_expired = descriptor in self._non_members and age > self._non_member_timeout(connection, info.round_trip)
+        if is_buffering or is_expired:
+            self.cut(descriptor)
 
     def _next_to_sweep(self) -> list[int]:
         waiting = self._to_sweep or list(self._open)
         self._to_sweep = waiting[MAX_SWEPT:]
         return [descriptor for descriptor in waiting[:MAX_SWEPT] if descriptor in self._open]
 
-    def _stranger_timeout(self, connection: _Connection, rtt: RoundTrip) -> float:
-        """Seconds that the connection of a stranger may stay. Before its first message, that is only as long as a
-        handshake may take."""
-        stay = self._limits.stranger_seconds
-        return stay if connection.delivered else min(stay, self._limits.first_message_timeout(rtt))
+    def _non_member_timeout(self, connection: _Connection, rtt: RoundTrip) -> float:
+        """The maximum age in seconds. Before the first message, it is only the time for a handshake."""
+        timeout = self._limits.stranger_seconds
+        return timeout if connection.delivered else min(timeout, self._limits.first_message_timeout(rtt))
 
     def addresses_lost(self, addresses: Collection[str]) -> None:
-        """This host has lost these addresses. End the connections to them, because nothing else reports that they are
-        dead."""
+        """Close the connections to local addresses that this host has lost. Nothing else would report them dead."""
         for descriptor in [descriptor for descriptor in self._open if own_address(descriptor) in addresses]:
             self.closed(descriptor)
             shut_down(descriptor)
 
     def end_backing_off(self, curves: Container[bytes]) -> None:
-        """End the connections of these keys on which TCP is backing off."""
-        for descriptor in [each for each, open_one in self._open.items() if open_one.curve in curves]:
+        """Close the connections of these keys that are in TCP retransmission backoff."""
+        for descriptor in [each for each, connection in self._open.items() if connection.curve in curves]:
             if is_backing_off(descriptor):
                 self.closed(descriptor)
                 shut_down(descriptor)
 
     def cut(self, descriptor: int) -> None:
-        """End a connection. To libzmq it looks as if the other side had closed it."""
+        """Shut a connection down and count it. libzmq sees a close by the remote end."""
         if self._forget(descriptor) is None:
             return
         self.cuts += 1

@@ -1,8 +1,7 @@
-"""Asks the kernel about libzmq's TCP connections, and ends them. They are named by descriptor, as in the events of a
-socket monitor.
+"""Inspects and shuts down libzmq's TCP connections by file descriptor, mostly with TCP_INFO.
 
-libzmq may have closed a descriptor, and opened it again as something else. So every answer may be "unknown", and only
-sockets can be ended.
+libzmq owns the descriptors, and may have closed or reused one at any time. So each query has a result for "unknown",
+and only socket calls are used, which fail on any other kind of descriptor.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from smeg.edges.system.sockets import parse_address
 from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
 _TCP_INFO = 11
-"""Linux's number of this option. Other systems do not know it, and then no descriptor seems to be a TCP connection."""
+"""The option's number on Linux. On other systems the call fails, as if the descriptor were not a TCP socket."""
 _INFO = struct.Struct("=68xII52xQ64xQ")
 """tcpi_rtt, tcpi_rttvar, tcpi_bytes_received and tcpi_bytes_sent in struct tcp_info (linux/tcp.h, since Linux 4.19)."""
 _RETRANSMISSION = struct.Struct("=2xB5xI")
@@ -30,22 +29,22 @@ _RETRANSMISSION = struct.Struct("=2xB5xI")
 _LAST_DATA = struct.Struct("=52xI")
 """tcpi_last_data_recv, in milliseconds."""
 _FULL_WINDOW = 16 * 1024
-"""With so many unread bytes in the kernel, the other end may be unable to send."""
+"""With this many unread bytes, the receive window may be closed."""
 _MICROSECOND = 1e-6
-_LONG_PAUSE = 0.75
-"""Seconds between two retransmissions from which on a new connection is quicker than waiting."""
-_LINK_BITS = 64
+_LONG_RTO = 0.75
+"""From this retransmission timeout on, in seconds, reconnecting is faster than waiting."""
+_SUBNET_BITS = 64
 """An IPv6 host may use all addresses that begin with the same 64 bits."""
 
 
 class TcpInfo(Struct, frozen=True):
-    """The kernel's figures about a connection. They are zero if it has none."""
+    """Selected fields of struct tcp_info. All are zero if the kernel is too old."""
 
     round_trip: RoundTrip = UNKNOWN_RTT
     received: int = 0
-    """The bytes that have been received."""
+    """In bytes."""
     sent: int = 0
-    """The bytes that have been sent, with those that were sent again."""
+    """In bytes, including retransmissions."""
 
 
 def tcp_info(descriptor: int) -> TcpInfo | None:
@@ -63,13 +62,13 @@ def tcp_info(descriptor: int) -> TcpInfo | None:
 
 def round_trip(descriptor: int) -> RoundTrip:
     """The round-trip time of a connection, or `UNKNOWN_RTT`."""
-    measured = tcp_info(descriptor)
-    return measured.round_trip if measured is not None else RoundTrip()
+    info = tcp_info(descriptor)
+    return info.round_trip if info is not None else RoundTrip()
 
 
 def receive_idle_time(descriptor: int) -> float | None:
-    """Seconds for which no data has arrived although it could have, whether earlier data was read or not. None if the
-    connection has ended, or the descriptor is -1."""
+    """Seconds since data last arrived, or 0 if the receive window may be closed. None if the connection is closed or
+    the descriptor is -1."""
     try:
         with _borrowed(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
             info = connection.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _LAST_DATA.size)
@@ -81,18 +80,18 @@ def receive_idle_time(descriptor: int) -> float | None:
 
 
 def is_backing_off(descriptor: int) -> bool:
-    """Whether sent data stays unacknowledged, and TCP makes long pauses before it sends the data again."""
+    """Whether TCP is retransmitting with a timeout of at least `_LONG_RTO`."""
     try:
         with _borrowed(descriptor, socket.AF_INET, socket.SOCK_STREAM, socket.IPPROTO_TCP) as connection:
             info = connection.getsockopt(socket.IPPROTO_TCP, _TCP_INFO, _RETRANSMISSION.size)
     except OSError:
         return False
-    timeouts, pause = _RETRANSMISSION.unpack(info)
-    return bool(timeouts and pause * _MICROSECOND >= _LONG_PAUSE)
+    timeouts, rto = _RETRANSMISSION.unpack(info)
+    return bool(timeouts and rto * _MICROSECOND >= _LONG_RTO)
 
 
 def own_address(descriptor: int) -> str:
-    """This host's address on a connection. IPv4-mapped addresses are given as IPv4. Empty if the connection is over."""
+    """The local address, with IPv4-mapped addresses as IPv4. Empty if the connection is closed."""
     try:
         with _borrowed(descriptor) as connection:
             return str(_address(connection.getsockname()) or "")
@@ -101,8 +100,7 @@ def own_address(descriptor: int) -> str:
 
 
 def remote_address(descriptor: int) -> str:
-    """The address of the other end, as in the `Peer-Address` of its messages but without a zone. Empty if the
-    connection is over."""
+    """The remote address, spelled like libzmq's `Peer-Address` without a zone. Empty if the connection is closed."""
     with suppress(OSError), _borrowed(descriptor) as connection:
         if isinstance(name := connection.getpeername(), tuple):
             return str(name[0])
@@ -110,15 +108,14 @@ def remote_address(descriptor: int) -> str:
 
 
 def source(descriptor: int) -> str:
-    """The source of a connection: an IPv4 address, or the first half of an IPv6 address. Empty if the connection is
-    over."""
+    """The remote IPv4 address or IPv6 /64, for per-host limits. Empty if the connection is closed."""
     try:
         with _borrowed(descriptor) as connection:
             address = _address(connection.getpeername())
     except OSError:
         return ""
     if isinstance(address, IPv6Address):
-        return f"{IPv6Address(int(address) >> _LINK_BITS << _LINK_BITS)}/{_LINK_BITS}"
+        return f"{IPv6Address(int(address) >> _SUBNET_BITS << _SUBNET_BITS)}/{_SUBNET_BITS}"
     return str(address or "")
 
 
@@ -129,35 +126,34 @@ def set_user_timeout(descriptor: int, seconds: float) -> None:
 
 
 def write_raw_reply(descriptor: int, received: int, data: bytes) -> None:
-    """Write to a connection past libzmq, if exactly `received` bytes have arrived on it. The descriptor is duplicated
-    first, so the connection that is checked is the one that is written to."""
+    """Write to the socket directly, bypassing libzmq, if exactly `received` bytes have arrived on it. The descriptor is
+    duplicated first, so it cannot be reused between the check and the write."""
     with suppress(OSError):
-        own = os.dup(descriptor)
+        duplicate = os.dup(descriptor)
         try:
-            measured = tcp_info(own)
-            if measured is not None and measured.received == received:
-                with _borrowed(own) as connection:
+            info = tcp_info(duplicate)
+            if info is not None and info.received == received:
+                with _borrowed(duplicate) as connection:
                     connection.send(data, socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)
         finally:
-            os.close(own)
+            os.close(duplicate)
 
 
 def shut_down(descriptor: int) -> None:
-    """End a connection. To libzmq it looks as if the other side had closed it."""
+    """libzmq sees this as a close by the remote end."""
     with suppress(OSError), _borrowed(descriptor) as connection:
         connection.shutdown(socket.SHUT_RDWR)
 
 
 def _address(name: object) -> IPv4Address | IPv6Address | None:
-    """The address in the name of a socket. None if the socket is now of another family."""
+    """The IP address in a socket address. None if the descriptor was reused for another family."""
     return parse_address(name[0]) if isinstance(name, tuple) and isinstance(name[0], str) else None
 
 
 @contextmanager
 def _borrowed(descriptor: int, family: int = -1, kind: int = -1, protocol: int = -1) -> Iterator[socket.socket]:
-    """libzmq's descriptor as a Python socket, which is not closed at the end. Raises `OSError` if it is not a socket,
-    or no longer one. If family, type and protocol are given, Python does not ask for them, and the error comes only
-    when the socket is used."""
+    """Wrap a descriptor in a socket object without taking ownership. Raises `OSError` if it is not a socket. Passing
+    family, type and protocol saves Python from querying them, and defers that error to the first use."""
     connection = socket.socket(family, kind, protocol, descriptor)
     try:
         yield connection

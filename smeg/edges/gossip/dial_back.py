@@ -1,7 +1,8 @@
-"""Dials members to find out whether others can reach them. It uses separate sockets, as a stranger would.
+"""Tests, at a member's request, whether it is reachable from outside, by dialling it back as in libp2p's AutoNAT.
 
-TCP works if the node at the other end has proved its CURVE key, and UDP works if its WireGuard has answered. A ping to
-the member's address in the mesh shows whether its firewall lets in traffic from the tunnel.
+The test uses fresh sockets, so it gains nothing from existing NAT or firewall state. TCP works if the CURVE handshake
+succeeds, and UDP works if WireGuard responds to a handshake initiation. An optional ping to the member's mesh address
+shows whether its firewall allows traffic from the tunnel.
 """
 
 from __future__ import annotations
@@ -13,163 +14,164 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 
 import zmq
+from msgspec import Struct
 
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.gossip.frames import MAX_FRAME
-from smeg.edges.gossip.proven_endpoints import proven_endpoints, read_local_network
+from smeg.edges.gossip.proven_endpoints import ProvenEndpoints, proven_endpoints, read_local_network
 from smeg.edges.gossip.zmq_sockets import HANDSHAKE, monitor_events, open_monitor
 from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.edges.underlay.pings import Echo
 from smeg.errors import RemoteError
 from smeg.host.own_pings import ROUTINE_TEST
 from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
-from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 MIN_TIMEOUT = 2.0
-"""Seconds for an attempt. On a slow link it has as long as a handshake takes, up to `MAX_TIMEOUT`."""
+"""Lower bound of an attempt's timeout in seconds. The timeout grows with the RTT, up to `MAX_TIMEOUT`."""
 MAX_TIMEOUT = 25.0
-EXCHANGES = HANDSHAKE + 1
-"""Round trips until the node at the other end has proved its key. One of them is for the TCP connection."""
+ROUND_TRIPS = HANDSHAKE + 1
+"""The TCP handshake, plus the ZeroMQ greeting and the CURVE handshake."""
 PROBE_EVERY = 0.4
 """Seconds between two packets to one endpoint."""
 POLL_EVERY = 0.05
-"""Seconds between two checks for answers."""
+"""Seconds between two checks for responses."""
 MAX_DIAL_BACKS = 8
-"""Attempts at the same time. Further requests get no answer."""
-_MAX_ANSWER = 256
-"""Bytes of a packet that are read."""
+"""Concurrent attempts. Further requests are ignored."""
+_MAX_RESPONSE_BYTES = 256
 _MAX_PACKETS = 256
 """Packets that one check reads from a socket, so that a flood does not hold up the actor."""
 Resolve = Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]]
-"""Returns the literal addresses that are known by now for some endpoints."""
+"""Maps endpoints to the IP endpoints that are resolved so far, without blocking. The float is the current time."""
 
 
-class DialBackAttempt:
-    """Dials a member at the ports in its record, but only at addresses from which it has connected
-    (`proven_endpoints`)."""
+class DialBackAttempt(Struct):
+    """One running test, created by `start_attempt`."""
 
-    def __init__(self, own: Secret, request: m.DialBack, resolve: Resolve, now: float) -> None:
-        self._request = request
-        self._deadline = now + max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.line.time_for(EXCHANGES)))
-        self._probe_at = now
-        self._entropy = os.urandom(ENTROPY)
-        self._tcp_works = self._udp_works = False
-        network, record = read_local_network(), request.member.record
-        published = (record.gossip, record.wireguard) if request.member.may_be_peer else ((), ())
-        gossip, tunnels = (
-            proven_endpoints(request.address, _resolved(endpoints, resolve, now), network) for endpoints in published
-        )
-        self._tunnels = tunnels.endpoints
-        self._unpublished = gossip.unpublished
-        self._outside = gossip.outside
-        # A client publishes no endpoints that could be dialled.
-        self._conclusive = bool(published[0]) and gossip.conclusive and tunnels.conclusive
-        self._echo = Echo(request.pinged, mark=ROUTINE_TEST) if request.pinged else None
-        self._ping_answered = False
-        if not gossip.endpoints and self._echo is None:
-            self._deadline = now
-        families = {family_of(endpoint.host) for endpoint in self._tunnels}
-        self._sockets = {each: underlay_socket(each, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) for each in families}
-        self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
-        # Without this reference the socket would be closed.
-        dealer = self._dealer = self._context.socket(zmq.DEALER)
-        dealer.setsockopt(zmq.LINGER, 0)
-        # Nothing reads what the member sends, and libzmq would keep it in memory.
-        dealer.setsockopt(zmq.MAXMSGSIZE, MAX_FRAME)
-        dealer.setsockopt(zmq.RCVHWM, 1)
-        dealer.setsockopt(zmq.CURVE_SERVERKEY, request.member.certified.curve)
-        dealer.setsockopt(zmq.CURVE_PUBLICKEY, x25519_public(own))
-        dealer.setsockopt(zmq.CURVE_SECRETKEY, own.reveal())
-        self._monitor = open_monitor(self._context, dealer, "dial-back", zmq.EVENT_HANDSHAKE_SUCCEEDED)
-        for endpoint in gossip.endpoints:
-            dealer.setsockopt(zmq.IPV6, int(":" in endpoint.host))
-            with suppress(zmq.ZMQError):
-                dealer.connect(f"tcp://{endpoint}")
+    request: m.DialBack
+    gossip: ProvenEndpoints
+    wireguard: ProvenEndpoints
+    deadline: float
+    probe_at: float
+    entropy: bytes
+    """Contains the sender index by which responses to the handshake initiations are recognised."""
+    context: zmq.Context[zmq.Socket[bytes]]
+    dealer: zmq.Socket[bytes]
+    monitor: zmq.Socket[bytes]
+    udp_sockets: dict[socket.AddressFamily, socket.socket]
+    echo: Echo | None
+    tcp_works: bool = False
+    udp_works: bool = False
+    ping_answered: bool = False
 
     def poll(self, now: float) -> m.DialledBack | None:
-        """The result, or None while it is not known yet."""
-        self._tcp_works |= any(True for _ in monitor_events(self._monitor, 16))
-        self._udp_works |= any(map(self._answered, self._sockets.values()))
-        self._ping_answered |= self._echo is not None and self._echo.answered()
-        if now >= self._probe_at:
-            self._probe_at = now + PROBE_EVERY
-            if not self._udp_works:
+        """Read responses and resend probes. Returns the result, or None while the test is still running."""
+        self.tcp_works |= any(True for _ in monitor_events(self.monitor, 16))
+        self.udp_works |= any(map(self._read_response, self.udp_sockets.values()))
+        self.ping_answered |= self.echo is not None and self.echo.answered()
+        if now >= self.probe_at:
+            self.probe_at = now + PROBE_EVERY
+            if not self.udp_works:
                 self._send_handshakes()
-            if self._echo is not None and not self._ping_answered:
-                self._echo.send()
-        reached = self._tcp_works and self._udp_works
-        if now < self._deadline and not (reached and (self._ping_answered or self._echo is None)):
+            if self.echo is not None and not self.ping_answered:
+                self.echo.send()
+        reached = self.tcp_works and self.udp_works
+        if now < self.deadline and not (reached and (self.ping_answered or self.echo is None)):
             return None
-        request = self._request
-        found = (
-            m.DialBackResult(self._tcp_works, self._udp_works, self._outside) if reached or self._conclusive else None
-        )
-        if found is not None and reached:
-            found = replace(found, unpublished=self._unpublished)
-        return m.DialledBack(
-            request.mesh, request.member.key, request.number, found, self._ping_answered, request.address
-        )
+        request, result = self.request, None
+        # A client publishes no endpoints, so failing to reach it proves nothing.
+        publishes = request.member.may_be_peer and request.member.record.gossip
+        if reached or (publishes and self.gossip.conclusive and self.wireguard.conclusive):
+            unpublished = self.gossip.unpublished if reached else ""
+            result = m.DialBackResult(self.tcp_works, self.udp_works, self.gossip.outside, unpublished)
+        member = request.member.key
+        return m.DialledBack(request.mesh, member, request.number, result, self.ping_answered, request.address)
 
     def close(self) -> None:
-        for udp in self._sockets.values():
+        for udp in self.udp_sockets.values():
             udp.close()
-        if self._echo is not None:
-            self._echo.close()
-        self._context.destroy(linger=0)
+        if self.echo is not None:
+            self.echo.close()
+        self.context.destroy(linger=0)
 
     def _send_handshakes(self) -> None:
-        key = self._request.member.certified.wireguard
-        for endpoint in self._tunnels:
+        key = self.request.member.certified.wireguard
+        for endpoint in self.wireguard.endpoints:
             # Each packet has an ephemeral key of its own, but the same index.
-            entropy = os.urandom(KEY_BYTES) + self._entropy[KEY_BYTES:]
-            # If the packet cannot be sent, or the member's key has a small order, the result is that UDP does not work.
+            entropy = os.urandom(KEY_BYTES) + self.entropy[KEY_BYTES:]
+            # A send error or a small-order public key counts as "UDP does not work".
             with suppress(OSError, RemoteError):
-                packet = initiation(self._request.secret, key, time.time(), entropy)
-                self._sockets[family_of(endpoint.host)].sendto(packet, (endpoint.host, endpoint.port))
+                packet = initiation(self.request.secret, key, time.time(), entropy)
+                self.udp_sockets[family_of(endpoint.host)].sendto(packet, (endpoint.host, endpoint.port))
 
-    def _answered(self, udp: socket.socket) -> bool:
-        # Packets that are not answers are read and ignored. If a port is closed at the other end, `recv` raises an
-        # error.
+    def _read_response(self, udp: socket.socket) -> bool:
+        # Other packets are discarded. `recv` may raise an error if the remote port is closed.
         for _ in range(_MAX_PACKETS):
             if not is_readable(udp, 0):
                 break
             with suppress(OSError):
-                if answered(udp.recv(_MAX_ANSWER), self._entropy):
+                if answered(udp.recv(_MAX_RESPONSE_BYTES), self.entropy):
                     return True
         return False
 
 
-class DialBacks:
-    """All attempts that are under way."""
+def start_attempt(own_key: Secret, request: m.DialBack, resolve: Resolve, now: float) -> DialBackAttempt:
+    """Open sockets and dial the member's published ports, but only at its source address (`proven_endpoints.py`)."""
+    network, record = read_local_network(), request.member.record
+    published = (record.gossip, record.wireguard) if request.member.may_be_peer else ((), ())
+    gossip, tunnel = (proven_endpoints(request.address, _resolved(each, resolve, now), network) for each in published)
+    echo = Echo(request.pinged, mark=ROUTINE_TEST) if request.pinged else None
+    timeout = max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.line.time_for(ROUND_TRIPS)))
+    deadline = now + timeout if gossip.endpoints or echo is not None else now
+    families = {family_of(endpoint.host) for endpoint in tunnel.endpoints}
+    udp = {each: underlay_socket(each, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) for each in families}
+    context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
+    dealer = context.socket(zmq.DEALER)
+    dealer.setsockopt(zmq.LINGER, 0)
+    # Nothing reads what the member sends, and libzmq would keep it in memory.
+    dealer.setsockopt(zmq.MAXMSGSIZE, MAX_FRAME)
+    dealer.setsockopt(zmq.RCVHWM, 1)
+    dealer.setsockopt(zmq.CURVE_SERVERKEY, request.member.certified.curve)
+    dealer.setsockopt(zmq.CURVE_PUBLICKEY, x25519_public(own_key))
+    dealer.setsockopt(zmq.CURVE_SECRETKEY, own_key.reveal())
+    monitor = open_monitor(context, dealer, "dial-back", zmq.EVENT_HANDSHAKE_SUCCEEDED)
+    for endpoint in gossip.endpoints:
+        dealer.setsockopt(zmq.IPV6, int(":" in endpoint.host))
+        with suppress(zmq.ZMQError):
+            dealer.connect(f"tcp://{endpoint}")
+    entropy = os.urandom(ENTROPY)
+    return DialBackAttempt(request, gossip, tunnel, deadline, now, entropy, context, dealer, monitor, udp, echo)
 
-    def __init__(self, own: Secret) -> None:
-        self._own = own
-        """This node's CURVE key. Members are let in even where strangers have to wait."""
-        self._open: list[DialBackAttempt] = []
+
+class DialBacks:
+    """All running attempts."""
+
+    def __init__(self, own_key: Secret) -> None:
+        self._own_key = own_key
+        """This node's real CURVE key, so that the member's rate limit for non-members does not apply."""
+        self._attempts: list[DialBackAttempt] = []
 
     def begin(self, request: m.DialBack, resolve: Resolve, now: float) -> None:
-        if len(self._open) < MAX_DIAL_BACKS:
-            self._open.append(DialBackAttempt(self._own, request, resolve, now))
+        if len(self._attempts) < MAX_DIAL_BACKS:
+            self._attempts.append(start_attempt(self._own_key, request, resolve, now))
 
     def poll(self, schedule: Schedule) -> list[m.DialledBack]:
-        """The results of the attempts that have ended."""
-        found = []
-        for attempt in list(self._open):
-            outcome = attempt.poll(schedule.now)
-            if outcome is not None:
-                self._open.remove(attempt)
+        """Advance all attempts. Closes the finished ones and returns their results."""
+        results = []
+        for attempt in list(self._attempts):
+            if (result := attempt.poll(schedule.now)) is not None:
+                self._attempts.remove(attempt)
                 attempt.close()
-                found.append(outcome)
-        if self._open:
+                results.append(result)
+        if self._attempts:
             schedule.wake_at(schedule.now + POLL_EVERY)
-        return found
+        return results
 
     def close(self) -> None:
-        while self._open:
-            self._open.pop().close()
+        while self._attempts:
+            self._attempts.pop().close()
 
 
 def _resolved(endpoints: Iterable[Endpoint], resolve: Resolve, now: float) -> list[Endpoint]:

@@ -1,8 +1,8 @@
-"""The dialling socket. It connects to servers whose CURVE keys are known, and tries until a hello is answered.
+"""Maintains outbound gossip connections, with exponential backoff and failover between a node's endpoints.
 
-Each attempt is one `connect` under a new routing id. libzmq's own reconnecting is switched off by an endless delay,
-because it has no jitter and cannot go on to another endpoint. This file does not look at the messages on a connection.
-Before the other end has answered, only the hello is sent.
+Each attempt is one `connect` of a shared ROUTER socket, under a new routing id. It sends a hello, and the connection is
+*established* once the hello is answered. libzmq's own reconnection is disabled by a very long interval, because it has
+no jitter and cannot move on to another endpoint. `curve` is always a public CURVE key.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ from smeg.schedule import Schedule
 
 _NEVER = 24 * 3600 * 1000
 """In milliseconds. libzmq adds a random time of up to the same length, and keeps the sum in 32 bits."""
-_RIVAL_SECONDS = 1.0
-"""An attempt waits this long for the attempt of another key at the same endpoint. After a host was reinstalled, its old
-key is still dialled there, and fails within this time."""
+_CONFLICT_WAIT = 1.0
+"""Seconds to wait for another key's attempt at the same endpoint. After a host is reinstalled, its old key is still
+dialled there, and fails within this time."""
 _MONITORED_EVENTS = (
     zmq.EVENT_CONNECT_DELAYED
     | zmq.EVENT_CONNECT_RETRIED
@@ -53,7 +53,7 @@ _MONITORED_EVENTS = (
 
 
 class Dialler:
-    """All connections that this node makes. Events are appended to `events`."""
+    """All outbound connections. Events are appended to `events`."""
 
     def __init__(
         self,
@@ -64,21 +64,21 @@ class Dialler:
         events: list[Event],
     ) -> None:
         self._limits = limits
-        self._unacknowledged = limits.unacknowledged
+        self._user_timeout = limits.unacknowledged
         self._rng = rng
         self._targets: dict[bytes, Target] = {}
         self._by_routing_id: dict[bytes, Target] = {}
         self._by_address: dict[str, Target] = {}
         self._connecting: dict[str, int] = {}
-        """By address: the attempts, also abandoned ones, that libzmq has reported as neither connected nor closed."""
-        self._numbers = count(1)
+        """By address: how many attempts, including abandoned ones, libzmq has yet to report connected or closed."""
+        self._routing_ids = count(1)
         self._events = events
         self.may_dial: Callable[[bytes], bool] = lambda curve: True
-        """Is asked before each attempt. If it refuses a key, that key is no longer dialled."""
+        """Called before each attempt. A key that it rejects is no longer dialled."""
         self.socket = make_router(context, curve, limits)
         self.socket.setsockopt(zmq.RECONNECT_IVL, _NEVER)
-        # The socket monitor reports no errno. With this option ECONNREFUSED can still be recognised, because after all
-        # other errors libzmq reports that it retries.
+        # The socket monitor reports no errno. With this option, ECONNREFUSED is the only error that is not followed by
+        # EVENT_CONNECT_RETRIED, so it can be recognised.
         self.socket.setsockopt(zmq.RECONNECT_STOP, zmq.RECONNECT_STOP_CONN_REFUSED)
         self.monitor = open_monitor(context, self.socket, "links", _MONITORED_EVENTS)
 
@@ -93,18 +93,17 @@ class Dialler:
         return iter(self._targets)
 
     def connected(self) -> int:
-        """The number of connections that were answered and are still open."""
+        """The number of established connections."""
         return sum(1 for target in self._targets.values() if target.attempt and target.attempt.answered_at is not None)
 
     def rtts(self) -> Iterator[tuple[bytes, RoundTrip]]:
-        """The current round-trip time of each open connection, with the key that was dialled."""
+        """Yield (key, RTT) for each established connection."""
         for target in self._targets.values():
             if target.attempt and target.attempt.answered_at is not None and target.attempt.descriptor is not None:
                 yield target.curve, round_trip(target.attempt.descriptor)
 
     def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        """Keep a connection to `curve` from now on. If it is dialled already, new endpoints are used from the next
-        attempt on."""
+        """Keep a connection to `curve`. If it is already dialled, the new endpoints apply from the next attempt on."""
         is_dialled = curve in self._targets
         target = self._add_or_update_target(curve, endpoints, now)
         if target is not None and not is_dialled:
@@ -113,11 +112,8 @@ class Dialler:
     def redial(
         self, curve: bytes, endpoints: tuple[Endpoint, ...], first: Endpoint | None, now: float
     ) -> tuple[Endpoint, ...]:
-        """Try to connect at once, whatever failed before: to `first` if it is given, or else to the next of
-        `endpoints`. After that, go on as usual.
-
-        An attempt under way and an open connection are left alone. Returns the endpoints that are used.
-        """
+        """Connect now, ignoring the backoff: to `first` if given, or else to the next of `endpoints`. A running attempt
+        or open connection is left alone. Returns the target's usable endpoints."""
         target = self._add_or_update_target(curve, endpoints, now)
         if target is None:
             return ()
@@ -125,11 +121,11 @@ class Dialler:
             if first is None:
                 self._try_next(target, now)
             else:
-                self._try(target, self._attempt(first, target, now, is_redial=True), now)
+                self._connect(target, self._new_attempt(first, target, now, is_redial=True), now)
         return target.endpoints
 
     def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        """`curve` is at these endpoints now. A connection to any other endpoint is closed and dialled again."""
+        """Update the endpoints of `curve`, and reconnect if its connection leads to none of them."""
         target = self._add_or_update_target(curve, endpoints, now)
         if target is None or target.attempt is None or target.attempt.endpoint in target.endpoints:
             return
@@ -138,7 +134,7 @@ class Dialler:
             self._reconnect(target, target.attempt, now)
 
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
-        """This host has lost these addresses. Connections from them are dead, and are dialled again at once."""
+        """Redial the connections from local addresses that this host has lost."""
         for target in self._targets.values():
             attempt = target.attempt
             if attempt is None or attempt.descriptor is None or own_address(attempt.descriptor) not in addresses:
@@ -149,17 +145,17 @@ class Dialler:
                 self._reconnect(target, attempt, now)
 
     def reset_backoff(self, now: float) -> None:
-        """This host may be in another network now, so earlier failures mean nothing. Every key without a connection is
-        dialled again at once, also if an attempt still waits for its host to answer."""
+        """Promptly redial every key without a TCP connection, aborting pending connects. Call this after a network
+        change, which makes earlier failures irrelevant."""
         self.read_monitor(now)
         for target in self._targets.values():
             if target.attempt is None or target.attempt.descriptor is None:
-                self._end(target)
+                self._disconnect(target)
                 target.failures = target.position = 0
                 target.retry_at = now + self._jittered(self._limits.retry_first)
 
     def redial_backing_off(self, curves: Iterable[bytes], now: float) -> None:
-        """Replace the connections to these keys on which TCP is backing off."""
+        """Replace the connections to these keys that are in TCP retransmission backoff."""
         for target in filter(None, map(self._targets.get, curves)):
             attempt = target.attempt
             if attempt is None or attempt.answered_at is None or attempt.descriptor is None:
@@ -168,28 +164,27 @@ class Dialler:
                 self._reconnect(target, attempt, now)
 
     def connected_from(self, curve: bytes, address: str, now: float) -> None:
-        """The holder of this key has just connected from this address. If this node's own connection to it leads to
-        another, private address, it has probably left that network, and the connection is made again."""
+        """Handle an inbound connection of `curve` from `address`. If the outbound connection leads to a different,
+        private address, the node has probably left that network, so reconnect."""
         target, source = self._targets.get(curve), parse_address(address)
         attempt = target.attempt if target is not None else None
         if target is None or attempt is None or attempt.answered_at is None or source is None:
             return
-        # Two hosts with several addresses must not take turns in this.
+        # Spare new connections, or two multihomed hosts would make each other reconnect forever.
         is_new = now < attempt.answered_at + self._limits.handshake
         if not is_new and is_private(attempt.endpoint.host) and attempt.endpoint.host != str(source):
             self._reconnect(target, attempt, now)
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
-        """Use the keepalive times of these limits. Open connections are made again, because libzmq applies the times
-        only to new ones."""
+        """Apply new TCP keepalive times. libzmq sets them only on new connections, so open ones are replaced."""
         set_keepalive(self.socket, limits)
-        self._unacknowledged = limits.unacknowledged
+        self._user_timeout = limits.unacknowledged
         for target in self._targets.values():
             if target.attempt is not None and target.attempt.answered_at is not None:
                 self._reconnect(target, target.attempt, now)
 
     def _add_or_update_target(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> Target | None:
-        """Returns None if the target is new and has no usable endpoint, or if there are too many."""
+        """Returns None if the target is new and has no usable endpoint, or if `max_outbound` is reached."""
         usable = []
         for endpoint in endpoints[: self._limits.endpoints]:
             if address := canonical_endpoint(endpoint):
@@ -202,6 +197,7 @@ class Dialler:
             target.wanted_at = now
             if distinct and distinct != target.endpoints:
                 target.endpoints = distinct
+                # The end of a regular attempt advances `position`, so -1 makes the first endpoint the next.
                 target.position = -1 if target.attempt and not target.attempt.is_redial else 0
                 target.retry_at = min(target.retry_at, now + self._jittered(self._limits.retry_first))
         elif distinct and len(self._targets) >= self._limits.max_outbound:
@@ -211,26 +207,25 @@ class Dialler:
         return target
 
     def routing_id(self, curve: bytes) -> bytes | None:
-        """The routing id of the connection to `curve`, if the other end has answered."""
+        """The routing id of the established connection to `curve`, if any."""
         target = self._targets.get(curve)
         if target is None or target.attempt is None or target.attempt.answered_at is None:
             return None
         return target.attempt.routing_id
 
     def is_connected_to(self, endpoint: Endpoint) -> bool:
-        """Whether the holder of any key has answered at this endpoint, and the connection is still open."""
+        """Whether a connection to this endpoint is established, for any key."""
         target = self._by_address.get(f"tcp://{endpoint}")
         return target is not None and self.routing_id(target.curve) is not None
 
     def key_of(self, routing_id: bytes) -> bytes:
-        """The key of the server on this connection, proved by its handshake. Raises `RemoteError` if the connection was
-        given up."""
+        """The authenticated server key of a connection. Raises `RemoteError` if the connection was abandoned."""
         if target := self._by_routing_id.get(routing_id):
             return target.curve
         raise RemoteError("late", "this connection has been closed already")
 
     def answered(self, routing_id: bytes, now: float) -> None:
-        """A hello was answered on this connection, so the other end is there and lets this node in."""
+        """Handle the reply to the hello: mark the connection as established."""
         target = self._by_routing_id.get(routing_id)
         if target and target.attempt and target.attempt.answered_at is None:
             target.mark_answered(target.attempt, now)
@@ -239,29 +234,31 @@ class Dialler:
             if target.attempt.descriptor is not None:
                 # By now the kernel has measured several round trips.
                 target.rtt = round_trip(target.attempt.descriptor)
-                set_user_timeout(target.attempt.descriptor, max(self._unacknowledged, target.rtt.time_for(2)))
+                set_user_timeout(target.attempt.descriptor, max(self._user_timeout, target.rtt.time_for(2)))
             self._events.append(Connected(target.curve, target.attempt.endpoint))
 
     def used(self, routing_id: bytes, now: float) -> None:
+        """Restart the connection's idle timer."""
         if (target := self._by_routing_id.get(routing_id)) and target.attempt:
             target.attempt.used_at = now
 
     def read_monitor(self, now: float) -> None:
-        """Read the monitor's events about the attempts."""
+        """Apply the pending socket monitor events to the attempts."""
         for event in monitor_events(self.monitor, self._limits.batch * 4):
-            is_outcome = event.kind in (zmq.EVENT_CLOSED, zmq.EVENT_CONNECTED)
-            if is_outcome and (later := self._connecting.pop(event.endpoint, 1) - 1):
-                self._connecting[event.endpoint] = later
-                if event.kind == zmq.EVENT_CLOSED:
-                    # The end of an abandoned attempt would be taken for a refusal of the present attempt.
-                    continue
+            if event.kind in (zmq.EVENT_CLOSED, zmq.EVENT_CONNECTED):
+                newer_attempts = self._connecting.pop(event.endpoint, 1) - 1
+                if newer_attempts:
+                    self._connecting[event.endpoint] = newer_attempts
+                    if event.kind == zmq.EVENT_CLOSED:
+                        # This closes an abandoned attempt. It must not count as a refusal of the current one.
+                        continue
             target = self._by_address.get(event.endpoint)
             if target and target.attempt:
                 self._handle_event(target, target.attempt, event, now)
 
     def _handle_event(self, target: Target, attempt: Attempt, event: MonitorEvent, now: float) -> None:
-        # The end of a connection counts only after the beginning of this attempt was reported. Otherwise the event may
-        # be a late one about the attempt before.
+        # A close event counts only after this attempt's start was reported. Before that, it may be a late event of the
+        # previous attempt.
         match event.kind:
             case zmq.EVENT_CONNECT_DELAYED:
                 attempt.has_started = True
@@ -293,46 +290,47 @@ class Dialler:
                 self._fail(target, attempt, Reason.HANDSHAKE_TIMEOUT if silent else Reason.NO_HANDSHAKE, now)
 
     def act(self, schedule: Schedule) -> None:
-        """Start attempts that are due, give up those that were not answered, and close idle connections."""
+        """Start attempts that are due, time out unanswered ones, and close idle connections."""
         if not any(schedule.is_due(target.deadline(self._limits)) for target in self._targets.values()):
             return
         # If this call is late, the events that prevent a timeout may be waiting to be read.
         self.read_monitor(schedule.now)
         for target in list(self._targets.values()):
             if schedule.is_due(target.deadline(self._limits)):
-                self._time_out(target, schedule.now)
+                self._handle_deadline(target, schedule.now)
 
-    def _time_out(self, target: Target, now: float) -> None:
+    def _handle_deadline(self, target: Target, now: float) -> None:
         attempt = target.attempt
-        if attempt is not None and attempt.answered_at is not None:
+        if attempt is None:
+            if now >= target.wanted_at + self._limits.idle:
+                del self._targets[target.curve]
+            else:
+                self._try_next(target, now)
+        elif attempt.answered_at is not None:
             self._events.append(ClosedIdle(target.curve, attempt.endpoint))
-            self._end(self._targets.pop(target.curve))
-        elif attempt is not None and target.extend(attempt):
+            self._disconnect(self._targets.pop(target.curve))
+        elif target.extend_timeout(attempt):
             self._events.append(ConnectFailed(target.curve, attempt.endpoint, attempt.timeout_reason()))
-        elif attempt is not None:
-            self._fail(target, attempt, attempt.timeout_reason(), now)
-        elif now >= target.wanted_at + self._limits.idle:
-            del self._targets[target.curve]
         else:
-            self._try_next(target, now)
+            self._fail(target, attempt, attempt.timeout_reason(), now)
 
     def _try_next(self, target: Target, now: float) -> None:
-        self._try(target, self._attempt(target.next_endpoint, target, now), now)
+        self._connect(target, self._new_attempt(target.next_endpoint, target, now), now)
 
-    def _attempt(self, endpoint: Endpoint, target: Target, now: float, is_redial: bool = False) -> Attempt:
-        routing_id = b"\x01" + next(self._numbers).to_bytes(8, "big")
+    def _new_attempt(self, endpoint: Endpoint, target: Target, now: float, is_redial: bool = False) -> Attempt:
+        routing_id = b"\x01" + next(self._routing_ids).to_bytes(8, "big")
         timeout = target.connect_timeout(self._limits)
         return Attempt(
             routing_id, endpoint, f"tcp://{endpoint}", now, timeout, is_redial, timeout_factor=target.timeout_factor
         )
 
-    def _try(self, target: Target, attempt: Attempt, now: float) -> None:
+    def _connect(self, target: Target, attempt: Attempt, now: float) -> None:
         if not self.may_dial(target.curve):
             del self._targets[target.curve]
             return
-        if (rival := self._by_address.get(attempt.address)) and rival.attempt:
+        if (occupant := self._by_address.get(attempt.address)) and occupant.attempt:
             # `disconnect` identifies a connection by its address, and would end the other key's connection, too.
-            if rival.attempt.answered_at is None and now < rival.attempt.started_at + _RIVAL_SECONDS:
+            if occupant.attempt.answered_at is None and now < occupant.attempt.started_at + _CONFLICT_WAIT:
                 target.retry_at = now + self._jittered(self._limits.retry_first)
             else:
                 self._fail(target, attempt, Reason.ENDPOINT_IN_USE, now)
@@ -352,12 +350,12 @@ class Dialler:
             self.socket.send_multipart([attempt.routing_id, *HELLO_FRAMES], zmq.NOBLOCK)
 
     def _fail(self, target: Target, attempt: Attempt, reason: Reason, now: float) -> None:
-        self._retry_later(target, attempt, ConnectFailed(target.curve, attempt.endpoint, reason), now)
+        self._end_and_back_off(target, attempt, ConnectFailed(target.curve, attempt.endpoint, reason), now)
 
-    def _retry_later(self, target: Target, attempt: Attempt, event: Event, now: float) -> None:
+    def _end_and_back_off(self, target: Target, attempt: Attempt, event: Event, now: float) -> None:
         """End the attempt and go on to the next endpoint, or wait when all of them have been tried."""
         self._events.append(event)
-        self._end(target)
+        self._disconnect(target)
         if attempt.is_redial:
             target.retry_at = max(target.retry_at, now + self._jittered(self._limits.retry_first))
             return
@@ -366,23 +364,23 @@ class Dialler:
         rounds, failures_in_round = divmod(target.failures, len(target.endpoints))
         wait = self._limits.retry_first
         if failures_in_round == 0:
-            longest = self._limits.retry_max_if_accepted if target.was_accepted else self._limits.retry_max
-            wait = min(longest, wait * 2.0 ** min(rounds, 32))
+            max_wait = self._limits.retry_max_if_accepted if target.was_accepted else self._limits.retry_max
+            wait = min(max_wait, wait * 2.0 ** min(rounds, 32))
             target.was_accepted = False
         target.retry_at = now + self._jittered(wait)
 
     def _reconnect(self, target: Target, attempt: Attempt, now: float) -> None:
-        """Try the same endpoint again. The wait is short if the connection had lasted for long."""
+        """Retry the same endpoint. The backoff is reset if the connection was stable."""
         lifetime = now - (attempt.answered_at or now)
         if lifetime >= self._limits.stable:
             target.failures = 0
         target.wanted_at = now
         if not attempt.is_redial:
-            # `_retry_later` steps forward again.
+            # `_end_and_back_off` advances `position` again.
             target.position -= 1
-        self._retry_later(target, attempt, Disconnected(target.curve, attempt.endpoint), now)
+        self._end_and_back_off(target, attempt, Disconnected(target.curve, attempt.endpoint), now)
 
-    def _end(self, target: Target) -> None:
+    def _disconnect(self, target: Target) -> None:
         attempt, target.attempt = target.attempt, None
         if attempt is None:
             return

@@ -1,4 +1,4 @@
-"""The events that the transport reports about connections. They say nothing about members or meshes."""
+"""Defines the transport's connection events. Nodes are identified only by `curve`, their public CURVE key."""
 
 from __future__ import annotations
 
@@ -11,20 +11,19 @@ from smeg.model.tunnels.round_trip import RoundTrip
 
 
 class Reason(StrEnum):
-    """The reason why an endpoint could not be connected to, in words for a person."""
+    """Why a connection attempt failed. The values are shown to users."""
 
     UNREACHABLE = "unreachable"
-    """No TCP connection was made in time."""
+    """The TCP connect failed or timed out."""
     REFUSED = "connection refused: nobody listens there"
-    """So the host is up, but its daemon is not. This is not proof: a firewall in front of the host may refuse."""
+    """Suggests that the host is up and its daemon is down, but a firewall may also refuse."""
     CLOSED = "connection closed"
     NO_HANDSHAKE = "not this node, or not smegmesh"
-    """The host accepts connections, but the program there holds another key or speaks another protocol."""
+    """The server has another key, or speaks another protocol."""
     HANDSHAKE_TIMEOUT = "the handshake timed out"
-    """The host accepts connections, but did not finish the handshake. The node is busy, hangs, or takes no strangers
-    now."""
+    """The server is overloaded, hangs, or is rate-limiting non-members."""
     DENIED = "the handshake was rejected"
-    """The node ended the handshake with a denial."""
+    """The server's ZAP handler denied this node's key."""
     NO_ANSWER = "no answer after the handshake"
     ENDPOINT_IN_USE = "this endpoint is in use for another key"
     BAD_ENDPOINT = "not a literal address and port"
@@ -32,41 +31,41 @@ class Reason(StrEnum):
 
 
 class TcpConnected(Struct, frozen=True):
-    """A host has accepted a TCP connection to the holder of `curve`. The handshake takes some more round trips."""
+    """An outbound TCP connection is open. The CURVE handshake is still to come."""
 
     curve: bytes
     rtt: RoundTrip
 
 
 class InboundOpened(Struct, frozen=True):
-    """The holder of `curve` has sent its first message over a connection that it made to this node."""
+    """The first message has arrived on an inbound connection."""
 
     curve: bytes
     rtt: RoundTrip
 
 
 class Connected(Struct, frozen=True):
-    """The holder of `curve` has answered at `endpoint`. Messages can be sent to it."""
+    """An outbound connection is established: the hello was answered, and messages can be sent."""
 
     curve: bytes
     endpoint: Endpoint
 
 
 class Disconnected(Struct, frozen=True):
-    """A connection that had been answered has ended. It is tried again."""
+    """An established outbound connection has closed. It will be redialled."""
 
     curve: bytes
     endpoint: Endpoint
 
 
 class InboundClosed(Struct, frozen=True):
-    """The last connection that the holder of `curve` made to this node has ended, and this node did not end it."""
+    """The last inbound connection of `curve` has closed, and this node did not cut it."""
 
     curve: bytes
 
 
 class ClosedIdle(Struct, frozen=True):
-    """A connection was closed because nothing went over it. It is not tried again until it is dialled."""
+    """An idle outbound connection was closed. It is not redialled until the next `dial`."""
 
     curve: bytes
     endpoint: Endpoint
@@ -81,7 +80,7 @@ class ConnectFailed(Struct, frozen=True):
 
 
 class AddressReported(Struct, frozen=True):
-    """The holder of `curve`, which this node dialled, reports from which address it sees this node: 4 or 16 bytes."""
+    """A dialled node reports this node's source address, as in STUN: 4 or 16 bytes."""
 
     curve: bytes
     address: bytes

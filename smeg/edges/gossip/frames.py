@@ -1,8 +1,7 @@
-"""The format of a gossip message, and the first check of every message from the network.
+"""Packs and validates the framing of gossip messages: three ZeroMQ frames with mesh id, channel and payload.
 
-A message has three ZeroMQ frames: mesh id, channel and payload. HELLO and its answer are seen only by the transport,
-and have an empty mesh id. A hello has no payload. Its answer contains the address from which the hello came. This file
-does not know the sender of a message.
+The hello that opens a connection and its reply are internal to the transport, and have an empty mesh id. A hello has no
+payload. The reply contains the source address of the hello.
 """
 
 from __future__ import annotations
@@ -20,25 +19,24 @@ from smeg.messages import Channel
 
 MAX_PAYLOAD_BYTES = 64 * 1024
 MAX_FRAME = MAX_PAYLOAD_BYTES + 64
-"""In bytes; the largest frame that libzmq lets in. CURVE's envelope of 33 bytes fits around a full payload (RFC
-26/CurveZMQ)."""
+"""The largest frame that libzmq accepts: a full payload plus CURVE's 33-byte envelope (ZeroMQ RFC 26)."""
 MESSAGE_OVERHEAD = 3 * 48
-"""Bytes that the three frames of a message take on the wire beside their contents, at least."""
+"""A lower bound on the bytes of framing and encryption per message."""
 
 HELLO = b"?"
 HELLO_ANSWER = b"!"
 JOIN = b"J"
 DIAL_BACK = b"D"
-"""The sender asks to be dialled, so the address from which it connects is needed."""
-FROM_STRANGER = frozenset({JOIN})
+"""Requests for a reachability test. The transport attaches their source address."""
+FROM_NON_MEMBER = frozenset({JOIN})
 """The channels on which a key that is not a member may send."""
 FROM_UNKNOWN_SERVER = frozenset({b"W", b"M", b"C"})
-"""The channels on which a server that this node dialled may send before it is known as a member: the answer to a
-request to join, and the greetings for a daemon that has given way to its twin."""
+"""The channels on which a dialled server may send before it is known as a member: the replies to a join request, and
+the hellos for a daemon that has paused because of a duplicate identity."""
 
 HELLO_FRAMES = [b"", HELLO, b""]
 
-_KINDS = {channel.value: channel.name.lower() for channel in Channel}
+_CHANNEL_NAMES = {channel.value: channel.name.lower() for channel in Channel}
 _MESH = re.compile(rb"[a-z2-7]{1,64}")
 
 
@@ -51,28 +49,26 @@ class Frames(Struct, frozen=True):
 
 
 def hello_answer(peer: str) -> list[bytes]:
-    """The answer to a hello that came from `peer`, an address as text. If that is not an address, the payload is
-    empty."""
+    """The reply to a hello from the address `peer`. The payload is empty if `peer` is not an IP address."""
     address = parse_address(peer)
     return [b"", HELLO_ANSWER, address.packed if address is not None else b""]
 
 
 def count_traffic(counts: Counter[str], direction: str, channel: bytes, size: int, messages: int = 1) -> None:
     """Count messages with `size` bytes each, in total and for their channel. `direction` is `in` or `out`."""
-    for of_messages, of_bytes in _counter_names(direction, channel):
-        counts[of_messages] += messages
-        counts[of_bytes] += messages * size
+    for message_counter, byte_counter in _counter_names(direction, channel):
+        counts[message_counter] += messages
+        counts[byte_counter] += messages * size
 
 
 @cache
 def _counter_names(direction: str, channel: bytes) -> list[tuple[str, str]]:
-    names = direction, f"{direction}:{_KINDS.get(channel, 'other')}"
+    names = direction, f"{direction}:{_CHANNEL_NAMES.get(channel, 'other')}"
     return [(f"messages-{name}", f"bytes-{name}") for name in names]
 
 
 def parse(parts: Sequence[bytes]) -> Frames:
-    """The message in `parts`, which do not include the routing id. Raises `RemoteError`, whose code is the reason to
-    count."""
+    """Validate the frames after the routing id. Raises `RemoteError`, whose code names the drop counter."""
     if len(parts) != 3:
         raise RemoteError("wrong-parts", f"a message has 3 frames, not {len(parts)}")
     mesh, channel, payload = parts

@@ -1,12 +1,11 @@
-"""Key queries: a joining node asks a gossip port for its CURVE key, because its token names only a place (`--via`).
+"""Asks a gossip port for its public CURVE key. A joining node needs this if it knows only an address (`--via`).
 
-CURVE says nothing to a caller that lacks the key, and libzmq owns the port. So the query is a greeting of ZeroMQ that
-stops after `QUERY`. libzmq sends the beginning of its own greeting, and waits for more. `connections.py` checks all
-silent connections anyway. It finds one on which exactly so many bytes have arrived, writes the answer, and ends it.
+CURVE does not respond to a client without the server's key, and libzmq owns the port. So a query poses as a truncated
+ZMTP greeting (`QUERY`). libzmq sends the start of its own greeting and waits. The sweep in `connections.py` finds the
+connection by its count of received bytes, writes the reply directly to the socket, and closes it.
 
-The answer has one box for each mesh of the node, sealed with the id of that mesh. So it is noise to a stranger. It
-proves nothing: `smeg/local/bootstrap_search.py` then asks for the certificates of the key. `docs/internals/formats.md`
-has the format.
+The reply has one NaCl secretbox per mesh, keyed by the mesh id, so only callers who know an id can read it. It is not
+authenticated: `smeg/local/via.py` then requests the key's certificates. See `docs/internals/formats.md`.
 """
 
 from __future__ import annotations
@@ -30,27 +29,27 @@ from smeg.edges.underlay.resolver import Resolver
 from smeg.schedule import Schedule
 
 QUERY = b"\xffsmeg?\n"
-"""Shorter than the first 10 bytes of a greeting, which ZeroMQ always sends together."""
+"""Shorter than the first 10 bytes of a ZMTP greeting, which libzmq always sends together."""
 GREETING_BYTES = 10
 NONCE_BYTES = 24
 BOX_BYTES = 48
 MAX_MESHES = 64
-"""Meshes in one answer."""
+"""Boxes in one reply."""
 MAX_ADDRESSES = 16
-"""Addresses of one name that are asked at the same time."""
+"""Addresses of one host name that are queried concurrently."""
 TIMEOUT_SECONDS = 5.0
 POLL_SECONDS = 0.05
 _MAX_ANSWER_BYTES = GREETING_BYTES + NONCE_BYTES + MAX_MESHES * BOX_BYTES
 
 
 def seal_answer(curve: bytes, meshes: Sequence[str]) -> bytes:
-    """The answer of a node with this public CURVE key, in the meshes with these ids."""
+    """Encrypt the public key `curve` once for each mesh id."""
     nonce = os.urandom(NONCE_BYTES)
     return nonce + b"".join(crypto_secretbox(curve, nonce, _box_key(mesh)) for mesh in meshes[:MAX_MESHES])
 
 
 def open_answer(answer: bytes, mesh: str) -> bytes | None:
-    """The CURVE key in an answer. None if it has no box for this mesh."""
+    """The CURVE key in a reply. None if it has no box for this mesh."""
     for at in range(NONCE_BYTES, len(answer) - BOX_BYTES + 1, BOX_BYTES):
         with suppress(CryptoError):
             return crypto_secretbox_open(answer[at : at + BOX_BYTES], answer[:NONCE_BYTES], _box_key(mesh))
@@ -62,7 +61,7 @@ def _box_key(mesh: str) -> bytes:
 
 
 class _Query:
-    """The query of one literal endpoint."""
+    """A non-blocking query of one IP endpoint."""
 
     def __init__(self, mesh: str, endpoint: Endpoint, now: float) -> None:
         self._mesh = mesh
@@ -73,7 +72,7 @@ class _Query:
         self._received = b""
 
     def poll(self, now: float) -> m.KeyQueried | None:
-        """The result, or None while it is not known yet."""
+        """Advance the query. Returns the result, or None while it is still running."""
         try:
             self._exchange()
         except BlockingIOError:
@@ -88,7 +87,7 @@ class _Query:
         return m.KeyQueried(self._mesh, self._endpoint, curve)
 
     def _exchange(self) -> None:
-        """Go on until the answer is complete. Raises `BlockingIOError` if that takes longer."""
+        """Connect, send, and read until EOF. Raises `BlockingIOError` if a step would block; call again to resume."""
         if self._socket is None:
             self._socket = underlay_socket(family_of(self._endpoint.host), socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
             self._socket.connect((self._endpoint.host, self._endpoint.port))
@@ -107,14 +106,14 @@ class _Query:
 
 
 class KeyQueries:
-    """All queries that are under way. The addresses of a name are asked at once, so dead ones delay nothing."""
+    """All running queries. A name's addresses are queried in parallel, so dead ones cause no delay."""
 
     def __init__(self, resolver: Resolver, random: Random) -> None:
         self._resolver = resolver
         self._random = random
         self._unresolved: dict[m.QueryKeys, float] = {}
         """The requests whose names are being looked up, each with its deadline."""
-        self._open: dict[m.QueryKeys, dict[Endpoint, _Query]] = {}
+        self._running: dict[m.QueryKeys, dict[Endpoint, _Query]] = {}
 
     def begin(self, request: m.QueryKeys, now: float) -> None:
         self._resolver.resolve_again((request.place,), now)
@@ -123,38 +122,38 @@ class KeyQueries:
     def poll(
         self, resolve: Callable[[tuple[Endpoint, ...], float], tuple[Endpoint, ...]], schedule: Schedule
     ) -> list[m.KeyQueried]:
-        """The results of the queries that have ended. `resolve` returns the addresses that are known by now."""
+        """Advance all queries, and return the finished ones. `resolve` returns the addresses resolved so far."""
         now = schedule.now
-        found: list[m.KeyQueried] = []
+        results: list[m.KeyQueried] = []
         for request, deadline in list(self._unresolved.items()):
             if addresses := resolve((request.place,), now):
-                self._ask(request, addresses, now)
+                self._start_queries(request, addresses, now)
             elif now >= deadline or self._resolver.unresolved((request.place,)):
-                found.append(m.KeyQueried(request.mesh, request.place, None, "the name leads to no other host"))
+                results.append(m.KeyQueried(request.mesh, request.place, None, "the name leads to no other host"))
             else:
                 continue
             del self._unresolved[request]
-        for queries in self._open.values():
+        for queries in self._running.values():
             for endpoint, query in list(queries.items()):
                 if (result := query.poll(now)) is not None:
                     queries.pop(endpoint).close()
-                    found.append(result)
-        self._open = {request: queries for request, queries in self._open.items() if queries}
-        if self._open or self._unresolved:
+                    results.append(result)
+        self._running = {request: queries for request, queries in self._running.items() if queries}
+        if self._running or self._unresolved:
             schedule.wake_at(now + POLL_SECONDS)
-        return found
+        return results
 
-    def _ask(self, request: m.QueryKeys, addresses: tuple[Endpoint, ...], now: float) -> None:
-        """Of very many addresses, a random choice replaces the queries that have waited longest."""
-        queries = self._open.setdefault(request, {})
-        others = [each for each in dict.fromkeys(addresses) if each not in queries]
-        for endpoint in self._random.sample(others, min(len(others), MAX_ADDRESSES)):
+    def _start_queries(self, request: m.QueryKeys, addresses: tuple[Endpoint, ...], now: float) -> None:
+        """Query a random sample of `addresses`. Beyond `MAX_ADDRESSES`, the oldest queries are dropped."""
+        queries = self._running.setdefault(request, {})
+        new_addresses = [each for each in dict.fromkeys(addresses) if each not in queries]
+        for endpoint in self._random.sample(new_addresses, min(len(new_addresses), MAX_ADDRESSES)):
             if len(queries) == MAX_ADDRESSES:
                 queries.pop(next(iter(queries))).close()
             queries[endpoint] = _Query(request.mesh, endpoint, now)
 
     def close(self) -> None:
-        for queries in self._open.values():
+        for queries in self._running.values():
             for query in queries.values():
                 query.close()
-        self._open.clear()
+        self._running.clear()

@@ -1,7 +1,6 @@
-"""The bound socket, to which other nodes connect as CURVE clients. ZAP decides which keys are let in.
+"""Binds the gossip port, on which this node is the CURVE server, and tracks connections with the socket monitor.
 
-This file binds the socket, and tracks its connections by the socket monitor. When file descriptors run out, libzmq
-would spin, so the socket stops accepting for a moment. This file never looks into a message.
+When file descriptors run out, libzmq would busy-loop on accept(2), so the socket is unbound for a moment.
 """
 
 from __future__ import annotations
@@ -35,11 +34,10 @@ from smeg.schedule import Schedule
 
 ANY = "*"
 MSS = 1220
-"""Bytes of TCP data in one packet, in both directions. Such packets fit through every link that carries IPv6. Some
-links silently drop larger ones, and then a connection would stall until each side thinks that the other is
-dead."""
+"""The TCP maximum segment size that fits IPv6's minimum MTU. It avoids path MTU black holes, where a connection would
+stall until each side considers the other dead."""
 SILENT_FLOOD_SHOWN_FOR = 60.0
-"""Seconds for which this problem and the next one last after the last such connection was cut."""
+"""Seconds for which `SILENT_CONNECTIONS` and `CONNECTIONS_FULL` are reported after the last eviction."""
 _MONITORED_EVENTS = (
     zmq.EVENT_LISTENING
     | zmq.EVENT_ACCEPTED
@@ -52,8 +50,7 @@ _NO_IPV6 = frozenset({errno.EAFNOSUPPORT, errno.EADDRNOTAVAIL, errno.ENODEV, err
 
 
 class Listener:
-    """Bound on construction. `address` is a literal address, or `*` for all IPv4 and IPv6 addresses. With `port` 0 a
-    free port is taken.
+    """Binds on construction, like `socketserver`. `address` is an IP address, or `*` for all. Port 0 picks a free one.
 
     Raises `LocalError` with code `port-in-use`, `address-not-here`, `port-forbidden` or `cannot-listen`.
     """
@@ -68,8 +65,8 @@ class Listener:
     ) -> None:
         self._pause_problems: dict[str, Problem] = {}
         """The problems that keep connections from being accepted, by code."""
-        self._flood: Problem | None = None
-        self._full: Problem | None = None
+        self._flood_problem: Problem | None = None
+        self._full_problem: Problem | None = None
         self._limits = limits
         self.connections = Connections(limits)
         self.counts: Counter[str] = Counter()
@@ -78,13 +75,13 @@ class Listener:
         self._address = address
         self._bound = self._bind(address, port)
         self._former: str | None = None
-        """The endpoint with the port before the present one, while it is still bound."""
+        """The previous endpoint, while it is still bound after `move`."""
         self._paused_until: float | None = None
         self.port = int(self._bound.rpartition(":")[2])
 
     def _bind(self, address: str, port: int) -> str:
         """Bind the socket. Returns libzmq's name of the endpoint, by which it can be unbound and bound again."""
-        hosts = ["::", "0.0.0.0"] if address == ANY else [_literal(address)]
+        hosts = ["::", "0.0.0.0"] if address == ANY else [_canonical_address(address)]
         for host in hosts:
             self.socket.setsockopt(zmq.IPV6, int(":" in host))
             try:
@@ -92,24 +89,25 @@ class Listener:
             except zmq.ZMQError as error:
                 if host == "::" and error.errno in _NO_IPV6:
                     continue
-                raise _explained(error, address, port) from error
+                raise _bind_error(error, address, port) from error
             return self.socket.getsockopt_string(zmq.LAST_ENDPOINT).rstrip("\0")
         raise AssertionError("the last host either binds or raises")
 
     def move(self, address: str, port: int) -> None:
-        """Listen on this address and port from now on. Raises `LocalError`, and then nothing has changed.
+        """Rebind to this address and port. On failure, raises `LocalError` and changes nothing.
 
-        libzmq ends the connections of an endpoint that is unbound. So if only the port changes, the former port stays
-        open, and the members can learn the new port there.
+        Unbinding closes an endpoint's connections. So if only the port changes, the previous port stays bound, and
+        members can learn the new port over their existing connections.
         """
-        before, is_new_port = self._bound, address == self._address and port != 0
-        if is_new_port and self._former is not None and self._former.endswith(f":{port}"):
+        previous, only_port_changes = self._bound, address == self._address and port != 0
+        if only_port_changes and self._former is not None and self._former.endswith(f":{port}"):
             self._bound, self._former = self._former, None
         else:
             self._bound = self._bind(address, port)
         self._close_former()
-        self._former = before if self._paused_until is None else None
-        if not is_new_port:
+        # During a pause, the previous endpoint is already unbound.
+        self._former = previous if self._paused_until is None else None
+        if not only_port_changes:
             self._close_former()
         self._resume()
         self._address, self.port = address, int(self._bound.rpartition(":")[2])
@@ -123,7 +121,7 @@ class Listener:
         for event in monitor_events(self.monitor, self._limits.batch * 4):
             match event.kind:
                 case zmq.EVENT_LISTENING:
-                    _keep_packets_small(event.value)
+                    _clamp_mss(event.value)
                 case zmq.EVENT_ACCEPTED:
                     self.connections.opened(event.value, now)
                 case zmq.EVENT_DISCONNECTED:
@@ -151,47 +149,49 @@ class Listener:
         self._pause_problems.clear()
 
     def problems(self) -> list[Problem]:
-        return [*self._pause_problems.values(), *filter(None, (self._flood, self._full))]
+        return [*self._pause_problems.values(), *filter(None, (self._flood_problem, self._full_problem))]
 
     def act(self, schedule: Schedule) -> None:
-        """Cut the connections that misuse this node, and accept connections again when a pause is over."""
+        """Sweep the connections, update the problems, and resume accepting when a pause is over."""
         self.connections.sweep(schedule)
-        self._check_flood(schedule)
-        self._check_room(schedule)
+        self._update_flood_problem(schedule)
+        self._update_full_problem(schedule)
         if schedule.is_due(self._paused_until):
             try:
                 self.socket.bind(self._bound)
             except zmq.ZMQError as error:
-                self._pause(_explained(error, self._bound, self.port).problem, schedule.now)
+                self._pause(_bind_error(error, self._bound, self.port).problem, schedule.now)
             else:
                 self._resume()
 
-    def _check_flood(self, schedule: Schedule) -> None:
+    def _update_flood_problem(self, schedule: Schedule) -> None:
         ends_at = self.connections.flooded_at + SILENT_FLOOD_SHOWN_FOR
-        if self._flood is None and schedule.now < ends_at:
+        if self._flood_problem is None and schedule.now < ends_at:
             source = self.connections.flooded_by
             message = f"{source} holds many idle connections to port {self.port}"
-            self._flood = SILENT_CONNECTIONS.problem(message)
-        if self._flood is not None and schedule.is_due(ends_at):
-            self._flood = None
+            self._flood_problem = SILENT_CONNECTIONS.problem(message)
+        if self._flood_problem is not None and schedule.is_due(ends_at):
+            self._flood_problem = None
 
-    def _check_room(self, schedule: Schedule) -> None:
-        ends_at, room = self.connections.full_at + SILENT_FLOOD_SHOWN_FOR, self._limits.max_inbound
-        if self._full is None and schedule.now < ends_at:
-            message = f"nodes are refused at port {self.port}, because the limit of {room} connections is reached"
-            remedy = "files" if room < Limits().max_inbound else USUAL
-            self._full = CONNECTIONS_FULL.problem(message, remedy, limit=OPEN_FILES)
-        if self._full is not None and schedule.is_due(ends_at):
-            self._full = None
+    def _update_full_problem(self, schedule: Schedule) -> None:
+        ends_at, max_inbound = self.connections.full_at + SILENT_FLOOD_SHOWN_FOR, self._limits.max_inbound
+        if self._full_problem is None and schedule.now < ends_at:
+            message = (
+                f"nodes are refused at port {self.port}, because the limit of {max_inbound} connections is reached"
+            )
+            remedy = "files" if max_inbound < Limits().max_inbound else USUAL
+            self._full_problem = CONNECTIONS_FULL.problem(message, remedy, limit=OPEN_FILES)
+        if self._full_problem is not None and schedule.is_due(ends_at):
+            self._full_problem = None
 
 
-def _keep_packets_small(descriptor: int) -> None:
-    """Limit the packets of all connections that a listening socket accepts from now on."""
+def _clamp_mss(descriptor: int) -> None:
+    """Set the MSS that accepted connections inherit from a listening socket."""
     with contextlib.suppress(OSError), socket.socket(fileno=os.dup(descriptor)) as listening:
         listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, MSS)
 
 
-def _literal(address: str) -> str:
+def _canonical_address(address: str) -> str:
     try:
         parsed = ip_address(address)
     except ValueError as error:
@@ -199,7 +199,7 @@ def _literal(address: str) -> str:
     return str(IPv4Address(parsed)) if parsed.version == 4 else str(parsed)
 
 
-def _explained(error: zmq.ZMQError, address: str, port: int) -> LocalError:
+def _bind_error(error: zmq.ZMQError, address: str, port: int) -> LocalError:
     match error.errno:
         case errno.EADDRINUSE:
             return PORT_IN_USE.error(f"another process uses port {port} at {address}", "gossip", port=port)

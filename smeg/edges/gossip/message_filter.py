@@ -1,7 +1,6 @@
-"""Decides whether a received message may be handed on. It checks which key the connection has proved, and what this key
-may send.
+"""Authorises and rate-limits each received message, by the sender's CURVE key and the channel. It reads no payloads.
 
-Each message is checked, because a connection stays open when its key is admitted or evicted. Payloads are not read.
+Every message is checked, because a connection stays open when its key joins or is evicted.
 """
 
 from __future__ import annotations
@@ -12,23 +11,23 @@ import zmq
 
 from smeg.documents.keys import KEY_BYTES
 from smeg.edges.gossip.budget import MemberRateLimiter
-from smeg.edges.gossip.frames import FROM_STRANGER, FROM_UNKNOWN_SERVER, HELLO, HELLO_ANSWER
+from smeg.edges.gossip.frames import FROM_NON_MEMBER, FROM_UNKNOWN_SERVER, HELLO, HELLO_ANSWER
 from smeg.edges.gossip.zap import AccessPolicy
 from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.errors import RemoteError
 from smeg.rate_limits import TokenBucket, TokenBuckets
 
-_OWN_ID_BYTES = 5
+_GENERATED_ID_BYTES = 5
 
 
 def proved_key(head: zmq.Frame) -> bytes:
-    """The key that ZAP noted for the connection of a received message. Raises `RemoteError` if there is none.
+    """The key that ZAP authenticated for a message's connection. Raises `RemoteError` if there is none.
 
-    A client may choose its own routing id. Its first byte differs from that of libzmq's ids, and such a connection is
-    not trusted.
+    A ZeroMQ client may choose its own routing id. Such connections are rejected: only ids that libzmq generated, which
+    start with a zero byte, are trusted.
     """
     routing_id = head.bytes
-    if len(routing_id) != _OWN_ID_BYTES or routing_id[0] != 0:
+    if len(routing_id) != _GENERATED_ID_BYTES or routing_id[0] != 0:
         raise RemoteError("claimed-id", "the connection claims a routing id")
     try:
         curve = bytes.fromhex(str(head.get("User-Id")))
@@ -48,47 +47,44 @@ def peer_address(head: zmq.Frame) -> str:
 
 
 class MessageFilter:
-    """All methods raise `RemoteError`, whose code is the reason to count. `dialled` are the keys that this node
-    dials."""
+    """The checks raise `RemoteError`, whose code names the drop counter. `dialled` holds the keys being dialled."""
 
     def __init__(self, policy: AccessPolicy, dialled: Container[bytes], limits: Limits) -> None:
         self._policy = policy
         self._dialled = dialled
-        self._strangers = TokenBuckets(
+        self._non_members = TokenBuckets(
             limits.stranger_messages_rate,
             limits.stranger_messages_burst,
             TokenBucket(limits.all_strangers_messages_rate, limits.all_strangers_messages_burst),
             limits.max_inbound_for_strangers,
         )
         self._members = MemberRateLimiter(limits)
-        self._stranger_message = limits.stranger_message_bytes
+        self._bytes_per_token = limits.stranger_message_bytes
 
     def check_inbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
-        """Check a message of `size` bytes on a connection that `curve` made to this node. Members may send much,
-        strangers only a few requests to join. A node that this node dials may also answer a request to join."""
+        """Check and charge a message of `size` bytes from an inbound connection. Non-members may send only hellos and
+        join requests, at a low rate, or join replies if this node is dialling them."""
         if channel == HELLO_ANSWER:
             raise RemoteError("bad-channel", "only the node that was dialled answers a hello")
-        # A node that was asked to let this node in, or to recognise it again, answers over its own connection if it has
-        # one.
+        # A node replies to a join or rejoin request over its own outbound connection, if it has one.
         if curve in self._policy.members or (channel in FROM_UNKNOWN_SERVER and curve in self._dialled):
-            self._spend(curve, channel, size, now)
+            self._charge_member(curve, channel, size, now)
             return
-        if channel not in FROM_STRANGER and channel != HELLO:
+        if channel not in FROM_NON_MEMBER and channel != HELLO:
             raise RemoteError("guest-channel", "a stranger may only ask to join")
-        if not self._strangers.take(curve, now, 1 + size // self._stranger_message):
+        if not self._non_members.take(curve, now, 1 + size // self._bytes_per_token):
             raise RemoteError("guest-rate", "strangers send too many requests")
 
     def check_outbound(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
-        """Check a message of `size` bytes on a connection that this node made. Members may send much, others only the
-        answer to a request to join."""
+        """Check and charge a message of `size` bytes from an outbound connection. Non-members may send only replies to
+        hellos and join requests."""
         if channel == HELLO:
             raise RemoteError("bad-channel", "only the node that dials says hello")
         if channel != HELLO_ANSWER and curve not in self._policy.members and channel not in FROM_UNKNOWN_SERVER:
             raise RemoteError("server-channel", "a node that is not a member may only answer a request to join")
-        self._spend(curve, channel, size, now)
+        self._charge_member(curve, channel, size, now)
 
-    def _spend(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
-        """Count a message against the member's budget. Connections in both directions share it, as a member may have
-        both."""
+    def _charge_member(self, curve: bytes, channel: bytes, size: int, now: float) -> None:
+        """Take tokens from the member's bucket, which its inbound and outbound connections share."""
         if not self._members.take(curve, channel, size, now):
             raise RemoteError("member-rate", "the member sends more than a node can process")

@@ -1,12 +1,11 @@
-"""Finds the endpoints at which a member may be dialled back. These are only at the address from which it has connected
-itself or, with IPv6, in the same /64.
+"""Selects the endpoints at which a member may be dialled back: those at its source address, or in the same IPv6 /64.
 
-A record may name any address. So a member could otherwise have others send packets to a stranger. The address of a
-connection is proven, because a handshake has passed over it in both directions. With IPv6 a host often connects from a
-temporary address, and publishes a permanent one on the same link.
+A member's record may name any address, so it could otherwise direct other nodes' packets at a third party. The source
+address of its connection is *proven* by the completed handshake. The whole /64 counts because IPv6 hosts often connect
+from a temporary address and publish a stable one.
 
-A cloud may translate the address of a server, and a router at home may forward ports to a host. Such a host does not
-know the address from which it connects, so it is dialled at that address and the ports that it publishes.
+A host behind 1:1 NAT or port forwarding does not know its public address. It is dialled at its source address, with the
+ports that it publishes.
 """
 
 from __future__ import annotations
@@ -38,31 +37,31 @@ def read_local_network() -> LocalNetwork:
 class ProvenEndpoints(Struct, frozen=True):
     endpoints: tuple[Endpoint, ...]
     conclusive: bool
-    """Whether the member cannot be dialled at all if nothing answers at `endpoints`. Otherwise it may still be at an
-    address that it has not proven."""
+    """Whether a failure at `endpoints` proves the member unreachable. If not, an unproven address may still work."""
     outside: bool
-    """Whether the member is beyond the networks of this host."""
+    """Whether the member is outside this host's on-link networks."""
     unpublished: str = ""
     """The address of `endpoints`, if the member does not publish it."""
 
 
 def proven_endpoints(address: str, published: Iterable[Endpoint], network: LocalNetwork) -> ProvenEndpoints:
-    """The endpoints in `published` that are at `address`, from which the member's connection comes. Names that are not
-    resolved yet may lead anywhere."""
+    """Select from `published` for a member that connects from `address`."""
     candidates, source = tuple(published), parse_address(address)
     if source is None or not _is_other_host(source, network):
         return ProvenEndpoints((), False, False)
     endpoints = tuple(endpoint for endpoint in candidates if _is_at(endpoint.host, source, network))
-    others = [endpoint for endpoint in candidates if endpoint not in endpoints]
+    unproven_endpoints = [endpoint for endpoint in candidates if endpoint not in endpoints]
     if endpoints:
-        # A host seldom connects by both IPv4 and IPv6. But a firewall that closes one of them closes the other, too.
-        others = [endpoint for endpoint in others if not _is_other_family(endpoint.host, source)]
-    unproven = any(_may_lead_to_member(endpoint, network) for endpoint in others)
+        # A host rarely connects over both IP versions. Assume that its firewall treats both alike.
+        unproven_endpoints = [
+            endpoint for endpoint in unproven_endpoints if not _is_other_family(endpoint.host, source)
+        ]
+    may_be_elsewhere = any(_may_lead_to_member(endpoint, network) for endpoint in unproven_endpoints)
     if not endpoints:
-        # Behind a NAT, the member is in another network, even if its router is a neighbour of this host.
+        # The member is behind a NAT, so it counts as outside even if its router is on-link.
         translated = dict.fromkeys(Endpoint(str(source), endpoint.port) for endpoint in candidates)
-        return ProvenEndpoints(tuple(translated), not unproven, True, str(source))
-    return ProvenEndpoints(endpoints, not unproven, not network.links.is_on_link(str(source)))
+        return ProvenEndpoints(tuple(translated), not may_be_elsewhere, True, str(source))
+    return ProvenEndpoints(endpoints, not may_be_elsewhere, not network.links.is_on_link(str(source)))
 
 
 def _is_at(host: str, source: IPv4Address | IPv6Address, network: LocalNetwork) -> bool:
@@ -82,8 +81,8 @@ def _is_other_family(host: str, source: IPv4Address | IPv6Address) -> bool:
 
 
 def _may_lead_to_member(endpoint: Endpoint, network: LocalNetwork) -> bool:
-    """Whether a member that connects from elsewhere may be found at this endpoint. It cannot be at a private address,
-    because there would be a NAT between."""
+    """Whether a member that connects from another address might be reachable here: the endpoint is an unresolved name,
+    or a routable public address. A private address would be behind the NAT."""
     try:
         return is_public(endpoint.host) and network.is_routed(endpoint)
     except ValueError:
@@ -92,5 +91,5 @@ def _may_lead_to_member(endpoint: Endpoint, network: LocalNetwork) -> bool:
 
 def _is_other_host(address: IPv4Address | IPv6Address, network: LocalNetwork) -> bool:
     """Whether the address belongs to another host, and is not in a mesh."""
-    useless = address.is_loopback or address.is_link_local or address.is_unspecified or address.is_multicast
-    return not useless and not network.links.is_own(str(address)) and not network.in_mesh(str(address))
+    is_special = address.is_loopback or address.is_link_local or address.is_unspecified or address.is_multicast
+    return not is_special and not network.links.is_own(str(address)) and not network.in_mesh(str(address))

@@ -1,11 +1,11 @@
-"""The format of a datagram with heartbeats. It proves its sender, and that it is not a replay.
+"""Encodes and authenticates UDP heartbeat datagrams, with keyed BLAKE2b as the MAC. Nothing is encrypted.
 
-A datagram begins with a number of 4 bytes that names the key, a counter, and a tag over everything. Then it has, for
-each mesh that the two nodes share, 4 bytes that name the mesh, and the heartbeat without its first byte. The receiver
-chose the number and the key, and sent them over the connection. Nothing in a datagram is secret.
+Layout: key id (4 bytes), replay counter (4), MAC tag (8), body. For each mesh that the two nodes share, the body has a
+hash of the mesh id (4) and the heartbeat without its type byte. The receiver chose the key and its id, and sent them
+over the TCP connection.
 
-Most datagrams say the same as the one before. These are brief: the heartbeats are left out. The tag still covers them,
-so it is only right if the receiver knows them.
+A *brief* datagram omits a body that equals the previous one. The tag still covers the body, so it verifies only if the
+receiver has the same one.
 """
 
 from __future__ import annotations
@@ -24,25 +24,24 @@ KEY_ID_BYTES = 4
 MAC_KEY_BYTES = 16
 MAX_BEATS = 32
 """Heartbeats in one datagram."""
-_HEAD = struct.Struct(f">{KEY_ID_BYTES}sI")
-_TAG = 8
-_NAME = 4
-_BEAT = BEAT_BYTES - 1
-MAX_DATAGRAM_BYTES = _HEAD.size + _TAG + MAX_BEATS * (_NAME + _BEAT)
+_HEADER = struct.Struct(f">{KEY_ID_BYTES}sI")
+_TAG_BYTES = 8
+_MESH_HASH_BYTES = 4
+_BEAT_BODY_BYTES = BEAT_BYTES - 1
+MAX_DATAGRAM_BYTES = _HEADER.size + _TAG_BYTES + MAX_BEATS * (_MESH_HASH_BYTES + _BEAT_BODY_BYTES)
 
 
 @lru_cache(maxsize=1024)
 def mesh_hash(mesh: str) -> bytes:
-    """The name of a mesh in a datagram."""
-    return blake2b(mesh.encode(), digest_size=_NAME).digest()
+    """Identifies a mesh in a datagram."""
+    return blake2b(mesh.encode(), digest_size=_MESH_HASH_BYTES).digest()
 
 
-def seal(number: bytes, key: bytes, counter: int, beats: Iterable[tuple[bytes, bytes]], brief: bool = False) -> bytes:
-    """A datagram with these heartbeats, each with the name of its mesh. If it is `brief`, the heartbeats are left
-    out."""
-    head = _HEAD.pack(number, counter)
-    body = b"".join(name + beat[1:] for name, beat in beats)
-    return head + _tag(key, head + body) + (b"" if brief else body)
+def seal(key_id: bytes, key: bytes, counter: int, beats: Iterable[tuple[bytes, bytes]], brief: bool = False) -> bytes:
+    """Encode a datagram from (mesh hash, heartbeat) pairs."""
+    header = _HEADER.pack(key_id, counter)
+    body = b"".join(hashed_mesh + beat[1:] for hashed_mesh, beat in beats)
+    return header + _tag(key, header + body) + (b"" if brief else body)
 
 
 def key_id_of(datagram: bytes) -> bytes:
@@ -50,23 +49,31 @@ def key_id_of(datagram: bytes) -> bytes:
 
 
 def unseal(datagram: bytes, key: bytes, previous: bytes = b"") -> tuple[int, bytes, list[tuple[bytes, bytes]]]:
-    """Returns the counter, the contents, and the heartbeats as they were sealed. `previous` are the contents of the
-    datagram before, which a brief one repeats. Raises `RemoteError`."""
-    head, tag = datagram[: _HEAD.size], datagram[_HEAD.size : _HEAD.size + _TAG]
-    body = datagram[_HEAD.size + _TAG :] or previous
-    if len(tag) != _TAG or not body or len(body) % (_NAME + _BEAT) or len(datagram) > MAX_DATAGRAM_BYTES:
+    """Verify a datagram, and return its counter, body and (mesh hash, heartbeat) pairs. `previous` is the body of the
+    previous datagram, which a brief one repeats. Raises `RemoteError`."""
+    header, tag = datagram[: _HEADER.size], datagram[_HEADER.size : _HEADER.size + _TAG_BYTES]
+    body = datagram[_HEADER.size + _TAG_BYTES :] or previous
+    if (
+        len(tag) != _TAG_BYTES
+        or not body
+        or len(body) % (_MESH_HASH_BYTES + _BEAT_BODY_BYTES)
+        or len(datagram) > MAX_DATAGRAM_BYTES
+    ):
         raise RemoteError("datagram", f"a datagram of {len(datagram)} bytes")
-    if not compare_digest(tag, _tag(key, head + body)):
+    if not compare_digest(tag, _tag(key, header + body)):
         raise RemoteError("datagram", "a datagram whose tag is wrong")
-    return _HEAD.unpack(head)[1], body, _beats_in(body)
+    return _HEADER.unpack(header)[1], body, _beats_in(body)
 
 
 @lru_cache(maxsize=16)
 def _beats_in(body: bytes) -> list[tuple[bytes, bytes]]:
-    """The clients of a peer nearly all send the same heartbeats. The caller must not change the list."""
-    items = (body[at : at + _NAME + _BEAT] for at in range(0, len(body), _NAME + _BEAT))
-    return [(item[:_NAME], PayloadKind.BEAT.value + item[_NAME:]) for item in items]
+    """Cached, because most clients of a peer send identical bodies. The caller must not modify the list."""
+    items = (
+        body[at : at + _MESH_HASH_BYTES + _BEAT_BODY_BYTES]
+        for at in range(0, len(body), _MESH_HASH_BYTES + _BEAT_BODY_BYTES)
+    )
+    return [(item[:_MESH_HASH_BYTES], PayloadKind.BEAT.value + item[_MESH_HASH_BYTES:]) for item in items]
 
 
-def _tag(key: bytes, contents: bytes) -> bytes:
-    return blake2b(contents, key=key, digest_size=_TAG).digest()
+def _tag(key: bytes, data: bytes) -> bytes:
+    return blake2b(data, key=key, digest_size=_TAG_BYTES).digest()

@@ -1,7 +1,7 @@
-"""Waits for several ZeroMQ sockets by one descriptor, and finds those that may have input.
+"""Multiplexes ZeroMQ sockets onto one epoll descriptor, and tracks which of them may have input.
 
-The descriptor of a ZeroMQ socket is edge-triggered, and any operation on the socket may consume the edge. So after an
-operation, a socket has to be checked until it is found empty. ZeroMQ's own poll would check every socket each time.
+A ZeroMQ socket's descriptor is edge-triggered, and any operation on the socket may consume the edge. So after an
+operation, the socket must be checked until it is found empty. zmq_poll would check every socket on every call.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from smeg.edges.gossip.zmq_sockets import RouterInbox, readable
 
 
 class SocketPoller:
-    """For the sockets of one thread. Nothing else may poll them."""
+    """Not thread-safe. Nothing else may poll these sockets."""
 
     def __init__(self, monitors: Iterable[zmq.Socket[bytes]], inboxes: Iterable[RouterInbox]) -> None:
         self._inboxes = {inbox.socket: inbox for inbox in inboxes}
@@ -40,11 +40,11 @@ class SocketPoller:
 
     @property
     def descriptor(self) -> int:
-        """Readable when one of the sockets may have something new. It does not report what is `pending` already."""
+        """Readable after a new edge on any socket. Check `pending` before waiting for it."""
         return self._epoll.fileno()
 
     def touched(self, *sockets: zmq.Socket[bytes]) -> None:
-        """Something was done with these sockets, so their descriptors may no longer report what is waiting."""
+        """Mark sockets for checking, because an operation on them may have consumed an edge."""
         self._to_check.update(sockets)
 
     def take_message(self, socket: zmq.Socket[bytes]) -> tuple[zmq.Frame, list[bytes]] | None:
@@ -55,12 +55,12 @@ class SocketPoller:
         return message
 
     def ready(self) -> set[zmq.Socket[bytes]]:
-        """The sockets that may have input. Each is returned again until it is found empty."""
+        """Collect new edges, and return the sockets that may have input. Each stays marked until it is found empty."""
         self._to_check.update(self._sockets[descriptor] for descriptor, _ in self._epoll.poll(0))
         return set(self._to_check)
 
     def pending(self) -> bool:
-        """Whether a socket has something that the descriptor may no longer report."""
+        """Check the marked sockets, and unmark the empty ones. Returns whether any has input."""
         if self._to_check:
             self._to_check = set(filter(self._has_more, self._to_check))
         return bool(self._to_check)

@@ -1,4 +1,4 @@
-"""The keys that are dialled, and the attempts to reach them. The `Dialler` works on these values."""
+"""Holds the dialler's state for each remote node (`Target`) and connection attempt, and computes their deadlines."""
 
 from __future__ import annotations
 
@@ -24,25 +24,25 @@ class Attempt(Struct):
     address: str
     started_at: float
     connect_timeout: float = 0.0
-    """Seconds in which the host has to answer at all."""
+    """The TCP connect timeout in seconds."""
     is_redial: bool = False
     """A redial is an extra attempt. It changes neither the order of the endpoints nor the backoff."""
     has_started: bool = False
     """Whether the socket monitor has reported the start of this attempt."""
     failed_at: float | None = None
-    """When the attempt failed before there was a connection. It was refused, unless libzmq reports that it retries."""
+    """When the TCP connect failed. It counts as refused unless libzmq reports a retry."""
     descriptor: int | None = None
     connected_at: float = 0.0
     rtt: RoundTrip = UNKNOWN_RTT
-    """The round-trip time, measured when the connection was made."""
+    """Measured after the TCP handshake."""
     handshake_done: bool = False
     answered_at: float | None = None
     used_at: float = 0.0
     timeout_factor: int = 1
-    """The factor by which the handshake may take longer than usual."""
+    """Multiplies the handshake timeout."""
 
     def deadline(self, limits: Limits) -> float:
-        """When to give the attempt up or, if it was answered, to close the connection as idle."""
+        """When the attempt times out or, once its hello is answered, when the connection counts as idle."""
         if self.answered_at is not None:
             return self.used_at + limits.idle
         if self.failed_at is not None:
@@ -62,7 +62,7 @@ class Attempt(Struct):
 
 
 class Target(Struct):
-    """A key that is dialled."""
+    """A node that is being dialled, identified by its public CURVE key."""
 
     curve: bytes
     endpoints: tuple[Endpoint, ...]
@@ -79,36 +79,36 @@ class Target(Struct):
     rtt: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the last connection."""
     timeout_factor: int = 1
-    """The patience of the next attempt."""
+    """Inherited by the next attempt."""
 
     @property
     def next_endpoint(self) -> Endpoint:
         return self.endpoints[self.position % len(self.endpoints)]
 
     def connect_timeout(self, limits: Limits) -> float:
-        """Seconds in which a host has to answer at all. It has twice as long when all endpoints were tried, because the
-        link may be slow."""
+        """The TCP connect timeout in seconds. It doubles once all endpoints have failed, because the link may be
+        slow."""
         tried_all = self.failures >= len(self.endpoints)
         return max(limits.connect * (2 if tried_all else 1), self.rtt.time_for(1))
 
     def deadline(self, limits: Limits) -> float:
-        """When the `Dialler` has to do something about this target."""
+        """When the `Dialler` must next retry, time out or drop this target."""
         if self.attempt is not None:
             return self.attempt.deadline(limits)
         return min(self.retry_at, self.wanted_at + limits.idle)
 
-    def extend(self, attempt: Attempt) -> bool:
-        """An attempt has timed out. A host that has accepted the connection may be overloaded, and each new attempt
-        adds to its load, so it gets more time. Returns whether this attempt goes on, as no other endpoint is left."""
+    def extend_timeout(self, attempt: Attempt) -> bool:
+        """Raise the handshake timeout after `attempt` has timed out: a host that accepted the connection may be
+        overloaded, and reconnecting adds load. Returns whether to keep waiting, which is done only for a sole
+        endpoint."""
         if attempt.descriptor is None:
             return False
-        before, self.timeout_factor = attempt.timeout_factor, handshake_factor(self.timeout_factor)
+        previous_factor, self.timeout_factor = attempt.timeout_factor, handshake_factor(self.timeout_factor)
         attempt.timeout_factor = self.timeout_factor
-        return self.endpoints == (attempt.endpoint,) and attempt.timeout_factor > before
+        return self.endpoints == (attempt.endpoint,) and attempt.timeout_factor > previous_factor
 
     def mark_answered(self, attempt: Attempt, now: float) -> None:
-        """The holder of the key has answered this attempt. The next attempt will begin at the endpoint where
-        it answered."""
+        """Record that the hello was answered. The next attempt will start at this endpoint."""
         attempt.answered_at = attempt.used_at = now
         self.timeout_factor = 1
         if attempt.is_redial and attempt.endpoint in self.endpoints:

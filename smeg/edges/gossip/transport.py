@@ -1,12 +1,8 @@
-"""The sockets between nodes: one bound and one dialling, for all meshes of a daemon.
+"""Provides the gossip transport: one listening and one dialling ZeroMQ socket, shared by all meshes of a daemon.
 
-For every message that it hands on, the transport guarantees:
-
-- The other end has proved its key by a handshake.
-- This key may use this channel, as a member or as a stranger (a key that is not a member).
-- The frames are well-formed.
-
-It does not know which key is a member of which mesh. It never reads a payload, never waits, and belongs to one thread.
+Every delivered message is well-formed, comes from an authenticated CURVE key, and is on a channel that this key may
+use, as a member or a non-member. The transport does not know which mesh a member belongs to. It never reads a payload,
+never blocks, and is not thread-safe.
 """
 
 from __future__ import annotations
@@ -53,26 +49,25 @@ from smeg.rate_limits import TokenBucket
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
-_UNNOTICED_MESSAGES = 100
-"""A socket that is never empty hands out so many messages before it notices that a quiet connection has one."""
+_COMMAND_POLL_INTERVAL = 100
+"""A busy libzmq socket delivers this many messages before it notices input on a previously idle connection."""
 BACKLOG_SECONDS = 1.0
-"""If the sockets have not been empty for so long, messages are dated by the kernel."""
+"""Once the sockets have been non-empty for this long, arrival times are taken from TCP_INFO."""
 
 
 class Inbound(Struct, frozen=True):
     """A message that passed the checks."""
 
     curve: bytes
-    """The CURVE key, 32 bytes, that the other end proved."""
+    """The sender's authenticated CURVE key."""
     mesh: str
     channel: bytes
     payload: bytes
     address: str = ""
-    """The address from which the connection comes, if the channel needs it."""
+    """The source address. Like `rtt`, it is set only on the `DIAL_BACK` channel."""
     rtt: RoundTrip = UNKNOWN_RTT
-    """The round-trip time of the connection, if the channel needs it."""
     arrived_at: float | None = None
-    """During a backlog: when the connection last received data. If it has ended, when the backlog began."""
+    """Set only during a backlog: when the connection last received data or, if closed, when the backlog began."""
 
 
 class Batch(Struct, frozen=True):
@@ -87,8 +82,8 @@ class Batch(Struct, frozen=True):
 class Transport:
     """First `admit` the members. Then call `receive` when the descriptor is readable, and `act` after any change.
 
-    `curve` is this node's CURVE key. `address` is a literal address or `*`. With `port` 0 a free port is taken, and
-    stored in the attribute `port`. Raises `LocalError` if it cannot listen. Times are monotonic seconds.
+    `curve` is this node's CURVE key. The constructor binds to `address` (an IP address or `*`) and `port`, or raises
+    `LocalError`. Port 0 picks a free one, stored in the attribute `port`. Times are monotonic seconds.
     """
 
     def __init__(self, curve: Secret, address: str, port: int, limits: Limits, rng: random.Random) -> None:
@@ -122,7 +117,7 @@ class Transport:
         self.port = self._listener.port
 
     def descriptor(self) -> int:
-        """The only descriptor to poll, for reading. Ask `pending` before polling, and after any call of a method."""
+        """The descriptor to poll for reading. It is edge-triggered: check `pending` before each wait."""
         return self._poller.descriptor
 
     def pending(self) -> bool:
@@ -130,11 +125,7 @@ class Transport:
         return self._poller.pending()
 
     def admit(self, members: Container[bytes]) -> None:
-        """Set the CURVE keys of the members of all meshes. Every other key is a stranger.
-
-        Keys are looked up one by one when needed, so `members` may be a view. Call this again when the view has
-        changed.
-        """
+        """Set the CURVE keys of the members of all meshes. `members` may be a live view; call again when it changes."""
         self._policy.members = members
         self._listener.connections.set_members(members)
 
@@ -143,7 +134,7 @@ class Transport:
         self._listener.connections.key_answer = lambda: seal_answer(self._public, meshes())
 
     def dial_only(self, may_dial: Callable[[bytes], bool]) -> None:
-        """Make no further connection to a key that this function refuses. Open connections stay."""
+        """Set a predicate that must allow a key before each connection attempt. Open connections stay."""
         self._dialler.may_dial = may_dial
 
     def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
@@ -157,10 +148,8 @@ class Transport:
     def redial(
         self, curve: bytes, endpoints: tuple[Endpoint, ...], first: Endpoint | None, now: float
     ) -> tuple[Endpoint, ...]:
-        """Like `dial`, but try at once, whatever failed before. If `first` is given, it is tried first.
-
-        Returns the endpoints that are used, in the spelling of events. An attempt that is under way goes on.
-        """
+        """Like `dial`, but ignore the backoff, and try `first` first if given. A running attempt continues. Returns the
+        usable endpoints, in the canonical form that events use."""
         used = self._dialler.redial(curve, endpoints, first, now)
         self._mark_touched()
         return used
@@ -170,15 +159,12 @@ class Transport:
         return tuple(self._dialler)
 
     def moved(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        """The dialled node `curve` has moved to these endpoints. A connection to its old endpoint is closed and
-        dialled again."""
+        """Update the endpoints of `curve`, and reconnect if its connection leads to none of them."""
         self._dialler.moved(curve, endpoints, now)
         self._mark_touched()
 
     def addresses_lost(self, addresses: Collection[str], now: float) -> None:
-        """This host has lost these addresses. Connections from or to them are dead, but TCP would notice that only
-        after a long time. So the connections that this node made are dialled again, and those that others made are
-        ended."""
+        """Redial outbound and close inbound connections on lost local addresses. TCP would take long to notice."""
         self._dialler.addresses_lost(addresses, now)
         self._listener.connections.addresses_lost(addresses)
         self._read_listener_monitor(now)
@@ -186,14 +172,14 @@ class Transport:
         self._mark_touched()
 
     def reset_backoff(self, now: float) -> None:
-        """Dial every key that has no connection at once, whatever failed before."""
+        """Promptly redial every key that has no connection."""
         self._dialler.reset_backoff(now)
         self._poller.touched(self._dialler.monitor)
         self._mark_touched()
 
     def end_backing_off(self, curves: Collection[bytes], now: float) -> None:
-        """End the connections with these keys on which TCP is backing off. Its pauses double, so such a connection
-        would stay silent for seconds after a broken line is back. Those that this node made are dialled again."""
+        """Close the connections with these keys that are in TCP retransmission backoff, and redial the outbound ones.
+        They would otherwise stay silent for seconds after the link recovers."""
         if not curves:
             return
         self._dialler.redial_backing_off(curves, now)
@@ -203,13 +189,13 @@ class Transport:
         self._mark_touched()
 
     def listen(self, address: str, port: int) -> None:
-        """Accept connections at another address and port. Raises `LocalError`, and then nothing has changed."""
+        """Rebind to another address and port. On failure, raises `LocalError` and changes nothing."""
         self._listener.move(address, port)
         self.port = self._listener.port
         self._mark_touched()
 
     def set_keepalive(self, limits: Limits, now: float) -> None:
-        """Use the keepalive times of these limits on the connections that this node makes."""
+        """Apply these TCP keepalive times to outbound connections."""
         self._dialler.set_keepalive(limits, now)
         self._poller.touched(self._dialler.monitor)
         self._mark_touched()
@@ -219,30 +205,27 @@ class Transport:
         return self._sender.reaches(curve)
 
     def is_connected_to(self, endpoint: Endpoint) -> bool:
-        """Whether this node has made a connection to this endpoint, for any key."""
+        """Whether an outbound connection to this endpoint is established, for any key."""
         return self._dialler.is_connected_to(endpoint)
 
     def mark_used(self, curve: bytes, now: float) -> None:
-        """Count the connection that this node made to `curve` as used, so that it is not closed as idle."""
+        """Restart the idle timer of the outbound connection to `curve`."""
         if (routing_id := self._dialler.routing_id(curve)) is not None:
             self._dialler.used(routing_id, now)
 
     def send(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> bool:
-        """Hand a message to the connection that reaches `curve`, without waiting. Returns False if the message was
-        dropped and counted.
-
-        True does not promise that the message arrives.
-        """
+        """Queue a message for `curve`. Returns False if it was dropped and counted. True does not guarantee
+        delivery."""
         return self.spread((curve,), mesh, channel, payload) == 1
 
     def spread(self, curves: Iterable[bytes], mesh: str, channel: bytes, payload: bytes) -> int:
-        """Send the same message to several keys. Returns how many connections took it."""
+        """Send one message to several keys. Returns for how many it was queued."""
         sent = self._sender.spread(curves, mesh, channel, payload, self._now)
         self._mark_touched()
         return sent
 
     def send_to_holders(self, curve: bytes, mesh: str, channel: bytes, payload: bytes) -> None:
-        """Like `send`, but over every connection that has proved the key. Several daemons may hold one key."""
+        """Like `send`, but over every connection with this key. Cloned daemons may share a key."""
         inbound = self._listener.connections.routing_ids(curve)
         self._sender.send_over_each(curve, inbound, mesh, channel, payload, self._now)
         self._mark_touched()
@@ -265,14 +248,13 @@ class Transport:
             self._mark_touched()
         if dialler.socket in ready:
             self._read_dialler(now, messages)
-        is_more = self.pending()
-        self._backlog_since = min(self._backlog_since, now) if is_more else inf
-        return Batch(tuple(messages), self._take_events(), is_more)
+        has_more = self.pending()
+        self._backlog_since = min(self._backlog_since, now) if has_more else inf
+        return Batch(tuple(messages), self._take_events(), has_more)
 
     def fair_queue_round(self) -> int:
-        """After so many messages from each socket, every connection with a waiting message has had its turn, and every
-        waiting handshake is answered."""
-        return max(len(self._listener.connections), len(self._dialler)) + _UNNOTICED_MESSAGES
+        """Messages to read per socket until fair queueing has served every connection and pending handshake."""
+        return max(len(self._listener.connections), len(self._dialler)) + _COMMAND_POLL_INTERVAL
 
     def problems(self) -> list[Problem]:
         """The reasons why other nodes may not be able to connect at the moment."""
@@ -289,8 +271,8 @@ class Transport:
         return self._take_events()
 
     def rtts(self) -> dict[bytes, RoundTrip]:
-        """The current round-trip time to the keys that have a connection: see `Connections.rtts`. Of two connections,
-        the slower one counts: the other may have been idle since the link became slow."""
+        """Sample the RTT by key (see `Connections.rtts`). Of two connections with one key, the larger RTT counts: the
+        other connection may have been idle since the link became slow."""
         rtts = (*self._listener.connections.rtts(), *self._dialler.rtts())
         return dict(sorted(rtts, key=lambda line: line[1].smoothed))
 
@@ -345,7 +327,7 @@ class Transport:
                 curve = proved_key(head)
                 if connections.authenticated(descriptor, curve, head.bytes, self._policy.members):
                     self._events.append(InboundOpened(curve, round_trip(descriptor)))
-                    # The line works. Messages must not wait on a connection that the other end has given up.
+                    # The link works again, so do not leave messages on an outbound connection that is stale.
                     self._dialler.redial_backing_off((curve,), now)
                     self._dialler.connected_from(curve, peer_address(head), now)
                     self._poller.touched(self._dialler.monitor, self._dialler.socket)
@@ -359,7 +341,7 @@ class Transport:
             if frames.channel == HELLO:
                 self._sender.answer(head.bytes, hello_answer(peer_address(head)))
             else:
-                self._pass_on(curve, frames, head, messages, descriptor)
+                self._deliver(curve, frames, head, messages, descriptor)
 
     def _connection_of(self, head: zmq.Frame, now: float) -> int:
         """The descriptor of the inbound connection on which a message came; -1 if that connection has ended."""
@@ -392,14 +374,14 @@ class Transport:
                     self._events.append(AddressReported(curve, frames.payload))
             else:
                 dialler.used(routing_id, now)
-                self._pass_on(curve, frames, head, messages, int(head.get(zmq.SRCFD)))
+                self._deliver(curve, frames, head, messages, int(head.get(zmq.SRCFD)))
 
-    def _pass_on(self, curve: bytes, frames: Frames, head: zmq.Frame, messages: list[Inbound], descriptor: int) -> None:
+    def _deliver(self, curve: bytes, frames: Frames, head: zmq.Frame, messages: list[Inbound], descriptor: int) -> None:
         count_traffic(self._counts, "in", frames.channel, len(frames.payload))
         message = Inbound(curve, frames.mesh, frames.channel, frames.payload)
         if self._now > self._backlog_since + BACKLOG_SECONDS:
-            seconds = receive_idle_time(descriptor)
-            arrived_at = self._backlog_since if seconds is None else time.monotonic() - seconds
+            idle_time = receive_idle_time(descriptor)
+            arrived_at = self._backlog_since if idle_time is None else time.monotonic() - idle_time
             message = replace(message, arrived_at=min(self._now, arrived_at))
         if frames.channel == DIAL_BACK:
             message = replace(message, address=peer_address(head), rtt=round_trip(int(head.get(zmq.SRCFD))))

@@ -1,9 +1,7 @@
-"""Decides which keys may connect. It answers the requests of the ZeroMQ authentication protocol (ZAP, RFC 27) on the
-thread that owns the sockets.
+"""Decides which CURVE keys may connect, as a handler of the ZeroMQ Authentication Protocol (ZAP, ZeroMQ RFC 27).
 
-It fails closed: a request that is malformed or unknown, or that raises an exception, is never allowed. No request can
-keep the next one from being served. This file decides only about new connections. A connection stays open when its key
-is admitted or evicted, so each message is checked again (`message_filter`).
+It runs on the thread that owns the sockets, and fails closed: a request that is malformed or raises an exception is
+never allowed, and cannot block the next one. ZAP covers only new connections; `message_filter.py` checks each message.
 """
 
 from __future__ import annotations
@@ -23,8 +21,8 @@ from smeg.rate_limits import TokenBucket
 ENDPOINT = "inproc://zeromq.zap.01"
 VERSION = b"1.0"
 HANDSHAKES_PER_SOCKET = 256
-"""libzmq joins each connection to the handler's socket by two queues of 16 KiB, and frees them only when the connection
-or that socket is closed. So after this many handshakes, a new socket takes over."""
+"""libzmq attaches two 16 KiB queues per connection to the handler's socket, and frees them only when either closes. So
+the socket is replaced after this many handshakes."""
 
 
 class ZapStatus(Enum):
@@ -42,37 +40,38 @@ Decide = Callable[[bytes, float], ZapStatus]
 
 
 class AccessPolicy:
-    """Members are let in while there is room. Strangers are let in at a limited rate, and get only half of the room
-    that members leave. An evicted node is a stranger like any other key."""
+    """Allows members up to the connection limit. Non-members, including evicted nodes, are rate-limited, and get only
+    half of the capacity that members leave free."""
 
-    def __init__(self, strangers: TokenBucket, room: int, stranger_room: int) -> None:
+    def __init__(self, non_member_bucket: TokenBucket, max_connections: int, max_non_members: int) -> None:
         self.members: Container[bytes] = frozenset()
         self.active_connections = 0
-        """The number of connections on which something has arrived. The owner keeps it up to date."""
+        """Connections that have delivered a message. The transport updates this and `member_connections`."""
         self.member_connections = 0
-        """The number of active connections that have proved a member's key."""
-        self._strangers = strangers
-        self._room = room
-        self._stranger_room = stranger_room
+        self._non_member_bucket = non_member_bucket
+        self._max_connections = max_connections
+        self._max_non_members = max_non_members
 
     def decide(self, curve: bytes, now: float) -> ZapStatus:
         if curve in self.members:
-            return ZapStatus.ALLOW if self.active_connections <= self._room else ZapStatus.LATER
-        if self.active_connections <= self._stranger_room + self.member_connections // 2 and self._strangers.take(now):
+            return ZapStatus.ALLOW if self.active_connections <= self._max_connections else ZapStatus.LATER
+        if (
+            self.active_connections <= self._max_non_members + self.member_connections // 2
+            and self._non_member_bucket.take(now)
+        ):
             return ZapStatus.ALLOW
         return ZapStatus.LATER
 
 
 def answer(request: Sequence[bytes], domain: bytes, decide: Decide, now: float) -> tuple[ZapStatus, list[bytes]]:
-    """Returns the verdict on a request, and the frames of the reply. They are empty if no reply is possible. Never
-    raises.
+    """Returns the verdict on a request and the reply frames, which are empty if no reply is possible. Never raises.
 
-    Every message of the connection will carry the client's key, in hexadecimal, as its User-Id.
+    On success, libzmq attaches the client's key, in hexadecimal, to every message of the connection as its User-Id.
     """
     verdict, curve = ZapStatus.DENY, b""
     match request:
-        case [version, ticket, wanted, _address, _routing_id, b"CURVE", key] if (
-            version == VERSION and wanted == domain and len(key) == KEY_BYTES
+        case [version, request_id, request_domain, _address, _routing_id, b"CURVE", key] if (
+            version == VERSION and request_domain == domain and len(key) == KEY_BYTES
         ):
             curve = key
             try:
@@ -80,12 +79,12 @@ def answer(request: Sequence[bytes], domain: bytes, decide: Decide, now: float) 
             except Exception:
                 # Only this handshake is denied and counted. The next one may well work.
                 verdict = ZapStatus.BROKEN
-        case [_, ticket, *_]:
+        case [_, request_id, *_]:
             pass
         case _:
             return ZapStatus.DENY, []
-    user = curve.hex().encode() if verdict is ZapStatus.ALLOW else b""
-    return verdict, [VERSION, ticket, verdict.value, verdict.name.encode(), user, b""]
+    user_id = curve.hex().encode() if verdict is ZapStatus.ALLOW else b""
+    return verdict, [VERSION, request_id, verdict.value, verdict.name.encode(), user_id, b""]
 
 
 class ZapHandler:
@@ -110,7 +109,8 @@ class ZapHandler:
         return socket
 
     def renew_socket(self, poller: SocketPoller, now: float) -> None:
-        """Let a new socket take over, if it is time. While neither socket is bound, libzmq refuses handshakes."""
+        """Replace the socket every `HANDSHAKES_PER_SOCKET` requests. While neither is bound, libzmq refuses
+        handshakes."""
         if self.counts.total() < self._renew_at_count:
             return
         self._renew_at_count = self.counts.total() + HANDSHAKES_PER_SOCKET
@@ -126,9 +126,9 @@ class ZapHandler:
         self.socket.close()
         self.inbox = successor
 
-    def serve(self, now: float, most: int) -> None:
-        """Answer at most `most` requests that are waiting."""
-        for _ in range(most):
+    def serve(self, now: float, limit: int) -> None:
+        """Answer at most `limit` requests that are waiting."""
+        for _ in range(limit):
             message = self.inbox.take()
             if message is None:
                 return

@@ -1,6 +1,6 @@
-"""Makes the two ROUTER sockets, and reads the events of their socket monitors.
+"""Creates the transport's ZeroMQ ROUTER sockets and their monitors, and defines its limits and timeouts (`Limits`).
 
-All limits of the transport are in `Limits`. This file keeps no sockets, and does not look at the contents of messages.
+In field names, a *stranger* is a CURVE key that belongs to no member.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ INBOUND_KEEPALIVE_FACTOR = 1.25
 _READABLE = int(zmq.POLLIN)
 NO_WAIT = int(zmq.NOBLOCK)
 UNMEASURED_TIMEOUT = 15.0
-"""Seconds for which a connection may be silent before its round-trip time was measured."""
+"""The TCP user timeout, in seconds, while the RTT is unknown."""
 HANDSHAKE = 4
-"""Round trips from a TCP connection until both sides know each other: two for ZeroMQ's greeting, two for CURVE."""
+"""Round trips of the handshake after the TCP connect: two for the ZMTP greeting, two for CURVE."""
 _ZERO_COPY_RECV = 10
-"""The number of this option of a context. pyzmq has no name for it."""
+"""ZMQ_ZERO_COPY_RECV, which pyzmq does not define."""
 _OTHER_FILES = 192
 """File descriptors that a daemon needs for everything but gossip."""
 _FILES_PER_OUTBOUND = 2
@@ -38,13 +38,13 @@ _FILES_PER_OUTBOUND = 2
 
 
 class Limits(Struct, frozen=True):
-    """The limits of one transport. Times are in seconds, rates in 1/s, queues in messages per connection, sizes in
-    bytes."""
+    """Times are in seconds, queue lengths in messages per connection, and sizes in bytes. Each `_rate` (per second) and
+    `_burst` pair configures a token bucket."""
 
     max_inbound: int = 4096
-    """Connections that others made to this node. Above this number even members have to try again later."""
+    """Inbound connections. Beyond this, even members must retry later."""
     max_inbound_for_strangers: int = 2048
-    """Connections of strangers while no member is connected. Every two connections of members lower it by one."""
+    """Non-member connections while no member is connected. Every two member connections lower it by one."""
     max_outbound: int = 512
     """Keys that this node dials at the same time."""
     endpoints: int = 8
@@ -65,80 +65,71 @@ class Limits(Struct, frozen=True):
     stranger_message_bytes: int = 4096
     member_bytes_rate: float = 256 * 1024.0
     member_bytes_burst: float = 16 * 1024 * 1024.0
-    """Bytes of one member's messages, with `member_message_bytes` added to each message. The burst is enough for the
-    whole state of a mesh with thousands of members, and the rate for more than any churn. Repair brings what was
-    dropped."""
+    """Bytes of one member's messages, plus `member_message_bytes` per message. The burst fits the full state of a mesh
+    with thousands of members, and the rate exceeds any churn. Anti-entropy repairs what is dropped."""
     member_message_bytes: int = 4096
     tunnel_bytes_rate: float = 32 * 1024 * 1024.0
     tunnel_bytes_burst: float = 32 * 1024 * 1024.0
     """Bytes of one member's messages that carry WireGuard packets."""
     stranger_seconds: float = 60.0
-    """A connection on which no member has sent a message is cut after this time."""
+    """The maximum lifetime of a non-member connection."""
     silent: float = 5.0
-    """A connection on which nothing has arrived is cut after this time, or later on a slow link
-    (`first_message_timeout`)."""
+    """The minimum timeout for an inbound connection's first message (`first_message_timeout`)."""
     max_silent_per_address: int = 256
-    """Silent connections that one address may hold. Above this number its oldest is cut."""
+    """Connections without a first message, per source address. Beyond this, the oldest is closed."""
     max_undelivered: int = 14 * 1024 * 1024
     """Bytes that may arrive on one connection beyond those that were delivered and those that fit into its queue."""
     handshake: float = 3.0
-    """Time for a handshake that this node begins. On a slow link it has more (`handshake_timeout`)."""
+    """The minimum timeout of an outbound handshake (`handshake_timeout`)."""
     longest_handshake: float = 30.0
-    """The most time that any handshake has, however slow the link seems to be."""
+    """The upper bound of all handshake timeouts, whatever the RTT."""
     keepalive: float = 120.0
-    """Time without any data after which the kernel sends a keepalive probe. The node that was dialled waits
-    `INBOUND_KEEPALIVE_FACTOR` times as long, because one of the two is enough."""
+    """Idle time before a TCP keepalive probe. The server side waits `INBOUND_KEEPALIVE_FACTOR` times as long, because
+    one side's probes suffice."""
     unacknowledged: float = 15.0
-    """A connection is dead if the other host has not acknowledged sent data for this time. On a slow link it has
-    longer."""
+    """The minimum TCP user timeout: how long sent data may stay unacknowledged. It grows with the RTT."""
     connect: float = 2.0
-    """Time in which a host has to answer at all. It has twice the time when none of the endpoints has answered, and
-    more if its link is known to be slow."""
+    """The TCP connect timeout. It doubles once all endpoints have failed, and grows with the RTT."""
     answer: float = 5.0
-    """Time in which an endpoint has to answer a hello before the next one is tried. On a slow link it has more
-    (`handshake_timeout`)."""
+    """The minimum timeout for the reply to a hello (`handshake_timeout`)."""
     retry_first: float = 0.1
     retry_max: float = 30.0
     retry_max_if_accepted: float = 5.0
-    """The longest wait between attempts while the host accepts connections, because it may let this node in soon."""
+    """The maximum backoff while the host accepts TCP connections, because it may admit this node soon."""
     stable: float = 10.0
-    """After a connection that lived this long, the waits between attempts start from the shortest again."""
+    """A connection that lasts this long resets the backoff."""
     idle: float = 300.0
-    """A dialled connection is closed if nothing went over it for this time. A key that cannot be reached is no longer
-    dialled if nothing has asked for it for this time."""
+    """After this time, an unused outbound connection is closed, and an unreachable, unrequested key is dropped."""
     accept_pause: float = 1.0
     """Time for which no connections are accepted after the file descriptors ran out."""
 
     def handshake_timeout(self, rtt: RoundTrip, handshake_done: bool) -> float:
-        """Seconds that a connection made by this node has until its handshake is over or, after that, until its
-        hello is answered."""
-        least = self.answer if handshake_done else self.handshake
-        return max(least, min(self.longest_handshake, rtt.time_for(HANDSHAKE + handshake_done)))
+        """Seconds from an outbound TCP connect to the end of the handshake or, after that, to the hello's reply."""
+        minimum = self.answer if handshake_done else self.handshake
+        return max(minimum, min(self.longest_handshake, rtt.time_for(HANDSHAKE + handshake_done)))
 
     def first_message_timeout(self, rtt: RoundTrip) -> float:
-        """Seconds that a connection made by others has until its first message."""
+        """Seconds from accepting a connection to its first message."""
         return max(self.silent, min(self.longest_handshake, rtt.time_for(HANDSHAKE)))
 
     def within(self, files: int) -> Limits:
-        """These limits, or lower ones if this process may open only this many files.
-
-        A quarter of the files stays free, because some more connections are accepted before the first are cut.
-        """
-        room = max(files - _OTHER_FILES, 64)
-        inbound = min(self.max_inbound, room // 2)
-        outbound = min(self.max_outbound, room // 4 // _FILES_PER_OUTBOUND)
-        for_strangers = min(self.max_inbound_for_strangers, inbound // 2)
-        return replace(self, max_inbound=inbound, max_inbound_for_strangers=for_strangers, max_outbound=outbound)
+        """These limits, lowered to fit an open-file limit of `files`. A quarter of the descriptors stays free, because
+        excess connections are accepted before they can be closed."""
+        available = max(files - _OTHER_FILES, 64)
+        inbound = min(self.max_inbound, available // 2)
+        outbound = min(self.max_outbound, available // 4 // _FILES_PER_OUTBOUND)
+        for_non_members = min(self.max_inbound_for_strangers, inbound // 2)
+        return replace(self, max_inbound=inbound, max_inbound_for_strangers=for_non_members, max_outbound=outbound)
 
 
 def copy_small_messages(context: zmq.Context[zmq.Socket[bytes]]) -> None:
-    """Otherwise each unread message keeps a whole buffer of 8 KiB. A libzmq without this option still works."""
+    """Disable zero-copy receive, with which each unread message pins an 8 KiB buffer. Old libzmq lacks the option."""
     with suppress(zmq.ZMQError):
         context.set(_ZERO_COPY_RECV, 0)
 
 
 def make_server(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: Limits) -> zmq.Socket[bytes]:
-    """A ROUTER to which others connect. It lets in only the keys that a ZAP handler of the context allows."""
+    """A CURVE server socket. It accepts only the keys that the context's ZAP handler allows."""
     socket = make_router(context, curve, limits)
     socket.setsockopt(zmq.CURVE_SERVER, 1)
     socket.setsockopt(zmq.ZAP_DOMAIN, ZAP_DOMAIN)
@@ -149,7 +140,7 @@ def make_server(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: 
 
 def make_router(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: Limits) -> zmq.Socket[bytes]:
     """A ROUTER with this node's CURVE key and all limits set, neither bound nor connected."""
-    _make_ids_unpredictable()
+    _seed_routing_ids()
     socket = context.socket(zmq.ROUTER)
     for option, value in (
         (zmq.LINGER, 0),
@@ -171,16 +162,15 @@ def make_router(context: zmq.Context[zmq.Socket[bytes]], curve: Secret, limits: 
 
 
 def set_keepalive(socket: zmq.Socket[bytes], limits: Limits) -> None:
-    """Set how often connections made from now on check that the other end is alive, and how long they wait for an
-    answer."""
+    """Set TCP keepalive and the user timeout for future connections."""
     socket.setsockopt(zmq.TCP_KEEPALIVE, 1)
     socket.setsockopt(zmq.TCP_KEEPALIVE_IDLE, round(limits.keepalive))
     socket.setsockopt(zmq.TCP_KEEPALIVE_INTVL, max(1, round(min(limits.keepalive, UNMEASURED_TIMEOUT) / 2)))
-    # This option also counts while a connection is being made, when nothing is known of the link yet.
+    # This timeout also applies to the connect, when the RTT is still unknown.
     socket.setsockopt(zmq.TCP_MAXRT, milliseconds(max(limits.unacknowledged, UNMEASURED_TIMEOUT)))
 
 
-def _make_ids_unpredictable() -> None:
+def _seed_routing_ids() -> None:
     """Seed the C library's `rand`, from which the next ROUTER takes the first number of its routing ids.
 
     libzmq does not seed it, so every process would count from the same number. A client could then claim the next
@@ -194,33 +184,31 @@ def milliseconds(seconds: float) -> int:
 
 
 def readable(socket: zmq.Socket[bytes]) -> bool:
-    """Whether a message can be received now. To ask is cheaper than a call of `recv` that fails."""
+    """Whether a message can be received now. This is cheaper than a failing `recv`."""
     return bool(int(socket.getsockopt(zmq.EVENTS)) & _READABLE)
 
 
 class RouterInbox:
-    """The messages that have arrived at a ROUTER.
+    """Reads whole messages from a ROUTER, with one message of lookahead.
 
-    To ask the socket itself whether it has a message is dangerous: libzmq then reads the first frame ahead. If the
-    connection is closed before the others are read, libzmq aborts the process.
+    Polling a ROUTER directly is unsafe: libzmq then prefetches the first frame, and aborts the process if the
+    connection closes before the other frames are read.
     """
 
     def __init__(self, socket: zmq.Socket[bytes]) -> None:
         self.socket = socket
-        self._ahead: tuple[zmq.Frame, list[bytes]] | None = None
+        self._peeked: tuple[zmq.Frame, list[bytes]] | None = None
 
     def has_message(self) -> bool:
-        """Whether there is a message."""
-        if self._ahead is None:
-            self._ahead = self.take()
-        return self._ahead is not None
+        if self._peeked is None:
+            self._peeked = self.take()
+        return self._peeked is not None
 
     def take(self) -> tuple[zmq.Frame, list[bytes]] | None:
-        """The next message: the frame with the routing id, which knows its connection, and the other frames. None if
-        there is no message."""
-        ahead, self._ahead = self._ahead, None
-        if ahead is not None:
-            return ahead
+        """Remove and return the next message, if any: the routing id frame, with its metadata, and the other frames."""
+        peeked, self._peeked = self._peeked, None
+        if peeked is not None:
+            return peeked
         try:
             head = frame = self.socket.recv(NO_WAIT, copy=False)
         except zmq.Again:
@@ -258,9 +246,9 @@ def open_monitor(
     return monitor
 
 
-def monitor_events(monitor: zmq.Socket[bytes], most: int) -> Iterator[MonitorEvent]:
-    """The events that are waiting, at most `most` of them."""
-    for _ in range(most):
+def monitor_events(monitor: zmq.Socket[bytes], limit: int) -> Iterator[MonitorEvent]:
+    """The events that are waiting, at most `limit` of them."""
+    for _ in range(limit):
         if not readable(monitor):
             return
         head, endpoint = monitor.recv_multipart(zmq.NOBLOCK)
