@@ -71,7 +71,7 @@ class Spread(Struct, frozen=True):
     """Whether the next such message with the same kind of payload makes this message needless, if it still waits."""
 
 
-class SendStranger(Struct, frozen=True):
+class SendNonMember(Struct, frozen=True):
     """Send a message to a CURVE key that is not a member, or not yet. Both ends use this while a node joins."""
 
     mesh: str
@@ -80,7 +80,7 @@ class SendStranger(Struct, frozen=True):
     payload: bytes
 
 
-class SendToHolders(Struct, frozen=True):
+class SendToKeyHolders(Struct, frozen=True):
     """Send a message on the channel `TWINS` over every connection that has proved a CURVE key. If there is no such
     connection, the endpoints are dialled."""
 
@@ -90,7 +90,7 @@ class SendToHolders(Struct, frozen=True):
     payload: bytes
 
 
-class WitnessesChosen(Struct, frozen=True):
+class DuplicateCheckContacts(Struct, frozen=True):
     """The nodes through which this daemon looks for another daemon with its keys. It looks again after each change."""
 
     mesh: str
@@ -282,7 +282,7 @@ class ContactReached(Struct, frozen=True):
     curve: bytes
 
 
-class Watched(Struct, frozen=True):
+class MonitoredMembers(Struct, frozen=True):
     """The members whose connections this node watches. If one ends, the member is dialled again at once to find out
     why."""
 
@@ -355,3 +355,15 @@ class GossipCounted(Struct, frozen=True):
     """Counters of everything that the transport has moved and dropped since it started."""
 
     counters: Mapping[str, int]
+
+
+WitnessesChosen = DuplicateCheckContacts
+
+
+SendToHolders = SendToKeyHolders
+
+
+SendStranger = SendNonMember
+
+
+Watched = MonitoredMembers

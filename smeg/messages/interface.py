@@ -38,7 +38,7 @@ class DialBacksExpected(Struct, frozen=True):
     keys: tuple[bytes, ...]
 
 
-class Resolved(Struct, frozen=True):
+class HostnameResolved(Struct, frozen=True):
     """The address of a host name in the underlay is now known."""
 
 
@@ -94,3 +94,6 @@ class PeerStatsRead(Struct, frozen=True):
 
     mesh: str
     stats: Mapping[bytes, PeerStats]
+
+
+Resolved = HostnameResolved

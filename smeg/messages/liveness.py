@@ -37,7 +37,7 @@ class LivenessChanged(Struct, frozen=True):
         )
 
 
-class DeathsDated(Struct, frozen=True):
+class DeadSinceChanged(Struct, frozen=True):
     """Since when each pruned member is dead, in seconds since 1970."""
 
     mesh: str
@@ -74,7 +74,7 @@ class HostProbeNeeded(Struct, frozen=True):
     member: NodeKey
 
 
-class PeerMissed(Struct, frozen=True):
+class PeerHeartbeatMissed(Struct, frozen=True):
     """This client has missed a heartbeat of one of its peers. Its NAT may have forgotten it."""
 
     mesh: str
@@ -87,7 +87,7 @@ class HostProbeAnswered(Struct, frozen=True):
     member: NodeKey
 
 
-class HearingChanged(Struct, frozen=True):
+class IsolationChanged(Struct, frozen=True):
     """Whether this node hears no member, or has pruned all that it could hear. It then cannot know which members are
     alive."""
 
@@ -109,3 +109,12 @@ class EpochSeen(Struct, frozen=True):
 
     mesh: str
     epoch: int
+
+
+DeathsDated = DeadSinceChanged
+
+
+PeerMissed = PeerHeartbeatMissed
+
+
+HearingChanged = IsolationChanged

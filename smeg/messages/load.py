@@ -54,3 +54,9 @@ class PeerLagChanged(Struct, frozen=True):
 
     mesh: str
     seconds: int
+
+
+BeatsReceived = HeartbeatsReceived
+
+
+PeersLate = PeerLagChanged

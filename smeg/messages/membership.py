@@ -130,7 +130,7 @@ class DigestDiffers(Struct, frozen=True):
     member: NodeKey
 
 
-class Learned(Struct, frozen=True):
+class DocumentsLearned(Struct, frozen=True):
     """Save signed documents that are new on this node. There is no answer."""
 
     mesh: str
@@ -140,7 +140,8 @@ class Learned(Struct, frozen=True):
 
 
 class DocumentsLost(Struct, frozen=True):
-    """The Store actor was replaced, so some documents may be unsaved. The answer is a `Learned` with all of them."""
+    """The Store actor was replaced, so some documents may be unsaved. The answer is a `DocumentsLearned` with all of
+    them."""
 
     mesh: str
 
@@ -182,3 +183,6 @@ class HistoryKnown(Struct, frozen=True):
 
     mesh: str
     entries: frozenset[bytes]
+
+
+Learned = DocumentsLearned
