@@ -29,8 +29,8 @@ from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.dns_messages import Responder
-from smeg.names.forwarding import ToOffice, ToUpstream
-from smeg.names.query_routing import FromZone, OtherMember, Reply, ThisHost, choose_answerer
+from smeg.names.forwarding import ToSplitDns, ToUpstream
+from smeg.names.query_routing import FromZone, OtherMember, Reply, ThisHost, route_query
 from smeg.names.short_names import Decision
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import SHORT
@@ -171,14 +171,14 @@ class DnsActor(Actor):
     def _answer(self, query: ReceivedQuery, asker: ThisHost | OtherMember, now: float) -> None:
         if self._check is not None:
             self._check.note_query(query.raw)
-        choice = choose_answerer(query.raw, asker)
+        choice = route_query(query.raw, asker)
         self._asked_outside += not isinstance(choice, FromZone)
         match choice:
             case FromZone():
                 query.reply(self._responder.answer(query.raw, query.tcp, now))
             case Reply(raw):
                 query.reply(raw)
-            case ToOffice() | ToUpstream():
+            case ToSplitDns() | ToUpstream():
                 self._outside.pass_on(choice, query, now)
 
     def _listen(self, now: float) -> None:

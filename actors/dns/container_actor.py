@@ -26,10 +26,10 @@ from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries
 from smeg.errors import Problem
 from smeg.model.routes.exit_choice import CONTAINER_DNS, DNS_PORT
 from smeg.names.container_names import ContainerZone
-from smeg.names.dns_messages import Responder, repeated, with_recursion_available
-from smeg.names.forwarding import ToOffice, ToResolvers, ToUpstream
-from smeg.names.query_routing import Container, FromZone, Reply, choose_answerer
-from smeg.names.upstream_health import ResolverSilence
+from smeg.names.dns_messages import Responder, fresh_query, with_recursion_available
+from smeg.names.forwarding import ToResolvers, ToSplitDns, ToUpstream
+from smeg.names.query_routing import Container, FromZone, Reply, route_query
+from smeg.names.upstream_health import UpstreamHealth
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE, CONTAINERS_NO_RESOLVER
 from smeg.rate_limits import TokenBucket, TokenBuckets
 from smeg.schedule import Schedule
@@ -62,7 +62,7 @@ class ContainerDnsActor(Actor):
         self._responder = Responder(self._zone)
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(lambda: [each for each in resolvers() if each[0] != str(CONTAINER_DNS)])
-        self._silence = ResolverSilence()
+        self._silence = UpstreamHealth()
         self._bridges = m.ContainerBridges({})
         self._listeners: dict[int, ExitDnsListener] = {}
         """By the index of the interface, which differs when the interface has been made again."""
@@ -95,7 +95,7 @@ class ContainerDnsActor(Actor):
             self._listen_at = None if self._unusable is None else schedule.now + RETRY_INTERVAL
             schedule.wake_at(self._listen_at)
         for query in self._silence.due_tests(schedule):
-            self._ask(ToResolvers(query), repeated(query), False, lambda answer: None, schedule.now)
+            self._ask(ToResolvers(query), fresh_query(query), False, lambda answer: None, schedule.now)
         self._forwarder.act(schedule)
         for listener in self._listeners.values():
             listener.act(schedule)
@@ -137,14 +137,14 @@ class ContainerDnsActor(Actor):
     def _answer(self, received: ReceivedQuery, now: float) -> None:
         raw, tcp, client, reply = received.raw, received.tcp, received.client, partial(self._pending.reply, received)
         asker = Container(self._zone, has_upstream=bool(self._upstream))
-        match choice := choose_answerer(raw, asker) if self._allowance.take(client.packed, now) else Reply(None):
+        match choice := route_query(raw, asker) if self._allowance.take(client.packed, now) else Reply(None):
             case Reply(answer):
                 received.reply(answer)
             case FromZone():
                 received.reply(with_recursion_available(self._responder.answer(raw, tcp, now)))
             case _ if not self._pending.admit(received):
                 received.reply(None)
-            case ToOffice():
+            case ToSplitDns():
                 self._forwarder.ask_office(choice, raw, tcp, reply, now)
             case ToResolvers() | ToUpstream():
                 self._ask(choice, raw, tcp, lambda answer: reply(choice.corrected(answer)), now)

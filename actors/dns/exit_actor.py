@@ -41,11 +41,11 @@ from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.exit_choice import DNS_PORT
 from smeg.names.device_names import NamesForDevices
-from smeg.names.dns_messages import repeated
-from smeg.names.exit_queries import OtherMeshes, other_meshes
-from smeg.names.forwarding import PassedOn, ToDeviceDns, ToExit, ToNamedServer, ToOffice, ToResolvers
-from smeg.names.query_routing import Device, ExitUser, FromZone, Reply, choose_answerer
-from smeg.names.upstream_health import ResolverSilence
+from smeg.names.dns_messages import fresh_query
+from smeg.names.exit_queries import HiddenMeshes, hidden_meshes
+from smeg.names.forwarding import ForwardedQuery, ToDeviceDns, ToExit, ToOriginalServer, ToResolvers, ToSplitDns
+from smeg.names.query_routing import Device, ExitUser, FromZone, Reply, route_query
+from smeg.names.upstream_health import UpstreamHealth
 from smeg.names.zone import Zone
 from smeg.problems.exits import EXIT_DNS_UNUSABLE, EXIT_NO_RESOLVER
 from smeg.problems.names import DEVICE_DNS_UNUSABLE
@@ -89,7 +89,7 @@ class ExitDnsActor(Actor):
         self._port = port
         self._zone = Zone((), tuple(zone.split(".")))
         """It has the meshes, but not their members."""
-        self._hidden: dict[tuple[str, ...], OtherMeshes] = {}
+        self._hidden: dict[tuple[str, ...], HiddenMeshes] = {}
         """By the ids of the visible meshes."""
         self._is_exit = is_exit
         self._names = NamesForDevices(self._zone.apex)
@@ -100,9 +100,9 @@ class ExitDnsActor(Actor):
         self._forwarder = DnsForwarder(resolvers)
         self._closed: tuple[Network, ...] | None = None
         self._logged_errors: set[int | None] = set()
-        self._silence = ResolverSilence()
+        self._silence = UpstreamHealth()
         self._device_server = device_server
-        self._device_server_silence = ResolverSilence()
+        self._device_server_silence = UpstreamHealth()
         self._ready_interfaces: dict[str, m.InterfaceReady] = {}
         """By mesh id."""
         self._served: dict[int, _Served] = {}
@@ -149,9 +149,11 @@ class ExitDnsActor(Actor):
     def act(self, schedule: Schedule) -> Iterable[Message]:
         self._forwarder.act(schedule)
         for query in self._silence.due_tests(schedule):
-            self._forwarder.ask(query, repeated(query), False, partial(self._record, query, schedule.now), schedule.now)
+            self._forwarder.ask(
+                query, fresh_query(query), False, partial(self._record, query, schedule.now), schedule.now
+            )
         for query in self._device_server_silence.due_tests(schedule):
-            self._ask_device_server(query, repeated(query), False, lambda answer: None, schedule.now)
+            self._ask_device_server(query, fresh_query(query), False, lambda answer: None, schedule.now)
         for served in self._served.values():
             served.listener.act(schedule)
         is_impaired = self._is_exit and self._silence.is_lasting
@@ -207,7 +209,7 @@ class ExitDnsActor(Actor):
 
     def _answer(self, received: RedirectedQuery, served: _Served, now: float) -> None:
         asker = self._asker(received, served.mesh, now)
-        match choice := Reply(None) if asker is None else choose_answerer(received.raw, asker):
+        match choice := Reply(None) if asker is None else route_query(received.raw, asker):
             case Reply(raw):
                 received.reply(raw)
             case FromZone():
@@ -231,9 +233,9 @@ class ExitDnsActor(Actor):
         host = self._hosts.get(mesh) or m.DeviceServices(mesh)
         return Device(names, hidden, self._node, host, has_exit, self._device_server is not None)
 
-    def _pass_on(self, to: PassedOn, received: RedirectedQuery, now: float) -> None:
+    def _pass_on(self, to: ForwardedQuery, received: RedirectedQuery, now: float) -> None:
         raw, tcp, reply = received.raw, received.tcp, partial(self._pending.reply, received)
-        if isinstance(to, ToOffice):
+        if isinstance(to, ToSplitDns):
             self._forwarder.ask_office(to, raw, tcp, reply, now)
             return
 
@@ -249,7 +251,7 @@ class ExitDnsActor(Actor):
                 self._forwarder.ask(to.query, raw, tcp, done, now, to.interface)
             case ToDeviceDns():
                 self._ask_device_server(to.query, raw, tcp, done, now)
-            case ToNamedServer():
+            case ToOriginalServer():
                 self._forwarder.ask_server(to.server, to.query, raw, tcp, done, now)
 
     def _ask_device_server(self, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
@@ -260,9 +262,9 @@ class ExitDnsActor(Actor):
         assert self._device_server is not None
         self._forwarder.ask_server(self._device_server, query, raw, tcp, record, now)
 
-    def _other_meshes(self, *visible: str) -> OtherMeshes:
+    def _other_meshes(self, *visible: str) -> HiddenMeshes:
         if visible not in self._hidden:
-            self._hidden[visible] = other_meshes(self._zone, *visible)
+            self._hidden[visible] = hidden_meshes(self._zone, *visible)
         return self._hidden[visible]
 
     def _record(self, query: dns.message.Message, asked_at: float, answer: bytes | None) -> None:

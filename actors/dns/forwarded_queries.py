@@ -18,7 +18,7 @@ from smeg.edges.dns.upstream import Upstream, UpstreamReader, is_on_this_host, i
 from smeg.edges.serving.dns_server import ReceivedQuery
 from smeg.errors import Problem
 from smeg.names.dns_messages import empty_response, labels_of, rcode_of
-from smeg.names.forwarding import ToOffice, ToUpstream
+from smeg.names.forwarding import ToSplitDns, ToUpstream
 from smeg.names.scopes import Scope, scopes_for
 from smeg.names.zone_meshes import dotted
 from smeg.problems.names import UPSTREAM_UNUSABLE
@@ -52,13 +52,13 @@ class OutsideQueries:
         self._failure: Problem | None = None
         self._noted_until: float | None = None
 
-    def pass_on(self, to: ToOffice | ToUpstream, received: ReceivedQuery, now: float) -> None:
+    def pass_on(self, to: ToSplitDns | ToUpstream, received: ReceivedQuery, now: float) -> None:
         """Answer a query, now or later."""
         if self._pending >= MAX_PENDING or self._repeats[_question(to.query)] >= MAX_REPEATS:
             received.reply(empty_response(to.query, dns.rcode.SERVFAIL).to_wire())
             return
         self._pending += 1
-        if isinstance(to, ToOffice):
+        if isinstance(to, ToSplitDns):
             self.forwarder.ask_office(to, received.raw, received.tcp, partial(self._reply, received), now)
         else:
             self._repeats[_question(to.query)] += 1

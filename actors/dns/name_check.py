@@ -16,7 +16,7 @@ from smeg import messages as m
 from smeg.edges.dns.host_resolver import addresses_of, name_sources, settings_fingerprint
 from smeg.edges.dns.local_servers import dns_sockets
 from smeg.names.dns_messages import asked_name
-from smeg.names.resolver_checks import RANDOM_BYTES, Checks, dns_failure, hosts_file_failure
+from smeg.names.resolver_checks import RANDOM_BYTES, ResolverChecks, dns_failure, hosts_file_failure
 from smeg.names.zone_meshes import CHECK, dotted
 from smeg.schedule import Schedule
 
@@ -48,7 +48,7 @@ class NameCheck:
         """`actor` gets `Resolved` when a lookup has ended. No lookup starts unless `is_ready`."""
         self._address = actor.address
         self._is_ready = is_ready
-        self._checks = Checks()
+        self._checks = ResolverChecks()
         self._probes: Mapping[str, Probe] = {}
         self._running: _Lookup | None = None
         self._settings: object = None

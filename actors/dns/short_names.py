@@ -11,7 +11,7 @@ from smeg import messages as m
 from smeg.edges.disk.short_names_file import read_bindings, write_bindings
 from smeg.edges.dns.short_names import ShortNames
 from smeg.errors import LocalError, Problem
-from smeg.names.short_names import Decision, Meanings, MemberName
+from smeg.names.short_names import Decision, MemberName, ShortNameOwners
 from smeg.names.zone import Zone
 
 
@@ -37,7 +37,7 @@ class ShortNameKeeper:
             self._saved = read_bindings(path)
         except LocalError as error:
             actor.runtime.log("warning", "the saved short names are lost", problem=str(error.problem))
-        self._meanings = Meanings(self._saved, overrules_resolver)
+        self._meanings = ShortNameOwners(self._saved, overrules_resolver)
         self._unsaved: Problem | None = None
         self._last: tuple[tuple[int, int], Decision] | None = None
         """The last decision, after the revision of the zone for which it was made."""

@@ -43,7 +43,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import reached as reachable_shares
-from smeg.names.external_domains import OutsideNames
+from smeg.names.external_domains import ExternalDomains
 from smeg.problems.blocked_subnets import BlockedSubnets
 from smeg.problems.catalogue import is_explained, problems_and_notes
 from smeg.problems.tunnels import ALONE
@@ -87,7 +87,7 @@ class Dashboard:
         self._avoids_resolved = False
         self._short_names: dict[str, m.ShortNamesDecided] = {}
         """By the actor that reported them."""
-        self._outside = OutsideNames()
+        self._outside = ExternalDomains()
         self._applied: dict[str, Mapping[str, str]] = {}
         """The accepted domains that each name service has applied."""
         self._names_in_force: dict[str, m.DnsRecordsApplied] = {}

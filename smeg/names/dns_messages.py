@@ -75,7 +75,7 @@ class Responder:
         self._version = zone.version
         self._cache: dict[tuple[bool, bytes], bytes] = {}
         """The answers, by transport (True for TCP) and query. Queries and answers are stored without their id."""
-        self._allowance = TokenBucket(RATE, BURST)
+        self._rate_limit = TokenBucket(RATE, BURST)
         self.asked = 0
         self.dropped = 0
         """Queries that got no answer, because there were too many."""
@@ -83,7 +83,7 @@ class Responder:
     def answer(self, query: bytes, tcp: bool, now: float) -> bytes | None:
         """The answer to a query. None if the bytes are not a query, or if queries arrive faster than `RATE`."""
         self.asked += 1
-        if not self._allowance.take(now):
+        if not self._rate_limit.take(now):
             self.dropped += 1
             return None
         if self._version != self._zone.version or len(self._cache) >= MAX_CACHED:
@@ -92,7 +92,7 @@ class Responder:
         key = (tcp, query[2:])
         answer = self._cache.get(key)
         if answer is None:
-            self._allowance.spend(now, UNCACHED_COST - 1)
+            self._rate_limit.spend(now, UNCACHED_COST - 1)
             made = self._make_answer(query, tcp, now)
             if made is None:
                 return None
@@ -145,7 +145,7 @@ class Responder:
                 return
             name, owner = found.cname, _name(found.cname)
             found = self._zone.find(name) or found
-        self._allowance.spend(now, SERVICE_COST * len(found.records.get("SRV", ())))
+        self._rate_limit.spend(now, SERVICE_COST * len(found.records.get("SRV", ())))
         too_many = max_size // _MIN_SERVICE_SIZE + 1
         answers = self._answers(owner, found, kind, name, too_many)
         response.answer += answers
@@ -234,7 +234,7 @@ def with_recursion_available(answer: bytes | None) -> bytes | None:
     return answer and answer[:3] + bytes([answer[3] | _RECURSION_AVAILABLE]) + answer[4:]
 
 
-def repeated(query: dns.message.Message) -> bytes:
+def fresh_query(query: dns.message.Message) -> bytes:
     """A new query with the same question."""
     (question,) = query.question
     return dns.message.make_query(question.name, question.rdtype).to_wire()

@@ -43,21 +43,21 @@ _EXIT_ID = b"smeg-exit "
 _LOOPBACK = {RdataType.A: "127.0.0.1", RdataType.AAAA: "::1"}
 
 
-class OtherMeshes(Struct, frozen=True):
+class HiddenMeshes(Struct, frozen=True):
     """The names and addresses that the users in one mesh may not learn from the exit."""
 
     zones: tuple[dns.name.Name, ...] = ()
     networks: tuple[IPv4Network | IPv6Network, ...] = ()
-    has_outside_name: Callable[[dns.name.Name], bool] | None = None
+    has_external_name: Callable[[dns.name.Name], bool] | None = None
     """None if the host accepts no domains from these meshes."""
 
     def has_name(self, name: dns.name.Name) -> bool:
-        if self.has_outside_name is not None and self.has_outside_name(name):
+        if self.has_external_name is not None and self.has_external_name(name):
             return True
         return any(name.is_subdomain(zone) for zone in self.zones)
 
 
-def other_meshes(zone: Zone, *visible: str) -> OtherMeshes:
+def hidden_meshes(zone: Zone, *visible: str) -> HiddenMeshes:
     """The meshes in `zone` that are not `visible`. Short names lead into any mesh. Outside names are visible only from
     the first mesh, which is that of the user."""
     others = [each for each in zone.started if each not in visible]
@@ -66,13 +66,13 @@ def other_meshes(zone: Zone, *visible: str) -> OtherMeshes:
     names |= {".".join(reverse_zone(overlay_prefix(other))) for other in others}
     names.add(".".join((SHORT, *zone.apex)))
 
-    def has_outside_name(name: dns.name.Name) -> bool:
+    def has_external_name(name: dns.name.Name) -> bool:
         text = dotted(labels_of(name))
         return zone.outside.mesh_of(text) not in visible[:1] and zone.outside.find(text) is not None
 
     accepts_any = any(mesh not in visible[:1] for mesh in zone.outside.accepted.values())
     zones = tuple(map(dns.name.from_text, sorted(names)))
-    return OtherMeshes(zones, networks, has_outside_name if accepts_any else None)
+    return HiddenMeshes(zones, networks, has_external_name if accepts_any else None)
 
 
 def query_for_exit() -> dns.message.Message:
@@ -88,7 +88,7 @@ def answering_exit(answer: dns.message.Message) -> str | None:
     return None
 
 
-def for_named_server(raw: bytes) -> dns.message.Message | None:
+def query_for_original_server(raw: bytes) -> dns.message.Message | None:
     """The header and the question of a message that only the server can answer to which it was sent."""
     try:
         query = dns.message.from_wire(raw, question_only=True)
@@ -109,7 +109,7 @@ def _is_signed(raw: bytes) -> bool:
 
 
 def read_query(
-    raw: bytes, hidden: OtherMeshes, node: str | None, is_own: Callable[[dns.message.Message], bool] = lambda _: False
+    raw: bytes, hidden: HiddenMeshes, node: str | None, is_own: Callable[[dns.message.Message], bool] = lambda _: False
 ) -> dns.message.Message | bytes | None:
     """The query if the host's resolvers have to answer it, or if it `is_own`. Otherwise the answer, or None if there is
     to be none. `node` is the id of this exit, if the asker may learn it."""
@@ -141,7 +141,7 @@ def _localhost(query: dns.message.Message, node: str | None) -> dns.message.Mess
     return response
 
 
-def final_answer(query: dns.message.Message, answer: bytes | None, hidden: OtherMeshes) -> bytes:
+def final_answer(query: dns.message.Message, answer: bytes | None, hidden: HiddenMeshes) -> bytes:
     """The bytes for the user. `answer` is that of a resolver, or None if none has answered."""
     if answer is None:
         response = empty_response(query, dns.rcode.SERVFAIL)
@@ -153,13 +153,13 @@ def final_answer(query: dns.message.Message, answer: bytes | None, hidden: Other
     return query.id.to_bytes(2) + answer[2:]
 
 
-def _reveals(query: dns.message.Message, answer: bytes, hidden: OtherMeshes) -> bool:
+def _reveals(query: dns.message.Message, answer: bytes, hidden: HiddenMeshes) -> bool:
     """Whether an answer tells of another mesh. Resolvers also answer from /etc/hosts, which has the short names of
     members, and names for their addresses. They also follow any CNAME into an accepted domain."""
     question = query.question[0]
     is_short = len(question.name.labels) == 2
     networks = hidden.networks if is_short or question.rdtype == RdataType.PTR else ()
-    if not networks and hidden.has_outside_name is None:
+    if not networks and hidden.has_external_name is None:
         return False
     try:
         # A truncated answer may end in the middle of a record. The records that can be read still count.

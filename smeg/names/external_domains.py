@@ -15,7 +15,7 @@ from smeg.model.membership.members import Members
 from smeg.model.settings.dns_records import DnsRecord, DnsRecords
 
 
-class OutsideNames:
+class ExternalDomains:
     def __init__(self) -> None:
         self.accepted: Mapping[str, str] = {}
         """The id of the mesh for each accepted domain."""

@@ -29,7 +29,7 @@ from msgspec import Struct
 
 from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.dns_messages import empty_response, max_answer_size, rcode_of
-from smeg.names.exit_queries import OtherMeshes, final_answer
+from smeg.names.exit_queries import HiddenMeshes, final_answer
 from smeg.names.named_mesh import NamedMesh
 
 _PROOFS = (RdataType.RRSIG, RdataType.NSEC, RdataType.NSEC3)
@@ -40,7 +40,7 @@ class ToUpstream(Struct, frozen=True):
     """The servers behind this host's resolver, which has itself sent the query to the daemon."""
 
     query: dns.message.Message
-    is_given: bool = False
+    has_record: bool = False
     """Whether the zone has addresses for the name."""
     is_endpoint: bool = False
 
@@ -48,35 +48,35 @@ class ToUpstream(Struct, frozen=True):
         if answer is None:
             return empty_response(self.query, dns.rcode.SERVFAIL).to_wire()
         answer = self.query.id.to_bytes(2) + answer[2:]
-        return _without_denial(self.query, answer) if self.is_given else answer
+        return _without_denial(self.query, answer) if self.has_record else answer
 
 
-class _ForGuest(Struct, frozen=True):
+class _FilteredQuery(Struct, frozen=True):
     """The query of a container, a device or an exit's user. The answer reveals nothing of the `hidden` meshes."""
 
     query: dns.message.Message
-    hidden: OtherMeshes = OtherMeshes()
-    is_given: bool = False
+    hidden: HiddenMeshes = HiddenMeshes()
+    has_record: bool = False
 
     def corrected(self, answer: bytes | None) -> bytes:
         final = final_answer(self.query, answer, self.hidden)
-        return _without_denial(self.query, final) if self.is_given else final
+        return _without_denial(self.query, final) if self.has_record else final
 
 
-class ToResolvers(_ForGuest, frozen=True):
+class ToResolvers(_FilteredQuery, frozen=True):
     """The servers that the programs of this host ask."""
 
 
-class ToDeviceDns(_ForGuest, frozen=True):
+class ToDeviceDns(_FilteredQuery, frozen=True):
     """The server in the key `deviceDns`."""
 
 
-class ToExit(_ForGuest, frozen=True, kw_only=True):
+class ToExit(_FilteredQuery, frozen=True, kw_only=True):
     interface: str
     """The interface behind which this host's exit has to answer."""
 
 
-class ToNamedServer(_ForGuest, frozen=True, kw_only=True):
+class ToOriginalServer(_FilteredQuery, frozen=True, kw_only=True):
     server: tuple[str, int]
     """The public server to which the asker has sent the query."""
 
@@ -86,7 +86,7 @@ def _without_denial(query: dns.message.Message, answer: bytes) -> bytes:
     return empty_response(query, dns.rcode.NOERROR).to_wire() if rcode_of(answer) is dns.rcode.NXDOMAIN else answer
 
 
-class ToOffice(Struct, frozen=True):
+class ToSplitDns(Struct, frozen=True):
     query: dns.message.Message
     mesh: NamedMesh
     domain: DnsRecord
@@ -117,14 +117,14 @@ class ToOffice(Struct, frozen=True):
         if isinstance(record, A):
             return A(record.rdclass, record.rdtype, str(self.mesh.moved(self.domain, IPv4Address(record.address))))
         if isinstance(record, AAAA):
-            is_at_office = self.mesh.is_asked_at(self.domain.target)
+            is_at_office = self.mesh.is_reached_directly(self.domain.target)
             return record if is_at_office or self.mesh.routes_to(IPv6Address(record.address)) else None
         if isinstance(record, SVCBBase):
             return _without_hints(record)
         return None if record.rdtype in _PROOFS else record
 
 
-PassedOn = ToOffice | ToUpstream | ToResolvers | ToDeviceDns | ToExit | ToNamedServer
+ForwardedQuery = ToSplitDns | ToUpstream | ToResolvers | ToDeviceDns | ToExit | ToOriginalServer
 
 
 def _without_hints(record: SVCBBase) -> Rdata:

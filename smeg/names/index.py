@@ -39,7 +39,7 @@ class MeshNames:
 
     def __init__(self) -> None:
         self.members = Members()
-        self.static_clients = DeviceIndex()
+        self.devices = DeviceIndex()
         """The static clients for which these members vouch."""
         self.given: Mapping[str, DnsRecord] = {}
         """The labels that admins have given."""
@@ -66,7 +66,7 @@ class MeshNames:
         before, self._pruned = self._pruned, pruned
         return pruned != before
 
-    def called(self, label: str) -> tuple[NodeKey, ...]:
+    def members_named(self, label: str) -> tuple[NodeKey, ...]:
         """The members to which a label leads, lowest key first."""
         key = self._ids.get(label)
         if key is not None:
@@ -96,42 +96,42 @@ class MeshNames:
         """The best label that leads only to this member."""
         return self._best_label(key, self._sole_holder)
 
-    def canonicals(self, keys: Collection[NodeKey]) -> dict[NodeKey, str]:
+    def canonical_labels(self, keys: Collection[NodeKey]) -> dict[NodeKey, str]:
         """`canonical` of many members. A name that a whole fleet shares is decided only once."""
         sole_holder = cache(self._sole_holder)
         return {key: self._best_label(key, sole_holder) for key in keys}
 
     def _best_label(self, key: NodeKey, sole_holder: Callable[[str], NodeKey | None]) -> str:
         record = self.members[key].record
-        if record.profile.alias and self.called(record.profile.alias) == (key,):
+        if record.profile.alias and self.members_named(record.profile.alias) == (key,):
             return record.profile.alias
         return record.name if sole_holder(record.name) == key else node_id(key)
 
     def _sole_holder(self, name: str) -> NodeKey | None:
         """The member that had a name first, if the name leads to it alone."""
         first = name_keepers(self.members, self._names.get(name, ()))
-        return first[0] if len(first) == 1 and self.called(name) == (first[0],) else None
+        return first[0] if len(first) == 1 and self.members_named(name) == (first[0],) else None
 
-    def static_clients_called(self, label: str) -> tuple[IPv6Address, ...]:
+    def devices_named(self, label: str) -> tuple[IPv6Address, ...]:
         """The static clients to which a label leads, if it leads to no member."""
-        if self.called(label) or label in self.given:
+        if self.members_named(label) or label in self.given:
             return ()
-        found = self.static_clients.addresses_named(label)
+        found = self.devices.addresses_named(label)
         return tuple(found[peer] for peer in self._prefer_alive(found)[:MAX_MEMBERS])
 
-    def static_clients_of(self, label: str, peers: Collection[NodeKey]) -> tuple[IPv6Address, ...]:
+    def devices_of(self, label: str, peers: Collection[NodeKey]) -> tuple[IPv6Address, ...]:
         """The static clients with this name that belong to these peers."""
-        found = self.static_clients.addresses_named(label)
+        found = self.devices.addresses_named(label)
         return tuple(found[peer] for peer in peers if peer in found)
 
-    def static_client_labels(self, address: IPv6Address) -> tuple[str, ...]:
+    def device_labels(self, address: IPv6Address) -> tuple[str, ...]:
         """The labels that lead only to this static client: its name and, if that is not enough, a label of its peer.
         Empty if there is no static client at this address."""
-        found = self.static_clients.at(address)
+        found = self.devices.at(address)
         if found is None:
             return ()
         peer, name = found
-        is_unique = len(self.static_clients.addresses_named(name)) == 1 and self.static_clients_called(name)
+        is_unique = len(self.devices.addresses_named(name)) == 1 and self.devices_named(name)
         return (name,) if is_unique else (name, self.canonical(peer))
 
     def services(self, key: NodeKey) -> tuple[Service, ...]:

@@ -68,13 +68,13 @@ class NamedMesh:
             return None
         return self.facts.sites.in_range(Machine(site, address))
 
-    def addresses_called(self, label: str) -> tuple[IPv4Address | IPv6Address, ...]:
+    def addresses_named(self, label: str) -> tuple[IPv4Address | IPv6Address, ...]:
         """The addresses of the members, the machine or the static clients to which a label leads."""
-        if keys := self.index.called(label):
+        if keys := self.index.members_named(label):
             return self.addresses(keys)
         if label in self.given.labels:
             return self.addresses_of(self.given.labels[label].target)
-        return self.with_ipv4(self.index.static_clients_called(label))
+        return self.with_ipv4(self.index.devices_named(label))
 
     def labels_at(self, address: IPv4Address | IPv6Address) -> tuple[str, ...]:
         """The labels that lead only to the member or static client with this address. Empty if there is none."""
@@ -82,7 +82,7 @@ class NamedMesh:
         if key is not None:
             return (self.index.canonical(key),)
         if isinstance(address, IPv6Address):
-            return self.index.static_client_labels(address)
+            return self.index.device_labels(address)
         return next((self.labels_at(device) for device, its in self.facts.device_ipv4.items() if its == address), ())
 
     def _member_at(self, address: IPv4Address) -> NodeKey | None:
@@ -95,7 +95,7 @@ class NamedMesh:
         """The addresses for an answer. Empty if the member is gone, or the network is not shared."""
         if not isinstance(target, Machine):
             return self.addresses((target,)) if target in self.index.members else ()
-        address = target.address if self.is_asked_at(target) else self.facts.sites.address_of(target)
+        address = target.address if self.is_reached_directly(target) else self.facts.sites.address_of(target)
         return () if address is None else (address,)
 
     def is_here(self, target: NodeKey | Machine) -> bool:
@@ -105,10 +105,10 @@ class NamedMesh:
         return target in self.index.members and str(self.index.members[target].address) == self.own_address
 
     def is_own_name(self, label: str) -> bool:
-        here = filter(self.is_here, self.index.called(label))
+        here = filter(self.is_here, self.index.members_named(label))
         return any(self.index.members[key].record.name == label for key in here)
 
-    def is_asked_at(self, target: NodeKey | Machine) -> bool:
+    def is_reached_directly(self, target: NodeKey | Machine) -> bool:
         """Whether the programs that get the answers reach the target without the mesh."""
         return not self._for_devices and self.is_here(target)
 
@@ -135,7 +135,7 @@ class NamedMesh:
         given = domain.forwarding.site
         sites = [given] if given else [site for each in domain.servers for site in self.facts.sites_of(each.host)]
         for machine in (Machine(site, address) for site in sites):
-            if self.is_asked_at(machine):
+            if self.is_reached_directly(machine):
                 return address
             if (in_range := self.facts.sites.in_range(machine)) is not None:
                 return in_range

@@ -1,16 +1,16 @@
-"""Chooses who answers a DNS query. The DNS actors call `choose_answerer`, and only carry out its result. No query
+"""Chooses who answers a DNS query. The DNS actors call `route_query`, and only carry out its result. No query
 raises an exception. The first row that applies decides:
 
 | Who asks | The query is | The result is |
 |---|---|---|
-| an exit's user | an update, signed, or without recursion, and was sent to a public server | `ToNamedServer` |
+| an exit's user | an update, signed, or without recursion, and was sent to a public server | `ToOriginalServer` |
 | an exit's user, a container, a device | malformed, for `localhost`, or for a name in a hidden mesh | `Reply` |
 | an exit's user | any other | `ToResolvers` |
 | another member | in an accepted domain, which the owner has accepted only for this host | `Reply`: REFUSED |
 | this host, a container | for a name with which the daemon checks the host's resolver | `FromZone` |
 | this host, a container, a device | in an accepted domain: a zone transfer, or the mesh is starting | `Reply` |
 | this host, a container, a device | for the addresses of a given name | `FromZone` |
-| this host, a container, a device | in a forwarded domain | `ToOffice` |
+| this host, a container, a device | in a forwarded domain | `ToSplitDns` |
 | this host, a container, a device | below `.local` in an accepted domain (RFC 6762) | `Reply`: NXDOMAIN |
 | this host; a container if `dnsUpstream` is set | any other in an accepted domain | `ToUpstream` |
 | this host, another member | any other | `FromZone` |
@@ -41,8 +41,16 @@ from smeg.domains import is_within
 from smeg.names.container_names import ContainerZone
 from smeg.names.device_names import VisibleNames
 from smeg.names.dns_messages import asked_name, empty_response, labels_of, ordinary_query
-from smeg.names.exit_queries import OtherMeshes, final_answer, for_named_server, read_query
-from smeg.names.forwarding import PassedOn, ToDeviceDns, ToExit, ToNamedServer, ToOffice, ToResolvers, ToUpstream
+from smeg.names.exit_queries import HiddenMeshes, final_answer, query_for_original_server, read_query
+from smeg.names.forwarding import (
+    ForwardedQuery,
+    ToDeviceDns,
+    ToExit,
+    ToOriginalServer,
+    ToResolvers,
+    ToSplitDns,
+    ToUpstream,
+)
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import dotted, is_check
 
@@ -68,7 +76,7 @@ class Container(Struct, frozen=True):
 
 class Device(Struct, frozen=True):
     names: VisibleNames
-    hidden: OtherMeshes
+    hidden: HiddenMeshes
     peer_id: str
     host: m.HostForDevices
     has_exit: bool
@@ -78,7 +86,7 @@ class Device(Struct, frozen=True):
 
 
 class ExitUser(Struct, frozen=True):
-    hidden: OtherMeshes
+    hidden: HiddenMeshes
     exit_id: str
     named_server: Callable[[], tuple[str, int] | None]
     """Returns the server to which the query was sent, if the user may reach that server through this exit."""
@@ -93,23 +101,23 @@ class FromZone(Struct, frozen=True):
     """The zone of the asker has the answer."""
 
 
-Asker = ThisHost | OtherMember | Container | Device | ExitUser
-Choice = Reply | FromZone | PassedOn
+Requester = ThisHost | OtherMember | Container | Device | ExitUser
+Choice = Reply | FromZone | ForwardedQuery
 
 
-def choose_answerer(raw: bytes, asker: Asker) -> Choice:
-    match asker:
+def route_query(raw: bytes, requester: Requester) -> Choice:
+    match requester:
         case ExitUser():
-            return _for_exit_user(raw, asker)
+            return _for_exit_user(raw, requester)
         case Device():
-            return _for_device(raw, asker)
+            return _for_device(raw, requester)
         case Container():
-            return _for_container(raw, asker)
-    zone = asker.zone
+            return _for_container(raw, requester)
+    zone = requester.zone
     is_accepted = zone.outside.accepted and zone.accepting_mesh(asked_name(raw)) is not None
     if not is_accepted or (query := ordinary_query(raw)) is None:
         return FromZone()
-    if isinstance(asker, OtherMember):
+    if isinstance(requester, OtherMember):
         return _error(query, dns.rcode.REFUSED)
     if is_check(asked_name(raw)):
         return FromZone()
@@ -119,24 +127,24 @@ def choose_answerer(raw: bytes, asker: Asker) -> Choice:
 def _for_exit_user(raw: bytes, user: ExitUser) -> Choice:
     query = read_query(raw, user.hidden, user.exit_id)
     is_ordinary = isinstance(query, dns.message.Message) and query.flags & dns.flags.RD
-    special = None if is_ordinary else for_named_server(raw)
+    special = None if is_ordinary else query_for_original_server(raw)
     if special is not None and (server := user.named_server()) is not None:
-        return ToNamedServer(special, server=server)
+        return ToOriginalServer(special, server=server)
     return ToResolvers(query, user.hidden) if isinstance(query, dns.message.Message) else Reply(query)
 
 
 def _for_container(raw: bytes, container: Container) -> Choice:
-    query = read_query(raw, OtherMeshes(), node=None)
+    query = read_query(raw, HiddenMeshes(), node=None)
     if not isinstance(query, dns.message.Message):
         return Reply(query)
     name = labels_of(query.question[0].name)
     # The daemon's checks arrive here if the host's resolver runs in a container.
     choice = None if is_check(name) else _in_accepted_domain(query, container.zone)
-    if isinstance(choice, Reply | ToOffice) or (choice is not None and container.has_upstream):
+    if isinstance(choice, Reply | ToSplitDns) or (choice is not None and container.has_upstream):
         return choice
     if choice is None and container.zone.has(name):
         return FromZone()
-    return ToResolvers(query, is_given=choice is not None and choice.is_given)
+    return ToResolvers(query, has_record=choice is not None and choice.has_record)
 
 
 def _for_device(raw: bytes, device: Device) -> Choice:
@@ -145,23 +153,23 @@ def _for_device(raw: bytes, device: Device) -> Choice:
     if not isinstance(query, dns.message.Message):
         return Reply(query)
     choice = _in_accepted_domain(query, device.names.zone)
-    if isinstance(choice, Reply | ToOffice):
+    if isinstance(choice, Reply | ToSplitDns):
         return choice
     if choice is None and device.names.has(query):
         return FromZone()
     if _is_multicast_name(query):
         return _error(query, dns.rcode.NXDOMAIN)
-    is_given = choice is not None and choice.is_given
+    has_record = choice is not None and choice.has_record
     if device.has_exit and not host.is_direct:
         if not host.exit_interface:
             return Reply(final_answer(query, None, hidden))
-        return ToExit(query, hidden, is_given, interface=host.exit_interface)
+        return ToExit(query, hidden, has_record, interface=host.exit_interface)
     if device.has_device_dns:
-        return ToDeviceDns(query, hidden, is_given)
-    return ToResolvers(query, hidden, is_given)
+        return ToDeviceDns(query, hidden, has_record)
+    return ToResolvers(query, hidden, has_record)
 
 
-def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToOffice | ToUpstream | None:
+def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSplitDns | ToUpstream | None:
     """None if the zone has the answer, and for names outside the accepted domains."""
     question = query.question[0]
     labels = labels_of(question.name)
@@ -177,7 +185,7 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToOff
     if given is not None and not given.is_forwarded and question.rdtype in _ABOUT_ADDRESSES:
         return None
     if mesh is not None and given is not None and (forwarded := mesh.given.forwarded(f"{name}.")) is not None:
-        return ToOffice(query, mesh, forwarded) if given is forwarded else None
+        return ToSplitDns(query, mesh, forwarded) if given is forwarded else None
     if _is_multicast_name(query):
         return None if given is not None else _error(query, dns.rcode.NXDOMAIN)
     return ToUpstream(query, given is not None, zone.outside.is_endpoint(name))

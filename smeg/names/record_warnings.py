@@ -11,7 +11,7 @@ from smeg.model.settings.dns_records import DNS_PORT, DnsRecord, Forwarding
 from smeg.model.settings.setting_kinds import listed
 
 
-def incomplete_name(facts: MeshFacts, name: DnsRecord, mesh_name: str, zone: str) -> Iterator[str]:
+def incomplete_name_warnings(facts: MeshFacts, name: DnsRecord, mesh_name: str, zone: str) -> Iterator[str]:
     """`git.web` and `wiki.home` are outside domains, but were probably meant to be in the mesh's zone."""
     if not name.is_outside:
         return
@@ -25,12 +25,12 @@ def incomplete_name(facts: MeshFacts, name: DnsRecord, mesh_name: str, zone: str
     yield f"{typed} is outside the mesh's zone; if you meant {complete}, remove {typed} and add that name"
 
 
-def kept_from_server(members: list[str], server: str, port: int) -> str:
+def access_denied_warning(members: list[str], server: str, port: int) -> str:
     remedy = f"allow {port}/udp and {port}/tcp there with `smeg-cli rules edit`"
     return f"the access rules do not let {listed(members)} reach the DNS server {server}; {remedy}"
 
 
-def older_members(facts: MeshFacts, names: Iterable[DnsRecord]) -> Iterator[str]:
+def old_version_warnings(facts: MeshFacts, names: Iterable[DnsRecord]) -> Iterator[str]:
     """A warning for each forwarded domain that members of release 5 treat differently."""
     if not (detailed := [name for name in names if name.forwarding != Forwarding()]):
         return

@@ -17,8 +17,8 @@ from smeg.names.zone_meshes import CHECK
 FIRST_RETRY = 4.0
 """Seconds from the first failure until the next lookup. Each further wait is four times as long."""
 LONGEST_RETRY = 24 * 3600.0
-FAILURES_THAT_COUNT = 2
-SILENCES_THAT_COUNT = 3
+FAILURE_THRESHOLD = 2
+TIMEOUT_THRESHOLD = 3
 RANDOM_BYTES = 3
 """The label of a check ends with so many bytes in hexadecimal."""
 _LONGEST_DOMAIN = MAX_LENGTH - len(f"{CHECK}.") - 2 * RANDOM_BYTES
@@ -35,7 +35,7 @@ class _Domain(Struct):
     """How often `note_query` has brought a lookup forward."""
 
 
-class Checks:
+class ResolverChecks:
     """Times are monotonic seconds."""
 
     def __init__(self) -> None:
@@ -66,7 +66,7 @@ class Checks:
             return
         state.due_at = now + min(FIRST_RETRY * 4 ** min(state.failures, _MOST_STEPS), LONGEST_RETRY)
         state.failures, state.failed_at = state.failures + 1, now
-        if state.failures >= (SILENCES_THAT_COUNT if result is CheckResult.NO_ANSWER else FAILURES_THAT_COUNT):
+        if state.failures >= (TIMEOUT_THRESHOLD if result is CheckResult.NO_ANSWER else FAILURE_THRESHOLD):
             self.results[domain] = result
 
     def note_query(self, name: str) -> None:

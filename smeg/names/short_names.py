@@ -55,7 +55,7 @@ class Decision(Struct, frozen=True):
         return frozenset(labels).difference(self.given, (clash.label for clash in self.clashes))
 
 
-class Meanings:
+class ShortNameOwners:
     def __init__(self, remembered: Mapping[str, str], overrules_resolver: bool) -> None:
         """`overrules_resolver`: whether programs find a member's short name before they ask the resolver, as in the
         hosts file. If not, a name with two meanings would lead to either by chance, so the member gives it up."""

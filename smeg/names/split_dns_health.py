@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from smeg.errors import Problem
 from smeg.model.settings.dns_records import DnsRecord, DnsServer
-from smeg.names.forwarding import ToOffice
+from smeg.names.forwarding import ToSplitDns
 from smeg.names.named_mesh import NamedMesh
 from smeg.problems.names import OFFICE_DNS_SILENT
 from smeg.schedule import Schedule
@@ -43,8 +43,8 @@ class Suspect(Struct, eq=False):
         is_current = self.mesh.given.by_key.get(self.domain.key) == self.domain
         return is_current and bool(self.mesh.server_addresses(self.server.host))
 
-    def test(self) -> ToOffice:
-        return ToOffice(dns.message.make_query(self.domain.key, RdataType.SOA, flags=0), self.mesh, self.domain)
+    def test(self) -> ToSplitDns:
+        return ToSplitDns(dns.message.make_query(self.domain.key, RdataType.SOA, flags=0), self.mesh, self.domain)
 
     def problem(self) -> Problem:
         server = self.server.text(lambda key: self.mesh.index.members[key].record.name)
@@ -52,7 +52,7 @@ class Suspect(Struct, eq=False):
         return OFFICE_DNS_SILENT.problem(message, port=self.server.port)
 
 
-class OfficeSilence:
+class SplitDnsHealth:
     """Times are monotonic seconds."""
 
     def __init__(self) -> None:
@@ -62,7 +62,7 @@ class OfficeSilence:
         """The failures so far no longer count."""
         self._suspects.clear()
 
-    def query_unanswered(self, to: ToOffice, server: DnsServer, now: float) -> None:
+    def query_unanswered(self, to: ToSplitDns, server: DnsServer, now: float) -> None:
         new = Suspect(to.mesh, to.domain, server, test_at=now)
         self._suspects.setdefault((to.mesh.id, to.domain, server), new).until = now + WATCH_SECONDS
 

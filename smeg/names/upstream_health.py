@@ -22,7 +22,7 @@ TEST_SECONDS = 5.0
 """The time between two tests."""
 
 
-class ResolverSilence:
+class UpstreamHealth:
     """Times are monotonic seconds."""
 
     def __init__(self) -> None:

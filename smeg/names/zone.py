@@ -129,14 +129,14 @@ class Zone(ZoneMeshes):
                 return LookupResult(self.apex)
             case (label, last) if last == SHORT:
                 return self._short_name(label)
-        mesh = self._mesh_called(name[-1])
+        mesh = self._mesh_named(name[-1])
         if mesh is None:
             return LookupResult(self.apex, exists=False)
         return replace(self._in_mesh(mesh, name[:-1]), apex=(name[-1], *self.apex))
 
     def _short_name(self, label: str) -> LookupResult:
         mesh = self.started.get(self._short_names.get(label, ""))
-        if mesh is not None and mesh.addresses_called(label):
+        if mesh is not None and mesh.addresses_named(label):
             return LookupResult(self.apex, cname=(label, self._mesh_label(mesh), *self.apex))
         return LookupResult(self.apex, exists=False)
 
@@ -163,22 +163,22 @@ class Zone(ZoneMeshes):
             case (label,) if label in ("_tcp", "_udp"):
                 return LookupResult(self.apex, exists=label[1:] in index.protocols())
             case (label,):
-                if keys := index.called(label):
+                if keys := index.members_named(label):
                     return self._member_records(mesh, keys)
-                return self._with_addresses(mesh.addresses_called(label))
+                return self._with_addresses(mesh.addresses_named(label))
             case (service, protocol) if protocol in ("_tcp", "_udp"):
                 return self._service_records(
                     mesh, index.offering((service[1:], protocol[1:])), service, protocol, ("SRV",)
                 )
             case (protocol, label) if protocol in ("_tcp", "_udp"):
-                services = (service for key in index.called(label) for service in index.services(key))
+                services = (service for key in index.members_named(label) for service in index.services(key))
                 return LookupResult(self.apex, exists=any(service.protocol == protocol[1:] for service in services))
             case (machine, label):
                 if address := mesh.machine_address(machine, site=label):
                     return LookupResult(self.apex, records={"A": (address,)})
-                return self._with_addresses(mesh.with_ipv4(index.static_clients_of(machine, index.called(label))))
+                return self._with_addresses(mesh.with_ipv4(index.devices_of(machine, index.members_named(label))))
             case (service, protocol, label):
-                return self._service_records(mesh, index.called(label), service, protocol, ("SRV", "TXT"))
+                return self._service_records(mesh, index.members_named(label), service, protocol, ("SRV", "TXT"))
         return LookupResult(self.apex, exists=False)
 
     def _with_addresses(self, addresses: tuple[IPv4Address | IPv6Address, ...]) -> LookupResult:
@@ -204,7 +204,7 @@ class Zone(ZoneMeshes):
         if not services:
             return LookupResult(self.apex, exists=False)
         zone = (self._mesh_label(mesh), *self.apex)
-        targets = {key: (label, *zone) for key, label in index.canonicals(dict(services)).items()}
+        targets = {key: (label, *zone) for key, label in index.canonical_labels(dict(services)).items()}
         records: dict[str, tuple[Data, ...]] = {
             "SRV": tuple(ServiceLocation(each.port, targets[key]) for key, each in services),
             # A service without texts has one empty text (RFC 6763, 6.1).
@@ -230,7 +230,7 @@ class Zone(ZoneMeshes):
         if missing_bits:
             # A part of an address has no records, but exists if any address begins with it.
             beginning = int(digits, 16)
-            addresses = (*(member.address for member in index.members.table.values()), *index.static_clients)
+            addresses = (*(member.address for member in index.members.table.values()), *index.devices)
             return LookupResult(apex, exists=any(int(each) >> missing_bits == beginning for each in addresses))
         return self._pointer(mesh, IPv6Address(int(digits, 16)), apex) or LookupResult(apex, exists=False)
 

@@ -8,7 +8,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from smeg import messages as m
 from smeg.core import Message
 from smeg.model.settings.dns_records import DnsRecord, full_name
-from smeg.names.external_domains import OutsideNames
+from smeg.names.external_domains import ExternalDomains
 from smeg.names.named_mesh import NamedMesh
 
 Name = tuple[str, ...]
@@ -26,7 +26,7 @@ class ZoneMeshes:
 
     def __init__(self, apex: Name, for_devices: bool) -> None:
         self.apex = apex
-        self.outside = OutsideNames()
+        self.outside = ExternalDomains()
         self._for_devices = for_devices
         self._meshes: dict[str, NamedMesh] = {}
         self.started: dict[str, NamedMesh] = {}
@@ -102,8 +102,8 @@ class ZoneMeshes:
                 found.append((label, mesh_label, *self.apex))
                 services = {service.name_and_protocol for key in index.called(label) for service in index.services(key)}
                 found += [(f"_{name}", f"_{protocol}", *found[-1]) for name, protocol in sorted(services)]
-            for address in index.static_clients:
-                found += [(*index.static_client_labels(address), mesh_label, *self.apex), reverse_name(address)]
+            for address in index.devices:
+                found += [(*index.device_labels(address), mesh_label, *self.apex), reverse_name(address)]
             found += [reverse_name(member.address) for member in index.members.values()]
         return found
 
@@ -135,10 +135,10 @@ class ZoneMeshes:
         for mesh in self.started.values():
             index, mesh_label = mesh.index, self._mesh_label(mesh)
             for label in index.chosen_labels():
-                if addresses := mesh.addresses_called(label):
+                if addresses := mesh.addresses_named(label):
                     yield label, mesh_label, addresses
-            for label in sorted(index.static_clients.labels()):
-                if found := index.static_clients_called(label):
+            for label in sorted(index.devices.labels()):
+                if found := index.devices_named(label):
                     yield label, mesh_label, mesh.with_ipv4(found)
 
     def long_entries(self) -> Iterator[tuple[str, tuple[IPv4Address | IPv6Address, ...]]]:
@@ -155,7 +155,7 @@ class ZoneMeshes:
     def given_names(self) -> Iterator[tuple[NamedMesh, DnsRecord]]:
         return ((mesh, given) for mesh in self.started.values() for given in mesh.given.by_key.values())
 
-    def _mesh_called(self, label: str) -> NamedMesh | None:
+    def _mesh_named(self, label: str) -> NamedMesh | None:
         """The mesh with this id or name. A name that two meshes have leads to neither. So a mesh that is joined later
         cannot silently take over the names of another one."""
         if label in self.started:
@@ -165,7 +165,7 @@ class ZoneMeshes:
 
     def _mesh_label(self, mesh: NamedMesh) -> str:
         """A label that leads only to this mesh."""
-        return mesh.name if self._mesh_called(mesh.name) is mesh else mesh.id
+        return mesh.name if self._mesh_named(mesh.name) is mesh else mesh.id
 
 
 def dotted(name: Name) -> str:

@@ -15,7 +15,7 @@ from functools import cache, cached_property
 from msgspec import Struct, field
 
 from smeg.documents.keys import NodeKey
-from smeg.rules.entities import Entity, Kind, Network, as_network, contains, of_hosts
+from smeg.rules.entities import Entity, Kind, Network, as_network, contains, without_mapped_subnets
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.ownership import Ownership
 from smeg.rules.parser import ALL, INTERNET, Rule, Rules
@@ -24,7 +24,7 @@ from smeg.rules.services import EVERYTHING, Service, overlap, read_service
 Names = Mapping[str, Sequence[str]]
 """The ids that each name of a member, phone or mesh stood for when the rules were signed. A node
 can take another name, but not another id."""
-IN_MESH = (Kind.MEMBER, Kind.PHONE, Kind.NETWORK)
+IN_MESH = (Kind.MEMBER, Kind.DEVICE, Kind.NETWORK)
 """The kinds of entities that `all` stands for."""
 DNS = read_service("dns")
 """Phones may always query the member that serves them."""
@@ -66,7 +66,7 @@ class Access:
         """The entities that can begin connections."""
         return self.where(lambda entity: entity.can_initiate)
 
-    def with_more(self, entities: Iterable[Entity]) -> Access:
+    def with_entities(self, entities: Iterable[Entity]) -> Access:
         """The same rules for further entities. The present ones keep their indexes."""
         return Access(self.rules, self._names, (*self.entities, *entities))
 
@@ -205,17 +205,17 @@ Targets = tuple[Target, ...]
 def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> Targets:
     """The destinations that the node `own` protects: the narrowest first, the internet last. `mesh_networks` contain
     the addresses of all members and phones."""
-    hosts = access.where(lambda entity: entity.kind in (Kind.MEMBER, Kind.PHONE))
-    phones = access.where(lambda entity: entity.kind is Kind.PHONE and entity.is_protected_by(own))
+    hosts = access.where(lambda entity: entity.kind in (Kind.MEMBER, Kind.DEVICE))
+    phones = access.where(lambda entity: entity.kind is Kind.DEVICE and entity.is_protected_by(own))
     shared = [each for each in access.entities if each.kind is Kind.NETWORK and not each.is_part]
     # The addresses of translated phones may lie outside the mesh's network, among those of a shared one.
-    parts = (part for network in mesh_networks for part in of_hosts(network))
+    parts = (part for network in mesh_networks for part in without_mapped_subnets(network))
     of_all_hosts = frozenset(part for part in parts if not any(access.ownership.owns(one, part, ()) for one in shared))
 
     def is_apart(entity: Entity) -> bool:
         return not all(any(contains(part, each) for part in of_all_hosts) for each in entity.networks)
 
-    apart = access.where(lambda entity: entity.kind is Kind.PHONE and is_apart(entity))
+    apart = access.where(lambda entity: entity.kind is Kind.DEVICE and is_apart(entity))
     others_phones = access.where(lambda entity: entity.is_translated) & ~phones
     members = (entity for entity in access.entities if entity.kind is Kind.MEMBER) if others_phones else ()
     ipv4_of = {

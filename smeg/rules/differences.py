@@ -12,8 +12,8 @@ from msgspec import Struct
 from smeg.rules.access import Access, ResolvedRule, indexes
 from smeg.rules.entities import Entity, in_words, with_named_networks
 from smeg.rules.parser import ALL
-from smeg.rules.services import EVERYTHING, Services, listed, united, without
-from smeg.rules.signed_rules import NO_RULES, SignedRules, with_parts_of_ranges
+from smeg.rules.services import EVERYTHING, Services, listed, union, without
+from smeg.rules.signed_rules import NO_RULES, SignedRules, with_parts_of_mapped_subnets
 
 MAX_STEPS = 500_000
 """How often groups of entities are compared with rules. Beyond that, the changes are listed rule by rule."""
@@ -37,7 +37,7 @@ def differences(before: SignedRules | None, after: SignedRules | None, entities:
     new = after or NO_RULES
     # The bitmaps can only be compared if both use the same list of entities.
     entities = with_named_networks(entities, old.networks() | new.networks())
-    accesses = (Access(each.rules, with_parts_of_ranges(each, entities).names, entities) for each in (old, new))
+    accesses = (Access(each.rules, with_parts_of_mapped_subnets(each, entities).names, entities) for each in (old, new))
     return sorted(_changes(*accesses), key=lambda change: (change.gains, str(change)))
 
 
@@ -126,7 +126,7 @@ def _partition(entities: int, bitmaps: Iterable[int], steps: _Steps) -> list[int
 
 def _services(rules: Iterable[ResolvedRule], sources: int) -> Services:
     """The services that these rules allow to a group of sources."""
-    return united(service for each in rules if each.sources & sources for service in each.rule.services)
+    return union(service for each in rules if each.sources & sources for service in each.rule.services)
 
 
 def _describer(access: Access) -> Callable[[int, int], str]:

@@ -33,7 +33,7 @@ MAX_SHOWN = 4
 
 class Kind(Enum):
     MEMBER = "member"
-    PHONE = "phone"
+    DEVICE = "phone"
     """A static client."""
     NETWORK = "network"
     """A network behind a member, or a part of one."""
@@ -56,7 +56,7 @@ class Entity(Struct, frozen=True):
     site: str = ""
     both_ways: bool = False
     """Whether a member shares this IPv4 network with `--both-ways`."""
-    is_hidden: bool = False
+    is_shadowed: bool = False
     """Whether the plain addresses of this IPv4 network stand for another site, where they come through the mesh."""
     is_part: bool = False
     """Whether this is a part of a shared network, and only an entity because rules name it."""
@@ -86,7 +86,7 @@ def naming_of_hosts(entities: Iterable[Entity], absent: Iterable[str] = ()) -> N
     hosts: list[Named[Entity | None]] = [
         Named(each, each.id if each.kind is Kind.MEMBER else "", (each.name, each.alias))
         for each in entities
-        if each.kind in (Kind.MEMBER, Kind.PHONE)
+        if each.kind in (Kind.MEMBER, Kind.DEVICE)
     ]
     others = {each[:ID_LENGTH] for each in absent} - {host.id for host in hosts}
     return Naming((*hosts, *(Named(None, each, rank=1) for each in others)), MIN_BEGINNING)
@@ -151,7 +151,7 @@ def _phones(facts: MeshFacts) -> Iterable[Entity]:
         if client.details is None and (hashed := ipv4.static_client_address(mesh, client.wireguard)) not in taken:
             own = hashed
         yield Entity(
-            Kind.PHONE,
+            Kind.DEVICE,
             wireguard_text(client.wireguard),
             client.name,
             (IPv6Network(address),) if own is None else (IPv6Network(address), IPv4Network(own)),
@@ -192,7 +192,7 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
         name = str(networks[0])
         entity = Entity(Kind.NETWORK, name, name, networks, frozenset(nodes), site=site)
         if isinstance(plain := networks[0], IPv4Network):
-            entity = replace(entity, both_ways=(site, plain) in both_ways, is_hidden=first_site[plain] != site)
+            entity = replace(entity, both_ways=(site, plain) in both_ways, is_shadowed=first_site[plain] != site)
         yield entity
 
 
@@ -243,16 +243,19 @@ def _parts(
 
 def reserved_networks(entities: Iterable[Entity]) -> NetworkIndex[Network]:
     """The networks of the mesh, and the addresses of devices, which may lie outside them."""
-    hosts = {each.mesh_networks or each.networks for each in entities if each.kind in (Kind.MEMBER, Kind.PHONE)}
+    hosts = {each.mesh_networks or each.networks for each in entities if each.kind in (Kind.MEMBER, Kind.DEVICE)}
     return NetworkIndex((each, each) for networks in hosts for each in networks)
 
 
 def taken_by_mesh(shared: Network, reserved: NetworkIndex[Network]) -> list[Network]:
     """The reserved networks that take addresses from a shared one. A mapped subnet has its place in the mesh's."""
-    return [*reserved.inside(shared), *(part for each in reserved.around(shared) for part in of_hosts(each))]
+    return [
+        *reserved.inside(shared),
+        *(part for each in reserved.around(shared) for part in without_mapped_subnets(each)),
+    ]
 
 
-def of_hosts(network: Network) -> tuple[Network, ...]:
+def without_mapped_subnets(network: Network) -> tuple[Network, ...]:
     """A network of the mesh without the ranges of sites: a rule for all members does not let their machines in."""
     if isinstance(network, IPv4Network) and network.prefixlen == ipv4.MESH_LENGTH:
         return without_ranges(network)

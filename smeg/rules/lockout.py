@@ -11,7 +11,7 @@ from smeg.documents.keys import NodeKey
 from smeg.rules.entities import Entity, Kind, Network
 from smeg.rules.services import Service
 from smeg.rules.signed_rules import SignedRules
-from smeg.rules.verdicts import Judge
+from smeg.rules.verdicts import Evaluator
 
 
 class Incoming(Struct, frozen=True):
@@ -27,7 +27,7 @@ class Incoming(Struct, frozen=True):
         return Incoming(_host(client), _host(server), port)
 
 
-def ends(
+def would_block(
     connection: Incoming, own: NodeKey, before: SignedRules, after: SignedRules, entities: Sequence[Entity]
 ) -> bool:
     """A connection that is open although the present rules refuse it does not pass the filter, so it stays."""
@@ -35,9 +35,9 @@ def ends(
 
 
 def _refuses(signed: SignedRules, connection: Incoming, own: NodeKey, entities: Sequence[Entity]) -> bool:
-    judge = Judge(signed.access(entities), ())
-    source = next(iter(judge.at(connection.client, is_source=True)), None)
-    destination = next(iter(judge.at(connection.server, is_source=False)), None)
+    evaluator = Evaluator(signed.access(entities), ())
+    source = next(iter(evaluator.at(connection.client, is_source=True)), None)
+    destination = next(iter(evaluator.at(connection.server, is_source=False)), None)
     if source is None or destination is None:
         return False
     one, other = source.entity, destination.entity
@@ -46,7 +46,7 @@ def _refuses(signed: SignedRules, connection: Incoming, own: NodeKey, entities: 
     # This host's address in a shared subnet is also reached from the LAN and the internet, without the mesh.
     if other.kind is Kind.NETWORK and (one.kind is Kind.OUTSIDE or (one.kind is Kind.NETWORK and own in one.via)):
         return False
-    return not judge.verdict(source, destination, (Service("tcp", connection.port, connection.port),)).allowed
+    return not evaluator.verdict(source, destination, (Service("tcp", connection.port, connection.port),)).allowed
 
 
 def _host(text: str) -> Network:

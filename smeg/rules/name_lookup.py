@@ -17,7 +17,7 @@ from smeg.rules.parser import ALL, INTERNET, PREFIXES, Rules
 
 MAX_GUESSES = 20
 """Names for which a similar one is searched. Each search compares a name with those of all members."""
-Remarks = list[tuple[int, str]]
+Diagnostics = list[tuple[int, str]]
 """Messages, each with its line."""
 
 
@@ -28,11 +28,11 @@ class NameLookup:
         self, rules: Rules, entities: Sequence[Entity], meshes: Mapping[str, str], present: Names, former: Iterable[str]
     ) -> None:
         self.ids: dict[str, tuple[str, ...]] = {}
-        self.mistakes: Remarks = []
-        self.warnings: Remarks = []
+        self.mistakes: Diagnostics = []
+        self.warnings: Diagnostics = []
         self.moved: list[str] = []
         self._rules = rules
-        self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.PHONE)]
+        self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.DEVICE)]
         signed_by_id = (each for name, ids in present.items() for each in ids if each.startswith(name[:ID_LENGTH]))
         self._naming = naming_of_hosts(self._hosts, (*former, *signed_by_id))
         for group in rules.groups.keys() & self._naming.names():
@@ -86,4 +86,4 @@ class NameLookup:
 
 
 def _exact_name(host: Entity) -> str:
-    return host.alias if host.kind is Kind.PHONE else host.id
+    return host.alias if host.kind is Kind.DEVICE else host.id

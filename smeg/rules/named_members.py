@@ -33,7 +33,7 @@ class NamedMembers:
         self._named -= changed
         self._named.update(key for key in changed if key in members and self._is_named(members[key]))
         kept = self._named.union((self._own,), *(entity.via for entity in others))
-        if any(entity.kind is Kind.PHONE and entity.is_protected_by(self._own) for entity in others):
+        if any(entity.kind is Kind.DEVICE and entity.is_protected_by(self._own) for entity in others):
             # `senders` lists each member that a phone may reach.
             kept = set(members)
         if self._unnamed in kept or self._unnamed not in members:

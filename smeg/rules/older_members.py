@@ -14,7 +14,7 @@ from smeg.documents.keys import NodeKey
 from smeg.rules.access import Access, indexes
 from smeg.rules.entities import Entity, Kind
 from smeg.rules.network_index import NetworkIndex
-from smeg.rules.services import Services, united, without
+from smeg.rules.services import Services, union, without
 
 FIXED_IN = "1.6.0"
 _Grant = tuple[int, Services]
@@ -57,7 +57,7 @@ def _beyond(grants: Sequence[_Grant], inside: Callable[[int], int]) -> int:
             split: defaultdict[Services, int] = defaultdict(int)
             for missing, group in groups.items():
                 split[missing] |= group & ~others
-                split[united(without(missing, allowed))] |= group & others
+                split[union(without(missing, allowed))] |= group & others
             groups = {missing: group for missing, group in split.items() if missing and group}
         found |= reduce(or_, groups.values(), 0)
     return found
@@ -70,14 +70,14 @@ def _entities_inside(access: Access, versions: Container[int]) -> Callable[[int]
     index = NetworkIndex(
         (each, (at, each))
         for at, entity in enumerate(entities)
-        for each in entity.networks[entity.is_hidden :]
+        for each in entity.networks[entity.is_shadowed :]
         if each.version in versions and not entity.is_part
     )
 
     def foreign(wide: Entity) -> Iterator[int]:
-        for network in wide.networks[wide.is_hidden :]:
+        for network in wide.networks[wide.is_shadowed :]:
             for at, each in index.inside(network):
-                if entities[at].kind in (Kind.MEMBER, Kind.PHONE) or not ownership.owns(wide, each, ()):
+                if entities[at].kind in (Kind.MEMBER, Kind.DEVICE) or not ownership.owns(wide, each, ()):
                     yield at
 
     @cache

@@ -35,7 +35,7 @@ class Ownership:
         if entity.kind not in (Kind.NETWORK, Kind.OUTSIDE):
             return
         is_plain, is_here = network == entity.networks[0], not entity.via.isdisjoint(at)
-        if is_plain and entity.is_hidden and not is_here:
+        if is_plain and entity.is_shadowed and not is_here:
             yield network
         around = self._shares.around(network)
         # A part has only what the whole subnet has.

@@ -30,7 +30,7 @@ from smeg.config.yaml_reader import DID_YOU_MEAN, Entries, YamlReader, read_with
 from smeg.dns_labels import label
 from smeg.notation import read_boolean, short_repr
 from smeg.rules.hints import NO_EXCEPTIONS, advice_for_name
-from smeg.rules.services import EVERYTHING, Service, Services, read_service, united
+from smeg.rules.services import EVERYTHING, Service, Services, read_service, union
 
 MAX_TEXT = 256 * 1024
 """Characters of a file."""
@@ -83,13 +83,13 @@ class Rules(Struct, frozen=True):
     """The line on which each group is set."""
 
 
-class Reading(YamlReader):
+class RulesParser(YamlReader):
     """Reads one text. `rules` has everything that could be read."""
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
         self.rules = Rules()
-        self.objections: list[tuple[int, str]] = []
+        self.signing_errors: list[tuple[int, str]] = []
         self.warnings: list[tuple[int, str]] = []
         self._lines: dict[str, int] = {}
         self._group_lines: dict[str, int] = {}
@@ -125,7 +125,9 @@ class Reading(YamlReader):
                 self.add_mistake(line, f"groups.{group}", "has a meaning of its own", "another name")
             if group in self._group_lines:
                 twice = f"is set twice; the first is on line {self._group_lines[group]}"
-                self.objections.append((line, f"groups.{group}: {twice}; expected names that differ in more than case"))
+                self.signing_errors.append(
+                    (line, f"groups.{group}: {twice}; expected names that differ in more than case")
+                )
             self._group_lines[group] = line
             yield group, self._names(node, f"groups.{group}")
         if len(found) > MAX_GROUPS:
@@ -150,7 +152,7 @@ class Reading(YamlReader):
             self.add_mistake(entries["from"][0], "from", mistake, "members, groups or networks")
         services = EVERYTHING
         if "ports" in entries:
-            services = united(self._services(entries["ports"][1]))
+            services = union(self._services(entries["ports"][1]))
         if len(self.mistakes) == before:
             yield Rule(line, max(line, _last_line(node)), sources, destinations, services)
 
@@ -187,7 +189,7 @@ class Reading(YamlReader):
                 depths[name] = 1 + max((depths.get(each, 0) for each in groups[name]), default=0)
                 if depths[name] == MAX_DEPTH + 1:
                     too_deep = f"has groups nested more than {MAX_DEPTH} deep"
-                    self.objections.append((line, f"groups.{name}: {too_deep}; expected fewer levels"))
+                    self.signing_errors.append((line, f"groups.{name}: {too_deep}; expected fewer levels"))
             elif name not in depths:
                 depths[name] = 0
                 waiting += [(name, True), *((each, False) for each in groups[name] if each in groups)]
@@ -304,5 +306,5 @@ def _valid_name(name: str) -> str:
     return ".".join(map(label, name.split(".", 1)))
 
 
-def read(text: str) -> Reading:
-    return read_with_diagnostics(text, Reading)
+def read(text: str) -> RulesParser:
+    return read_with_diagnostics(text, RulesParser)

@@ -10,7 +10,7 @@ from smeg.rules.access import Access
 from smeg.rules.entities import Kind
 from smeg.rules.parser import ALL, PREFIXES, Rules, Test
 from smeg.rules.services import EVERYTHING, listed
-from smeg.rules.verdicts import Judge, is_same_place
+from smeg.rules.verdicts import Evaluator, is_same_place
 
 
 class Finding(Struct, frozen=True):
@@ -22,20 +22,20 @@ class Finding(Struct, frozen=True):
 
 def run_tests(access: Access, rules: Rules) -> Iterator[Finding]:
     """At most one failure and one warning for each test."""
-    judge = Judge(access, (name for test in rules.tests for name in (test.source, test.destination)))
+    evaluator = Evaluator(access, (name for test in rules.tests for name in (test.source, test.destination)))
     for test in rules.tests:
         if any(name.startswith("mesh:") for name in access.leaves([test.destination])):
             message = f"tests: {test.destination} is another mesh; expected this test in the rules of that mesh"
             yield Finding(test.line, message)
         else:
-            yield from _findings(judge, rules, test)
+            yield from _findings(evaluator, rules, test)
 
 
-def _findings(judge: Judge, rules: Rules, test: Test) -> Iterator[Finding]:
+def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Finding]:
     what = "anything" if test.services == EVERYTHING else listed(test.services)
     wanted = f"expected `reach: {'yes' if test.reach else 'no'}`, but"
-    sources = [each for each in judge.ends(test.source, is_source=True) if each.entity.can_initiate]
-    destinations = judge.ends(test.destination, is_source=False)
+    sources = [each for each in evaluator.ends(test.source, is_source=True) if each.entity.can_initiate]
+    destinations = evaluator.ends(test.destination, is_source=False)
     if test.reach and not (sources and destinations):
         yield Finding(test.line, f"tests: {wanted} {test.destination if sources else test.source} is nobody")
         return
@@ -44,7 +44,7 @@ def _findings(judge: Judge, rules: Rules, test: Test) -> Iterator[Finding]:
         name in (ALL, *rules.groups) or name.startswith(PREFIXES) for name in (test.source, test.destination)
     )
     warned = False
-    for source, destination, verdict in judge.pairs(sources, destinations, test.services, allowed=not test.reach):
+    for source, destination, verdict in evaluator.pairs(sources, destinations, test.services, allowed=not test.reach):
         one, other = source.entity, destination.entity
         if names_a_set and is_same_place(one, other):
             continue

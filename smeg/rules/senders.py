@@ -30,7 +30,7 @@ class Senders(Struct, frozen=True):
 
 def senders(access: Access, own: NodeKey, mesh_networks: Collection[Network]) -> Senders:
     here = [(index, entity) for index, entity in enumerate(access.entities) if entity.is_protected_by(own)]
-    phones = tuple(_sender(access, own, index, 0) for index, entity in here if entity.kind is Kind.PHONE)
+    phones = tuple(_sender(access, own, index, 0) for index, entity in here if entity.kind is Kind.DEVICE)
     member = next((index for index, entity in here if entity.kind is Kind.MEMBER), None)
     if not phones or member is None:
         return Senders()

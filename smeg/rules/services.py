@@ -110,7 +110,7 @@ def overlap(one: Service, other: Service) -> bool:
     return one.protocol == other.protocol and one.first <= other.last and other.first <= one.last
 
 
-def united(services: Iterable[Service]) -> Services:
+def union(services: Iterable[Service]) -> Services:
     """The same services, without overlaps."""
     found: list[Service] = []
     for service in sorted(services):
@@ -122,7 +122,7 @@ def united(services: Iterable[Service]) -> Services:
     return tuple(found)
 
 
-def shared(services: Services, others: Services) -> Services:
+def intersection(services: Services, others: Services) -> Services:
     """The services that are also among the others."""
     return tuple(
         Service(one.protocol, max(one.first, other.first), min(one.last, other.last))

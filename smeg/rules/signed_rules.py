@@ -28,7 +28,7 @@ from smeg.replacing import replace
 from smeg.rules.access import Access, Names, indexes
 from smeg.rules.entities import Entity, Kind, Network, as_network, with_named_networks
 from smeg.rules.hints import misleading_characters
-from smeg.rules.name_lookup import MAX_GUESSES, NameLookup, Remarks
+from smeg.rules.name_lookup import MAX_GUESSES, Diagnostics, NameLookup
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.parser import MAX_TEXT, VERSION, Rules, read
 from smeg.rules.rule_tests import run_tests
@@ -118,11 +118,11 @@ def rules_of(setting: Setting | None) -> SignedRules:
         return SignedRules("")
 
 
-class Checked(Struct, frozen=True):
+class CheckedRules(Struct, frozen=True):
     signed: SignedRules
     """The rules with the ids that belong to their names."""
-    mistakes: Remarks
-    warnings: Remarks = field(default_factory=list)
+    mistakes: Diagnostics
+    warnings: Diagnostics = field(default_factory=list)
     """Names that stand for nobody now."""
     moved: tuple[str, ...] = ()
     """Names that stand for other nodes than in the present rules."""
@@ -130,7 +130,7 @@ class Checked(Struct, frozen=True):
 
 def check_proposal(
     text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules, former: Iterable[str] = ()
-) -> Checked:
+) -> CheckedRules:
     """`check` a text that a user has sent, and whether it can be signed. Raises `LocalError`."""
     if len(text) > (longest := MAX_TEXT - _RESERVE):
         raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {longest} are read")
@@ -146,19 +146,19 @@ def check(
     meshes: Mapping[str, str],
     present: SignedRules = NO_RULES,
     former: Iterable[str] = (),
-) -> Checked:
+) -> CheckedRules:
     """Check the text of new rules. `meshes` maps the ids of this node's meshes to their names. `former` are ids of
     nodes that may no longer be among the entities."""
     if misleading := list(misleading_characters(text)):
-        return Checked(SignedRules(text), misleading)
+        return CheckedRules(SignedRules(text), misleading)
     reading = read(text)
     if reading.mistakes and detect_foreign_file(text):
-        return Checked(SignedRules(text), reading.mistakes)
+        return CheckedRules(SignedRules(text), reading.mistakes)
     names = NameLookup(reading.rules, entities, meshes, present.names, former)
     signed = SignedRules(text, names.ids)
-    if mistakes := sorted({*reading.mistakes, *reading.objections, *names.mistakes}):
-        return Checked(signed, mistakes)
-    signed = with_parts_of_ranges(signed, entities)
+    if mistakes := sorted({*reading.mistakes, *reading.signing_errors, *names.mistakes}):
+        return CheckedRules(signed, mistakes)
+    signed = with_parts_of_mapped_subnets(signed, entities)
     access = signed.access(entities)
     # Only a text without other mistakes can be tested.
     findings = list(run_tests(access, reading.rules))
@@ -166,10 +166,10 @@ def check(
     failed += _networks_with_members(access, reading.rules)
     warnings = [*reading.warnings, *names.warnings, *_warnings(access, reading.rules)]
     warnings += [(each.line, each.message) for each in findings if not each.fails]
-    return Checked(signed, sorted(failed), sorted(warnings), tuple(names.moved))
+    return CheckedRules(signed, sorted(failed), sorted(warnings), tuple(names.moved))
 
 
-def with_parts_of_ranges(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:
+def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:
     """A network that is named by the range of its site also stands for its parts that other lines name. Members only
     see that for plain addresses, so these parts are signed like the ids of a name."""
     names = signed.rules.lines if signed.rules is not None else ()
@@ -181,7 +181,7 @@ def with_parts_of_ranges(signed: SignedRules, entities: Sequence[Entity]) -> Sig
     return replace(signed, names={**signed.names, **wider}) if wider else signed
 
 
-def _networks_with_members(access: Access, rules: Rules) -> Remarks:
+def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
     """Sources that are networks with the addresses of members. Such a rule does not let these members in, which its
     writer may expect. Members before version 1.6.0 would let them in."""
     members = NetworkIndex((entity.networks[0], entity) for entity in access.entities if entity.kind is Kind.MEMBER)
@@ -195,13 +195,13 @@ def _networks_with_members(access: Access, rules: Rules) -> Remarks:
     ]
 
 
-def _warnings(access: Access, rules: Rules) -> Remarks:
+def _warnings(access: Access, rules: Rules) -> Diagnostics:
     """The names that stand for nobody now, which may be spelt wrong."""
     known = {f"tag:{tag}" for entity in access.entities for tag in entity.tags}
     known |= {f"site:{entity.site}" for entity in access.entities if entity.site}
     in_mesh = access.where(lambda entity: entity.kind is not Kind.OUTSIDE)
     in_rules = set(access.leaves(name for rule in rules.allow for name in (*rule.sources, *rule.destinations)))
-    found: Remarks = []
+    found: Diagnostics = []
     for rule in rules.allow:
         for name in rule.sources:
             if access.bitmap(name) and not access.bitmap(name) & access.initiators:
@@ -221,9 +221,9 @@ def _warnings(access: Access, rules: Rules) -> Remarks:
     return found + _tags_in_other_spellings(access, rules)
 
 
-def _tags_in_other_spellings(access: Access, rules: Rules) -> Remarks:
+def _tags_in_other_spellings(access: Access, rules: Rules) -> Diagnostics:
     """Release 3 signed tags beyond ASCII as they were typed. Such a tag counts once an admin gives it again."""
-    found: Remarks = []
+    found: Diagnostics = []
     for entity in access.entities:
         for tag in {label_or_text(each) for each in entity.tags} - entity.tags:
             if (name := f"tag:{tag}") in rules.lines:

@@ -1,6 +1,6 @@
 """Says whether one connection gets through. `why` and the tests in a rules file both ask here.
 
-The kernel knows addresses, and no names. `Judge` adds to `Access` what follows from that:
+The kernel knows addresses, and no names. `Evaluator` adds to `Access` what follows from that:
 
 - An address belongs to one member, device or shared network (`ownership.py`). Other public addresses are the internet.
 - A source has the rights of its owner, and of every named part of the owner that contains its address.
@@ -24,10 +24,10 @@ from smeg.rules.access import DNS, Access, indexes
 from smeg.rules.entities import Entity, Kind, Network, as_network, contains
 from smeg.rules.network_index import NetworkIndex
 from smeg.rules.parser import ALL, INTERNET, Rule
-from smeg.rules.services import EVERYTHING, Services, shared, united
+from smeg.rules.services import EVERYTHING, Services, intersection, union
 
 
-class End(Struct, frozen=True):
+class Side(Struct, frozen=True):
     """The source or the destination of a connection."""
 
     entity: Entity
@@ -48,13 +48,13 @@ class Verdict(Struct, frozen=True):
     note: str = ""
 
 
-class Judge:
+class Evaluator:
     """`asked` are the names that questions will use, in their canonical form."""
 
     def __init__(self, access: Access, asked: Iterable[str]) -> None:
         self._known = access
         stand_ins = [each for name in dict.fromkeys(access.leaves(asked)) for each in self._stand_in(name)]
-        self._access = access.with_more(stand_ins) if stand_ins else access
+        self._access = access.with_entities(stand_ins) if stand_ins else access
         self._entities = self._access.entities
         self._real = (1 << len(access.entities)) - 1
 
@@ -69,44 +69,44 @@ class Judge:
 
     # From names to ends.
 
-    def ends(self, name: str, is_source: bool) -> list[End]:
+    def ends(self, name: str, is_source: bool) -> list[Side]:
         """The sources or the destinations that a name stands for."""
-        found: list[End] = []
+        found: list[Side] = []
         for leaf in self._access.leaves([name]):
             if (network := as_network(leaf)) is not None:
                 found += self.at(network, is_source)
             elif leaf.startswith("mesh:"):
                 meshes = (each for each in self._access.networks_of(leaf) if is_source)
-                found += (End(Entity(Kind.OUTSIDE, str(each), leaf, (each,)), None) for each in meshes)
+                found += (Side(Entity(Kind.OUTSIDE, str(each), leaf, (each,)), None) for each in meshes)
             else:
                 found += map(self.end, indexes(self._access.bitmap(leaf) & (self._real if leaf == ALL else -1)))
         return list(dict.fromkeys(found))
 
-    def end(self, index: int) -> End:
-        return End(self._entities[index], index)
+    def end(self, index: int) -> Side:
+        return Side(self._entities[index], index)
 
-    def is_stand_in(self, end: End) -> bool:
+    def is_stand_in(self, end: Side) -> bool:
         return end.index is not None and not self._real >> end.index & 1
 
-    def at(self, network: Network, is_source: bool) -> list[End]:
+    def at(self, network: Network, is_source: bool) -> list[Side]:
         """The ends with addresses in a network. If one of them contains all of it, that is the first."""
         found = self._in(network)
         if found and found[0].address == network:
             return found
         if is_source and isinstance(network, IPv6Network):
-            return [End(Entity(Kind.OUTSIDE, str(network), str(network), (network,)), None), *found]
+            return [Side(Entity(Kind.OUTSIDE, str(network), str(network), (network,)), None), *found]
         if has_public(network):
             internet = replace(self.end(self._access.bitmap(INTERNET).bit_length() - 1), address=network)
             return found if is_source else [internet, *found]
         stand_ins = (self.end(at) for at in indexes(self._access.bitmap(str(network)) & ~self._real))
         return found or [each for each in stand_ins if each.entity.networks == (network,)]
 
-    def _in(self, network: Network) -> list[End]:
+    def _in(self, network: Network) -> list[Side]:
         """The known entity that contains a network, and the shared networks in it."""
         entities = self._known.entities
-        around = [End(entities[at], at, network) for at in self._owner(network)]
+        around = [Side(entities[at], at, network) for at in self._owner(network)]
         inner = ((at, each) for at, each in self._routed.inside(network) if each != network)
-        found = [End(entities[at], at, each) for at, each in inner if entities[at].kind is Kind.NETWORK]
+        found = [Side(entities[at], at, each) for at, each in inner if entities[at].kind is Kind.NETWORK]
         if around:
             # A shared network does not stand for other sites because their mapped subnets lie in it.
             site = around[0].entity.site
@@ -137,12 +137,12 @@ class Judge:
             (each, (at, each))
             for at, entity in enumerate(self._known.entities)
             if entity.kind is not Kind.OUTSIDE
-            for each in entity.networks[entity.is_hidden :]
+            for each in entity.networks[entity.is_shadowed :]
         )
 
     # From ends to verdicts.
 
-    def verdict(self, source: End, destination: End, services: Services) -> Verdict:
+    def verdict(self, source: Side, destination: Side, services: Services) -> Verdict:
         """Whether the source reaches any of these services."""
         destination = self._seen_from(source.entity, destination)
         one, other = source.entity, destination.entity
@@ -151,15 +151,15 @@ class Judge:
         if not one.can_initiate:
             return Verdict(False, (), reason="machines there cannot open connections to members")
         found = self._by_rules(source, destination, services)
-        if one.kind is Kind.PHONE and other.kind is Kind.INTERNET and found.allowed and not one.has_default_route:
+        if one.kind is Kind.DEVICE and other.kind is Kind.INTERNET and found.allowed and not one.has_default_route:
             return replace(found, note="the file of this device has no route to the internet; that needs --exit")
-        if one.kind is Kind.PHONE and other.kind is Kind.MEMBER and one.via & other.via:
-            found = replace(found, reached=united((*found.reached, *DNS)))
-            if not found.allowed and services != EVERYTHING and shared(services, DNS):
+        if one.kind is Kind.DEVICE and other.kind is Kind.MEMBER and one.via & other.via:
+            found = replace(found, reached=union((*found.reached, *DNS)))
+            if not found.allowed and services != EVERYTHING and intersection(services, DNS):
                 return replace(found, allowed=True, reason="a phone may always send DNS queries to its peer")
         return found
 
-    def _seen_from(self, source: Entity, destination: End) -> End:
+    def _seen_from(self, source: Entity, destination: Side) -> Side:
         """If two sites have the same addresses, these lead to its own site for the member there, and for its phones."""
         address, entities = destination.address, self._known.entities
         if address is None or destination.entity.kind is not Kind.NETWORK or source.via & destination.entity.via:
@@ -173,18 +173,18 @@ class Judge:
         if not any(share.via & source.via and each == shares[0][1] for share, each in shares):
             return destination
         own = next(at for at, _ in around if entities[at].via & source.via)
-        return End(entities[own], own, address)
+        return Side(entities[own], own, address)
 
-    def _by_rules(self, source: End, destination: End, services: Services) -> Verdict:
+    def _by_rules(self, source: Side, destination: Side, services: Services) -> Verdict:
         assert destination.index is not None
         sources = self._taken_for(source, destination.entity)
         rules = [each.rule for each in self._access.rules_to(destination.index) if each.sources & sources]
         if self._access.rules is None:
             return Verdict(True, EVERYTHING, self._access.resolved[0].rule)
-        first = next((rule for rule in rules if shared(rule.services, services)), None)
-        return Verdict(first is not None, united(service for rule in rules for service in rule.services), first)
+        first = next((rule for rule in rules if intersection(rule.services, services)), None)
+        return Verdict(first is not None, union(service for rule in rules for service in rule.services), first)
 
-    def _taken_for(self, source: End, destination: Entity) -> int:
+    def _taken_for(self, source: Side, destination: Entity) -> int:
         """The entities for which the member in front of the destination takes a source, by its addresses."""
         ownership, at = self._known.ownership, destination.via
         if source.address is not None and not self.is_stand_in(source):
@@ -205,8 +205,8 @@ class Judge:
         return {key: 1 << at for at, entity in members for key in entity.via}
 
     def pairs(
-        self, sources: Iterable[End], destinations: Iterable[End], services: Services, allowed: bool
-    ) -> Iterator[tuple[End, End, Verdict]]:
+        self, sources: Iterable[Side], destinations: Iterable[Side], services: Services, allowed: bool
+    ) -> Iterator[tuple[Side, Side, Verdict]]:
         """The pairs that are allowed, or those that are refused. Most members are judged together, as a bitmap."""
         plain, others = 0, []
         for source in sources:
@@ -218,7 +218,7 @@ class Judge:
             assert destination.index is not None
             let_in = 0
             for each in self._access.rules_to(destination.index):
-                let_in |= each.sources if shared(each.rule.services, services) else 0
+                let_in |= each.sources if intersection(each.rule.services, services) else 0
             for key in destination.entity.via:
                 let_in |= self._members.get(key, 0) if allowed else 0
             for source in (*map(self.end, indexes(plain & (let_in if allowed else ~let_in))), *others):
@@ -232,7 +232,7 @@ class Judge:
 
     @cached_property
     def _at_hidden_sites(self) -> set[NodeKey]:
-        return {key for entity in self._entities if entity.is_hidden for key in entity.via}
+        return {key for entity in self._entities if entity.is_shadowed for key in entity.via}
 
 
 def is_same_place(one: Entity, other: Entity) -> bool:
@@ -248,7 +248,7 @@ def _reason_to_pass(source: Entity, destination: Entity) -> str:
     if is_same_place(source, destination):
         return "it is the same network" if source.kind is Kind.NETWORK else "a machine always reaches itself"
     if source.kind is Kind.MEMBER and source.via & destination.via:
-        if destination.kind is Kind.PHONE:
+        if destination.kind is Kind.DEVICE:
             return "a host always reaches its own phones"
         if destination.kind is Kind.NETWORK:
             return "a host always reaches the subnets that it shares"

@@ -14,7 +14,7 @@ from actors.dns.hosts_actor import CHECK_INTERVAL, HostsActor
 from actors.runtimes.threads import ThreadedRuntime
 from smeg import messages as m
 from smeg.edges.dns.hosts_file import HostsFile
-from smeg.names.short_names import FORGET_AFTER, Meanings
+from smeg.names.short_names import FORGET_AFTER, ShortNameOwners
 from tests.actors.watched_peers import HOME, OBSERVER, PEER, members
 from tests.helpers.mesh_facts import facts_changed
 from tests.helpers.nodes import GENEROUS, wait_for
@@ -26,7 +26,7 @@ class Names:
     def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.calls = Counter()
         monkeypatch.setattr("socket.getaddrinfo", lambda *_, **__: [])
-        for owner, name in ((HostsFile, "write"), (Meanings, "decide")):
+        for owner, name in ((HostsFile, "write"), (ShortNameOwners, "decide")):
             monkeypatch.setattr(owner, name, self._counted(name, getattr(owner, name)))
         self.file, self.meanings = folder / "hosts", folder / "meanings"
         self.file.write_text("")

@@ -9,8 +9,8 @@ import dns.rrset
 
 from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.dns_messages import Responder
-from smeg.names.exit_queries import final_answer, other_meshes, query_for_exit, read_query
-from smeg.names.query_routing import ThisHost, choose_answerer
+from smeg.names.exit_queries import final_answer, hidden_meshes, query_for_exit, read_query
+from smeg.names.query_routing import ThisHost, route_query
 from tests.fuzzing.target import Target
 from tests.names.named_meshes import alias, members, zone_of
 from tests.names.office import NAS, zone_with
@@ -19,10 +19,10 @@ from tests.names.office import NAS, zone_with
 class Dns(Target):
     def __init__(self) -> None:
         zone = zone_of(members([("paris", alias("web"))]))
-        self._responder, self._hidden, self._seconds = Responder(zone), other_meshes(zone), count()
+        self._responder, self._hidden, self._seconds = Responder(zone), hidden_meshes(zone), count()
         self._short_query = dns.message.make_query("paris.", "A")
         self._outside = zone_with(DnsRecord("paris.", NAS, True), DnsRecord("*.org.", NAS), accepted=("paris", "org"))
-        self._office = choose_answerer(self._short_query.to_wire(), ThisHost(self._outside))
+        self._office = route_query(self._short_query.to_wire(), ThisHost(self._outside))
 
     def examples(self):
         yield query_for_exit().to_wire()
@@ -44,6 +44,6 @@ class Dns(Target):
         assert answer is None or answer[:2] == data[:2]
         final_answer(self._short_query, data, self._hidden)
         self._office.corrected(data, False)
-        choose_answerer(data, ThisHost(self._outside))
+        route_query(data, ThisHost(self._outside))
         query = read_query(data, self._hidden, "exit")
         return isinstance(query, dns.message.Message) and bool(final_answer(query, None, self._hidden))

@@ -12,7 +12,7 @@ from smeg import messages as m
 from smeg.config.configuration import parse
 from smeg.model.settings.dns_records import DnsRecord, Machine
 from smeg.names.device_names import NamesForDevices
-from smeg.names.exit_queries import final_answer, other_meshes
+from smeg.names.exit_queries import final_answer, hidden_meshes
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import APEX
 from tests.helpers.builders import MadeMesh
@@ -93,12 +93,12 @@ def test_a_resolver_is_told_narrow_domains_unless_they_are_too_many() -> None:
 def test_outside_names_are_hidden_from_other_meshes_also_behind_a_cname() -> None:
     zone = zone_with(DnsRecord("example.org.", NAS, True), accepted=("org",))
     names = [dns.name.from_text(each) for each in ("nas.example.org", "vpn.example.org", "other.org")]
-    assert list(map(other_meshes(zone, WORK).has_name, names)) == [True, False, False]
-    assert not other_meshes(zone, HOME.id).has_name(names[0])
+    assert list(map(hidden_meshes(zone, WORK).has_name, names)) == [True, False, False]
+    assert not hidden_meshes(zone, HOME.id).has_name(names[0])
     query = dns.message.make_query("www.example.com", "A")
     answer = dns.message.make_response(query)
     answer.answer = [dns.rrset.from_text("www.example.com.", 5, "IN", "CNAME", "nas.example.org.")]
-    final = final_answer(query, answer.to_wire(), other_meshes(zone, WORK))
+    final = final_answer(query, answer.to_wire(), hidden_meshes(zone, WORK))
     assert dns.message.from_wire(final).rcode() == dns.rcode.NXDOMAIN
 
 

@@ -18,10 +18,10 @@ from smeg.documents.addresses import overlay_prefix
 from smeg.model.addressing.ipv4 import derived_network
 from smeg.names.exit_queries import (
     NO_RESOLVER,
-    OtherMeshes,
+    HiddenMeshes,
     answering_exit,
     final_answer,
-    other_meshes,
+    hidden_meshes,
     query_for_exit,
     read_query,
 )
@@ -34,11 +34,11 @@ AT_HOME, AT_WORK = (str(overlay_prefix(mesh)[5]) for mesh in (HOME, WORK))
 AT_WORK_4 = str(derived_network(WORK)[5])
 
 
-def hidden_from_home() -> OtherMeshes:
+def hidden_from_home() -> HiddenMeshes:
     zone = Zone((), ("internal",))
     for mesh, name in ((HOME, "home"), (WORK, "work")):
         zone.update(m.MeshStarted(mesh, name, "", f"smeg-{name}"))
-    return other_meshes(zone, HOME)
+    return hidden_meshes(zone, HOME)
 
 
 def own_answer(query: dns.message.Message) -> dns.message.Message | None:
@@ -136,12 +136,12 @@ def test_a_record_of_another_class_is_passed_on_and_hides_no_address_before_it(
 
 def test_a_response_gets_no_answer() -> None:
     response = dns.message.make_response(dns.message.make_query("example.org", "A"))
-    assert read_query(response.to_wire(), OtherMeshes(), NODE) is None
+    assert read_query(response.to_wire(), HiddenMeshes(), NODE) is None
 
 
 def test_the_failure_says_that_no_resolver_has_answered() -> None:
     answer = dns.message.from_wire(
-        final_answer(dns.message.make_query("example.org", "A", use_edns=0), None, OtherMeshes())
+        final_answer(dns.message.make_query("example.org", "A", use_edns=0), None, HiddenMeshes())
     )
     assert (answer.rcode(), list(answer.options)) == (dns.rcode.SERVFAIL, [NO_RESOLVER])
 

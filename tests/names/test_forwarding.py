@@ -10,7 +10,7 @@ import pytest
 
 from smeg.model.settings.dns_records import DnsRecord, DnsServer, Forwarding
 from smeg.names.forwarding import ToUpstream
-from smeg.names.query_routing import ThisHost, choose_answerer
+from smeg.names.query_routing import ThisHost, route_query
 from tests.names.office import GATE, MOVED, NAS, WEB, zone_with
 
 QUERY = dns.message.make_query("nas.office.lan", "A")
@@ -18,7 +18,7 @@ QUERY = dns.message.make_query("nas.office.lan", "A")
 
 def corrected(answer: bytes | None, server: object = NAS, **details: object) -> dns.message.Message:
     zone = zone_with(DnsRecord("office.lan.", server, True, Forwarding(**details)), accepted=("office.lan",))
-    return dns.message.from_wire(choose_answerer(QUERY.to_wire(), ThisHost(zone)).corrected(answer, False))
+    return dns.message.from_wire(route_query(QUERY.to_wire(), ThisHost(zone)).corrected(answer, False))
 
 
 @pytest.mark.parametrize("server", [NAS, GATE.key], ids=["machine", "sharing member"])
@@ -62,5 +62,5 @@ def test_an_answer_that_cannot_be_corrected_is_not_passed_on() -> None:
 def test_an_upstream_server_cannot_deny_that_a_given_name_exists() -> None:
     answer = dns.message.make_response(QUERY)
     answer.set_rcode(dns.rcode.NXDOMAIN)
-    passed_on = (ToUpstream(QUERY, is_given).corrected(answer.to_wire()) for is_given in (True, False))
+    passed_on = (ToUpstream(QUERY, has_record).corrected(answer.to_wire()) for has_record in (True, False))
     assert [dns.message.from_wire(each).rcode() for each in passed_on] == [dns.rcode.NOERROR, dns.rcode.NXDOMAIN]

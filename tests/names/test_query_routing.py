@@ -11,8 +11,8 @@ from smeg import messages as m
 from smeg.model.settings.dns_records import DnsRecord
 from smeg.names.container_names import ContainerZone
 from smeg.names.device_names import NamesForDevices
-from smeg.names.exit_queries import OtherMeshes
-from smeg.names.query_routing import Asker, Container, Device, ExitUser, OtherMember, Reply, ThisHost, choose_answerer
+from smeg.names.exit_queries import HiddenMeshes
+from smeg.names.query_routing import Container, Device, ExitUser, OtherMember, Reply, Requester, ThisHost, route_query
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import APEX
 from tests.names.named_meshes import HOME
@@ -28,8 +28,8 @@ DIRECT, BLOCKED = m.HostForDevices(HOME.id, is_direct=True), m.HostForDevices(HO
 THROUGH_EXIT = m.HostForDevices(HOME.id, "smeg-home")
 
 
-def answerer(asker: Asker, name: str, kind: str = "A", flags: int = dns.flags.RD) -> str:
-    choice = choose_answerer(dns.message.make_query(name, kind, flags=flags).to_wire(), asker)
+def answerer(asker: Requester, name: str, kind: str = "A", flags: int = dns.flags.RD) -> str:
+    choice = route_query(dns.message.make_query(name, kind, flags=flags).to_wire(), asker)
     if isinstance(choice, Reply):
         return dns.rcode.to_text(dns.message.from_wire(choice.raw).rcode())
     return type(choice).__name__
@@ -39,7 +39,7 @@ def device(host: m.HostForDevices = DIRECT, has_exit: bool = False, has_device_d
     names = NamesForDevices(APEX)
     for message in snapshots(*GIVEN, accepted=ACCEPTED):
         names.update(message)
-    return Device(names.visible_from(HOME.id), OtherMeshes(), "peer", host, has_exit, has_device_dns)
+    return Device(names.visible_from(HOME.id), HiddenMeshes(), "peer", host, has_exit, has_device_dns)
 
 
 @pytest.mark.parametrize(
@@ -120,4 +120,4 @@ def test_the_public_queries_of_a_device_with_exit_take_the_way_of_its_traffic(ho
     [(dns.flags.RD, SERVER, "ToResolvers"), (0, SERVER, "ToNamedServer"), (0, None, "ToResolvers")],
 )
 def test_only_a_query_without_recursion_goes_to_the_server_that_an_exits_user_has_named(flags, named, expected) -> None:
-    assert answerer(ExitUser(OtherMeshes(), "exit", lambda: named), "example.com", flags=flags) == expected
+    assert answerer(ExitUser(HiddenMeshes(), "exit", lambda: named), "example.com", flags=flags) == expected

@@ -6,18 +6,18 @@ import pytest
 
 from smeg.edges.dns.host_resolver import name_sources
 from smeg.messages import CheckResult
-from smeg.names.resolver_checks import Checks, dns_failure, hosts_file_failure
+from smeg.names.resolver_checks import ResolverChecks, dns_failure, hosts_file_failure
 
 HOME, DAY = "home.smeg", 24 * 3600
 
 
-def started() -> Checks:
-    checks = Checks()
+def started() -> ResolverChecks:
+    checks = ResolverChecks()
     checks.set_domains([HOME], 0.0)
     return checks
 
 
-def look_up(checks: Checks, result: CheckResult) -> float:
+def look_up(checks: ResolverChecks, result: CheckResult) -> float:
     """Give the next lookup this result, and return its time."""
     at, domain = checks.upcoming()
     checks.record(domain, result, at)
@@ -99,6 +99,6 @@ def test_silence_names_no_cause(has_arrived: bool) -> None:
 @pytest.mark.parametrize(("length", "is_checked"), [(234, True), (235, False)])
 def test_a_domain_without_room_for_a_further_label_is_not_checked(length: int, is_checked: bool) -> None:
     """The lookup of a name with more than 253 characters would fail on every host."""
-    checks = Checks()
+    checks = ResolverChecks()
     checks.set_domains([("a" * 49 + ".") * 4 + "b" * (length - 200)], 0.0)
     assert (checks.upcoming() is not None) is is_checked

@@ -14,7 +14,7 @@ from smeg.edges.disk.short_names_file import read_bindings, write_bindings
 from smeg.edges.dns.short_names import ShortNames
 from smeg.errors import LocalError, Problem
 from smeg.messages import ShortNameClash, ShortNameOwner, ShortNamesDecided
-from smeg.names.short_names import FORGET_AFTER, Lookup, Meanings, MemberName
+from smeg.names.short_names import FORGET_AFTER, Lookup, MemberName, ShortNameOwners
 from tests.helpers.nodes import wait_for
 
 WEB = MemberName("web", "id-of-home", "web.home.smeg")
@@ -22,7 +22,7 @@ WEB_AT_WORK = MemberName("web", "id-of-work", "web.work.smeg")
 FREE, KNOWN, UNCLEAR = Lookup.FREE, Lookup.KNOWN, Lookup.UNCLEAR
 
 
-def outcome(meanings: Meanings, lookup: Lookup | None, *names: MemberName, now: float = 0.0):
+def outcome(meanings: ShortNameOwners, lookup: Lookup | None, *names: MemberName, now: float = 0.0):
     """The long name to which `web` leads, and who has it according to the clashes."""
     decision = meanings.decide(names, {} if lookup is None else {"web": lookup}, now)
     given = decision.given.get("web")
@@ -45,7 +45,7 @@ def outcome(meanings: Meanings, lookup: Lookup | None, *names: MemberName, now: 
 )
 def test_the_first_clear_answer_counts_also_after_restarts(lookups, in_hosts_file, expected, tmp_path: Path) -> None:
     for lookup in lookups:
-        meanings = Meanings(read_bindings(tmp_path / "file"), in_hosts_file)
+        meanings = ShortNameOwners(read_bindings(tmp_path / "file"), in_hosts_file)
         outcome(meanings, None)  # The mesh has not loaded its members yet.
         found = outcome(meanings, lookup, WEB)
         write_bindings(tmp_path / "file", meanings.remembered)
@@ -53,13 +53,13 @@ def test_the_first_clear_answer_counts_also_after_restarts(lookups, in_hosts_fil
 
 
 def test_a_name_stays_with_its_mesh_in_whatever_order_the_meshes_start() -> None:
-    meanings = Meanings({"web": WEB.mesh}, True)
+    meanings = ShortNameOwners({"web": WEB.mesh}, True)
     assert outcome(meanings, FREE, WEB_AT_WORK) == (None, [ShortNameOwner.OTHER_MESH])
     assert outcome(meanings, FREE, WEB_AT_WORK, WEB, now=FORGET_AFTER) == (WEB.long, [ShortNameOwner.OTHER_MESH])
 
 
 def test_a_name_that_its_member_has_given_up_is_decided_again() -> None:
-    meanings = Meanings({"web": WEB.mesh}, True)
+    meanings = ShortNameOwners({"web": WEB.mesh}, True)
     outcome(meanings, None)
     outcome(meanings, None, now=FORGET_AFTER)
     assert outcome(meanings, KNOWN, WEB, now=FORGET_AFTER) == (None, [ShortNameOwner.RESOLVER])

@@ -7,8 +7,8 @@ import pytest
 
 from smeg import messages as m
 from smeg.model.settings.dns_records import DnsRecord, DnsServer, Forwarding
-from smeg.names.query_routing import ThisHost, choose_answerer
-from smeg.names.split_dns_health import WATCH_SECONDS, OfficeSilence
+from smeg.names.query_routing import ThisHost, route_query
+from smeg.names.split_dns_health import WATCH_SECONDS, SplitDnsHealth
 from smeg.schedule import Schedule
 from tests.names.named_meshes import HOME
 from tests.names.office import GATE, WEB, snapshots, zone_with
@@ -21,9 +21,9 @@ class Watched:
     """The first server has left a query unanswered at the time 0."""
 
     def __init__(self) -> None:
-        self.zone, self.silence = zone_with(DOMAIN, accepted=("office.lan",)), OfficeSilence()
+        self.zone, self.silence = zone_with(DOMAIN, accepted=("office.lan",)), SplitDnsHealth()
         self.now = self.tests = 0
-        choice = choose_answerer(dns.message.make_query("nas.office.lan", "A").to_wire(), ThisHost(self.zone))
+        choice = route_query(dns.message.make_query("nas.office.lan", "A").to_wire(), ThisHost(self.zone))
         self.silence.query_unanswered(choice, DOMAIN.servers[0], 0.0)
 
     def notes_after(self, seconds: int, is_silent: bool = True) -> list[str]:

@@ -2,7 +2,7 @@
 
 import dns.message
 
-from smeg.names.upstream_health import ResolverSilence
+from smeg.names.upstream_health import UpstreamHealth
 from smeg.schedule import Schedule
 
 GOOD, BAD = "www.example.org.", "broken.example.org."
@@ -10,7 +10,7 @@ GOOD, BAD = "www.example.org.", "broken.example.org."
 
 def lasting_seconds(asked, is_resolved, is_refused=False):
     """`asked` has the name that a user asks for in each second. Returns the seconds with a lasting silence."""
-    silence, found = ResolverSilence(), []
+    silence, found = UpstreamHealth(), []
     for now in range(120):
         of_user = [dns.message.make_query(asked[now], "A")] if now in asked else []
         for query in (*of_user, *silence.due_tests(Schedule(now))):

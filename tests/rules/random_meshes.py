@@ -16,7 +16,7 @@ from smeg.rules.access import targets
 from smeg.rules.entities import INTERNET_ENTITY, Entity, Kind, Network, contains
 from smeg.rules.senders import senders
 from smeg.rules.services import Service
-from smeg.rules.signed_rules import Checked, SignedRules, check
+from smeg.rules.signed_rules import CheckedRules, SignedRules, check
 from tests.rules.entities import ENTITIES, MESH, key, member
 
 HOME, WORK = "b" * 32, "a" * 32
@@ -25,7 +25,7 @@ NETWORKS = (MESH, ip_network("10.77.0.0/16"), ip_network("10.78.0.0/24"))
 PORTS = ("22/tcp", "80/tcp", "53/udp", "icmp")
 
 
-def checked(allow: object, *tests: object, entities: Sequence[Entity] = ENTITIES) -> Checked:
+def checked(allow: object, *tests: object, entities: Sequence[Entity] = ENTITIES) -> CheckedRules:
     text = json.dumps({"groups": {"team": ["ada", "tag:later"]}, "allow": allow, "tests": tests})
     return check(text, entities, MESHES)
 
@@ -58,7 +58,7 @@ def random_mesh(random: Random) -> list[Entity]:
     for (site, *texts), name in zip(shares, random.sample(names, 4) + random.sample(names, 3), strict=True):
         if site == "east" or random.random() < 0.6:
             network = Entity(Kind.NETWORK, texts[0], texts[0], tuple(map(ip_network, texts)), frozenset([key(name)]))
-            found.append(replace(network, site=site, both_ways=random.random() < 0.6, is_hidden=site == "west"))
+            found.append(replace(network, site=site, both_ways=random.random() < 0.6, is_shadowed=site == "west"))
     return [*found, replace(INTERNET_ENTITY, via=frozenset([key(random.choice(names))]))]
 
 
@@ -94,7 +94,7 @@ def machines(entities: Sequence[Entity]) -> list[Machine]:
     found = [Machine(ip_network(text), None) for text in (overlay_prefix(WORK)[1], "2001:db8::1", "fd98::1")]
     for entity in entities:
         if entity.kind is Kind.NETWORK:
-            routed = entity.networks[entity.is_hidden :]
+            routed = entity.networks[entity.is_shadowed :]
             found += (Machine(ip_network(each[at]), entity) for each, at in product(routed, (20, 21, 99)))
         elif entity.kind is Kind.INTERNET:
             found += (Machine(ip_network(text), entity) for text in ("9.9.9.9", "2620:fe::fe"))
@@ -113,7 +113,7 @@ def is_packet(one: Machine, other: Machine, entities: Sequence[Entity]) -> bool:
     if source is not None and source.kind is Kind.INTERNET:
         return False
     if source is not None and any(
-        each.is_hidden and each.via == source.via and contains(each.networks[0], other.address) for each in entities
+        each.is_shadowed and each.via == source.via and contains(each.networks[0], other.address) for each in entities
     ):
         return False
     is_local = source is not None and source.kind is not Kind.NETWORK and source.via == to.via

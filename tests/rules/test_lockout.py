@@ -7,7 +7,7 @@ from ipaddress import ip_network
 import pytest
 
 from smeg.replacing import replace
-from smeg.rules.lockout import Incoming, ends
+from smeg.rules.lockout import Incoming, would_block
 from smeg.rules.signed_rules import NO_RULES, check
 from tests.rules.entities import ADA, BO, EXIT, PHONE, SHARED, WEB, key
 
@@ -37,7 +37,7 @@ def signed(rule):
 )
 def test_a_connection_through_the_mesh_ends_unless_a_rule_allows_its_port(client, server, keeping):
     def is_ended(rule):
-        return ends(Incoming.between(client, server, 2222), key("web"), NO_RULES, signed(rule), ENTITIES)
+        return would_block(Incoming.between(client, server, 2222), key("web"), NO_RULES, signed(rule), ENTITIES)
 
     assert not is_ended(f"{{{keeping}, ports: 2222}}")
     assert is_ended(f"{{{keeping}, ports: [22, 2222/udp]}}")
@@ -60,4 +60,4 @@ def test_a_connection_through_the_mesh_ends_unless_a_rule_allows_its_port(client
     ],
 )
 def test_a_connection_that_this_node_does_not_filter_stays(client, server):
-    assert not ends(Incoming.between(client, server, 22), key("web"), NO_RULES, signed("{from: bo}"), ENTITIES)
+    assert not would_block(Incoming.between(client, server, 22), key("web"), NO_RULES, signed("{from: bo}"), ENTITIES)

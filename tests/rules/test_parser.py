@@ -11,7 +11,7 @@ import pytest
 from smeg.errors import LocalError
 from smeg.rules.access import indexes
 from smeg.rules.parser import MAX_TEXT, read
-from smeg.rules.services import EVERYTHING, Service, listed, read_service, united, without
+from smeg.rules.services import EVERYTHING, Service, listed, read_service, union, without
 from smeg.rules.signed_rules import SignedRules, check, check_proposal, pack
 from tests.rules.entities import BO, ENTITIES
 
@@ -186,7 +186,7 @@ def test_services_are_named_as_people_know_them(text: str, words: str):
 
 
 def test_services_are_united_and_subtracted():
-    some = united([Service("tcp", 1, 5), Service("tcp", 6, 9), Service("udp", 7, 7)])
+    some = union([Service("tcp", 1, 5), Service("tcp", 6, 9), Service("udp", 7, 7)])
     assert some == (Service("tcp", 1, 9), Service("udp", 7, 7))
     assert without(some, (Service("tcp", 3, 4),)) == (Service("tcp", 1, 2), Service("tcp", 5, 9), Service("udp", 7, 7))
     assert without(EVERYTHING, EVERYTHING) == ()

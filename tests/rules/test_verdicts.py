@@ -112,7 +112,7 @@ def test_a_test_about_everybody_warns_of_a_pair_that_no_rule_can_part() -> None:
 
 
 def test_of_two_sites_with_the_same_addresses_each_member_there_reaches_its_own() -> None:
-    twin = replace(SHARED, site="twin", via=BO.via, networks=(OFFICE, ip_network("10.77.130.0/24")), is_hidden=True)
+    twin = replace(SHARED, site="twin", via=BO.via, networks=(OFFICE, ip_network("10.77.130.0/24")), is_shadowed=True)
     entities = (*ENTITIES, twin)
     signed = checked([{"from": "ada", "to": "site:twin"}], entities=entities).signed
     asked = (("bo", "192.168.1.20"), ("bo", "10.77.129.20"), ("ada", "192.168.1.20"), ("ada", "10.77.130.20"))

@@ -16,7 +16,7 @@ from smeg.rules.parser import ALL, INTERNET, PREFIXES, canonical_name
 from smeg.rules.rebinding import command_to_rebind
 from smeg.rules.services import EVERYTHING, listed, read_service
 from smeg.rules.signed_rules import SignedRules
-from smeg.rules.verdicts import End, Judge
+from smeg.rules.verdicts import Evaluator, Side
 
 
 class ConnectionCheck:
@@ -47,7 +47,7 @@ class ConnectionCheck:
         names = [
             self._canonical(text if _canonical(text) in words else resolve(text)) for text in (source, destination)
         ]
-        judge = Judge(self._access, names)
+        judge = Evaluator(self._access, names)
         one, other = self._find(judge, names[0], is_source=True), self._find(judge, names[1], is_source=False)
         verdict = judge.verdict(one, other, services)
         missing = dict.fromkeys(each.entity.id for each in (one, other) if judge.is_stand_in(each))
@@ -91,7 +91,7 @@ class ConnectionCheck:
             text = ".".join(labels[: 1 + zone.index(self._mesh)])
         return _canonical(text)
 
-    def _find(self, judge: Judge, name: str, is_source: bool) -> End:
+    def _find(self, judge: Evaluator, name: str, is_source: bool) -> Side:
         """The one end that a name stands for. Raises `LocalError`."""
         found = self._ends(judge, name, is_source)
         if (
@@ -103,7 +103,7 @@ class ConnectionCheck:
             found = [each for each in found if not self._is_offline(each.entity)]
             if len(found) != 1:
                 raise ambiguous(
-                    name, [each.alias if each.kind is Kind.PHONE else f"{each.name} {each.id}" for each in hosts]
+                    name, [each.alias if each.kind is Kind.DEVICE else f"{each.name} {each.id}" for each in hosts]
                 )
         if len(found) > 1:
             message = f"{name!r} could be any of {len(found)} members or networks"
@@ -121,7 +121,7 @@ class ConnectionCheck:
         hint = f"{near}`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"
         raise LocalError("unknown-node", f"no member of {self._mesh} is called {name!r}", hint)
 
-    def _ends(self, judge: Judge, name: str, is_source: bool) -> list[End]:
+    def _ends(self, judge: Evaluator, name: str, is_source: bool) -> list[Side]:
         if (network := as_network(name)) is not None:
             found = [each for each in judge.at(network, is_source) if not judge.is_stand_in(each)]
             return found[:1] if found and (found[0].index is None or found[0].address == network) else _whole(found)
@@ -137,7 +137,7 @@ class ConnectionCheck:
         # Other names in the rules stand for whoever had them when the rules were signed.
         return _whole(judge.ends(name, is_source)) if name.startswith(PREFIXES) else []
 
-    def _shown(self, end: End) -> str:
+    def _shown(self, end: Side) -> str:
         entity = end.entity
         if entity.kind is Kind.NETWORK and end.address is not None:
             return str(end.address)
@@ -160,6 +160,6 @@ def _canonical(text: str) -> str:
         return text
 
 
-def _whole(ends: Iterable[End]) -> list[End]:
+def _whole(ends: Iterable[Side]) -> list[Side]:
     """The ends without the parts of networks."""
     return [each for each in ends if not each.entity.is_part]

@@ -21,8 +21,8 @@ from smeg.model.settings.merged_state import ChangeVersion
 from smeg.rules.access import Access, indexes
 from smeg.rules.differences import differences
 from smeg.rules.entities import Entity, Kind, in_words, known_entities
-from smeg.rules.lockout import Incoming, ends
-from smeg.rules.name_lookup import Remarks
+from smeg.rules.lockout import Incoming, would_block
+from smeg.rules.name_lookup import Diagnostics
 from smeg.rules.older_members import FIXED_IN, wrongly_allowed
 from smeg.rules.parser import read
 from smeg.rules.rebinding import stale_names
@@ -30,7 +30,7 @@ from smeg.rules.signed_rules import SignedRules, check_proposal, rules_of
 from smeg.rules.version_check import objection_to_base
 
 _FORGEABLE = {
-    Kind.PHONE: "a device's peer can spoof its address",
+    Kind.DEVICE: "a device's peer can spoof its address",
     Kind.NETWORK: "a subnet router can spoof the addresses of its subnet",
     Kind.OUTSIDE: "any bridge between the meshes can spoof its address",
     Kind.MEMBER: "relays decrypt such packets, because of an older version or a relay that cannot do without",
@@ -68,7 +68,7 @@ class RulesReport:
             "by": self._signer(made.by) if made is not None else "",
             "trial_until": signed.until or None,
             "members": rows,
-            "phones": sum(entity.kind is Kind.PHONE for entity in entities),
+            "phones": sum(entity.kind is Kind.DEVICE for entity in entities),
             "unproven": list(self._forgeable_sources(signed.access(entities))) if signed.text is not None else [],
             "gone": stale_names(signed, entities),
             "lost_by": [each["by"] for each in lost],
@@ -154,7 +154,9 @@ class RulesReport:
                 for each in changes
             ],
             "unable": [row for row in self._enforcement_rows(signed) if row["state"] == "cannot"],
-            "ends_connection": bool(connection and own and ends(connection, own, enforced, signed, self._entities)),
+            "ends_connection": bool(
+                connection and own and would_block(connection, own, enforced, signed, self._entities)
+            ),
         }
 
     def why(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> Allowed:
@@ -174,5 +176,5 @@ class RulesReport:
         return str(found[0].networks[0].network_address) if len(found) == 1 else ""
 
 
-def _remarks(remarks: Remarks) -> list[RulesMistake]:
+def _remarks(remarks: Diagnostics) -> list[RulesMistake]:
     return [{"line": line, "message": message} for line, message in remarks]

@@ -50,7 +50,7 @@ def _label(view: MeshView, address: IPv6Address) -> str | None:
     if (key := view.table.at(address)) is not None:
         record = view.table[key].record
         return _first_leading_to(view, key, (record.name, record.profile.alias))
-    labels = view.labels.static_client_labels(address)
+    labels = view.labels.device_labels(address)
     # The hosts file has no names of the form DEVICE.PEER.
     return labels[0] if len(labels) == 1 else None
 

@@ -16,9 +16,9 @@ from smeg.gossip_versions import Since
 from smeg.messages import CheckResult, DnsRecordsApplied
 from smeg.model.membership.name_resolution import names_of
 from smeg.model.settings.dns_records import DnsRecord, Machine, full_name
-from smeg.names.external_domains import OutsideNames
+from smeg.names.external_domains import ExternalDomains
 from smeg.names.hosts_file import may_be_written
-from smeg.names.record_warnings import older_members
+from smeg.names.record_warnings import old_version_warnings
 from smeg.problems.kind import USUAL
 from smeg.problems.names import (
     NAME_GIVEN,
@@ -48,7 +48,7 @@ class NamesReport:
     def __init__(
         self,
         view: MeshView,
-        outside: OutsideNames,
+        outside: ExternalDomains,
         zone: str,
         services: NameServices,
         is_applied: bool,
@@ -75,7 +75,7 @@ class NamesReport:
             "undecided": sorted(f"{label}.{self._zone}" for label in undecided & self._given.labels.keys()),
             "older_members": sorted(each.name for each in records if each.protocol < Since.GIVEN_NAMES),
             "notes": list(map(problem_row, self.notes())),
-            "warnings": list(older_members(view.facts, self._given.outside)),
+            "warnings": list(old_version_warnings(view.facts, self._given.outside)),
         }
 
     def notes(self) -> Iterator[Problem]:

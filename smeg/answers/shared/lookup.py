@@ -20,7 +20,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.membership.device_names import find_device
 from smeg.model.settings.dns_records import DnsRecord, Machine, full_name, key_of
-from smeg.names.external_domains import OutsideNames
+from smeg.names.external_domains import ExternalDomains
 
 Views = Mapping[str, MeshView]
 
@@ -39,7 +39,7 @@ class RecordMatch(Struct, frozen=True):
 
 class Lookup(Struct, frozen=True):
     views: Views
-    outside: OutsideNames
+    outside: ExternalDomains
     zone: str
     wall: int
     """In seconds since 1970."""

@@ -32,8 +32,8 @@ from smeg.model.routes.exit_choice import ANY_DNS_SERVER
 from smeg.model.settings.dns_records import DnsServer
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK
 from smeg.names.dns_messages import rcode_of
-from smeg.names.forwarding import ToOffice
-from smeg.names.split_dns_health import OfficeSilence, Suspect
+from smeg.names.forwarding import ToSplitDns
+from smeg.names.split_dns_health import SplitDnsHealth, Suspect
 from smeg.schedule import Schedule
 
 TURN = 1.0
@@ -94,7 +94,7 @@ class DnsForwarder:
         """By descriptor."""
         self._silent_until: dict[Server, float] = {}
         self._epoll = select.epoll()
-        self.office_silence = OfficeSilence()
+        self.office_silence = SplitDnsHealth()
 
     @property
     def descriptor(self) -> int:
@@ -132,7 +132,7 @@ class DnsForwarder:
         """Send a query to this server alone."""
         self._begin(_Lookup(query, raw, tcp, done, [server], now))
 
-    def ask_office(self, office: ToOffice, raw: bytes, tcp: bool, done: Callable[[bytes], None], now: float) -> None:
+    def ask_office(self, office: ToSplitDns, raw: bytes, tcp: bool, done: Callable[[bytes], None], now: float) -> None:
         """Send a query to the servers of a forwarded domain. `done` gets the corrected answer, or SERVFAIL."""
 
         def correct(answer: bytes | None) -> None:
@@ -144,7 +144,7 @@ class DnsForwarder:
         self._ask_office_servers(office, office.domain.servers, raw, tcp, correct, now)
 
     def _ask_office_servers(
-        self, office: ToOffice, servers: Sequence[DnsServer], raw: bytes, tcp: bool, done: OnAnswer, now: float
+        self, office: ToSplitDns, servers: Sequence[DnsServer], raw: bytes, tcp: bool, done: OnAnswer, now: float
     ) -> None:
         in_turn = self._in_turn([address for each in servers for address in _addresses(office, each)], now)
         nearby = [address for each in servers if office.mesh.is_here(each.host) for address in _addresses(office, each)]
@@ -160,7 +160,7 @@ class DnsForwarder:
 
         self._ask_office_servers(test, [suspect.server], test.query.to_wire(), False, record, now)
 
-    def _is_silent(self, office: ToOffice, server: DnsServer) -> bool:
+    def _is_silent(self, office: ToSplitDns, server: DnsServer) -> bool:
         """False if no query could be sent to the server."""
         addresses = _addresses(office, server)
         return bool(addresses) and all(each in self._silent_until for each in addresses)
@@ -308,7 +308,7 @@ def _needs_binding(server: Server, link: str) -> bool:
     return routed.kind != "local" and routed.interface != link
 
 
-def _addresses(office: ToOffice, server: DnsServer) -> list[Server]:
+def _addresses(office: ToSplitDns, server: DnsServer) -> list[Server]:
     return [(str(address), server.port) for address in office.mesh.server_addresses(server.host)]
 
 

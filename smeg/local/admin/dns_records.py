@@ -30,7 +30,7 @@ from smeg.model.settings import forwardings
 from smeg.model.settings.dns_records import MAX_NAMES, WILDCARD, DnsRecord, DnsRecords, Forwarding, full_name, key_of
 from smeg.model.settings.name_merging import SETTING, Decision, pack
 from smeg.names.external_domains import endpoint_names
-from smeg.names.record_warnings import incomplete_name, kept_from_server, older_members
+from smeg.names.record_warnings import access_denied_warning, incomplete_name_warnings, old_version_warnings
 
 _MAKE_ROOM = "remove some with `smeg-cli name remove`; a wildcard can replace many names"
 
@@ -59,7 +59,9 @@ class DnsRecordCommands:
             raise LocalError("name-taken", message, "choose another name")
         change, zone = self._give(name, arguments), _zones(arguments)["zone"]
         assert change.response is not None
-        change.response["warnings"] = list(incomplete_name(self._context.facts, name, self._directory.mesh_name, zone))
+        change.response["warnings"] = list(
+            incomplete_name_warnings(self._context.facts, name, self._directory.mesh_name, zone)
+        )
         return change
 
     @method_handles(FORWARD_DOMAIN)
@@ -77,8 +79,8 @@ class DnsRecordCommands:
         change.response["servers"] = list(servers.values())
         change.response["refused"] = list(dict.fromkeys(asker for askers in refused.values() for asker in askers))
         change.response["warnings"] = [
-            *(kept_from_server(askers, servers[each], each.port) for each, askers in refused.items() if askers),
-            *older_members(context.facts, [name]),
+            *(access_denied_warning(askers, servers[each], each.port) for each, askers in refused.items() if askers),
+            *old_version_warnings(context.facts, [name]),
         ]
         return change
 

@@ -25,7 +25,7 @@ from smeg.model.settings.merged_state import ChangeVersion, MergedState
 from smeg.replacing import replace
 from smeg.rules.entities import known_entities
 from smeg.rules.parser import read
-from smeg.rules.signed_rules import NO_RULES, Checked, SignedRules, check_proposal, pack, rules_of
+from smeg.rules.signed_rules import NO_RULES, CheckedRules, SignedRules, check_proposal, pack, rules_of
 from smeg.rules.version_check import HINT, check_base, later_version
 
 SHOWN_MISTAKES = 10
@@ -89,7 +89,7 @@ class MeshRules(Behaviour):
             change.response["overwritten"] = overwritten
         return change
 
-    def _check(self, text: str, meshes: Mapping[str, str]) -> Checked:
+    def _check(self, text: str, meshes: Mapping[str, str]) -> CheckedRules:
         """Raises `LocalError` if the rules have mistakes. `meshes` has the names of this node's meshes by id."""
         directory = self._directory
         entities = known_entities(directory.facts.at(self._wall()))

@@ -20,7 +20,7 @@ from smeg.model.settings.dns_records import DNS_PORT, MAX_PORT, DnsRecord, DnsSe
 from smeg.rules.entities import Kind, known_entities
 from smeg.rules.services import read_service
 from smeg.rules.signed_rules import rules_of
-from smeg.rules.verdicts import Judge
+from smeg.rules.verdicts import Evaluator
 
 _WITH_PORT = re.compile(r"(\[.*\]|[^:]*):([^:]*)|(.*)#(.*)")
 """`HOST:PORT`, or `HOST#PORT` as in dnsmasq and Pi-hole."""
@@ -97,10 +97,11 @@ def members_denied_access(context: MeshContext, server: DnsServer) -> list[str]:
     if rules.text is None or address is None:
         return []
     access = rules.access(known_entities(context.facts))
-    judge, ports = Judge(access, ()), (read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp"))
+    evaluator, ports = Evaluator(access, ()), (read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp"))
     return [
         entity.name
-        for end in judge.at(ip_network(address), is_source=False)[:1]
+        for end in evaluator.at(ip_network(address), is_source=False)[:1]
         for index, entity in enumerate(access.entities)
-        if entity.kind is Kind.MEMBER and not all(judge.verdict(judge.end(index), end, each).allowed for each in ports)
+        if entity.kind is Kind.MEMBER
+        and not all(evaluator.verdict(evaluator.end(index), end, each).allowed for each in ports)
     ]

@@ -46,7 +46,7 @@ class _Removal:
         signed = rules_of(self._settings.rules.setting)
         if not signed.names:
             return
-        hosts = [each for each in known_entities(facts) if each.kind in (Kind.MEMBER, Kind.PHONE)]
+        hosts = [each for each in known_entities(facts) if each.kind in (Kind.MEMBER, Kind.DEVICE)]
         staying = [each for each in hosts if each.via.isdisjoint(self._removed)]
         stale = stale_names(signed, staying)
         if stale == stale_names(signed, hosts):
