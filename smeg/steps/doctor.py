@@ -23,8 +23,8 @@ from smeg.documents.endpoints import may_be_public_ipv4, parse_endpoint
 from smeg.edges.firewalls.firewall_advice import active_firewalls
 from smeg.edges.host_facts import collect_facts as host_facts
 from smeg.edges.system.commands import find_program
-from smeg.edges.wireguard.programs import chosen
-from smeg.edges.wireguard.speed import slow_version
+from smeg.edges.wireguard.programs import choose_program
+from smeg.edges.wireguard.version_check import slow_version
 from smeg.errors import LocalError, Problem, SmegError
 from smeg.ports import DEFAULT_GOSSIP_PORT, peer_ports
 from smeg.replacing import replace
@@ -91,7 +91,7 @@ def _gather_facts(ask: Ask, config: Config, code_port: int = 0) -> Facts:
     daemon, error, endpoint_hosts = _daemon_facts(ask, config)
     return replace(
         host_facts(config, daemon, error, endpoint_hosts),
-        program=find_program(chosen(config.wireguard_program)),
+        program=find_program(choose_program(config.wireguard_program)),
         slow_program=slow_version(config.wireguard_program, daemon.wireguard_versions if daemon is not None else ()),
         code_port=code_port,
     )

@@ -38,27 +38,27 @@ def test_changes_lead_to_the_same_peers_and_never_remove_a_prefix_that_stays(
             whole.apply([operation])
             steps.append(owners(whole))
         kept = {prefix: key for prefix, key in steps[0].items() if all(step.get(prefix) == key for step in steps)}
-        for operation in known.changes(batch):
+        for operation in known.apply_as_deltas(batch):
             changed.apply([operation])
             assert kept.items() <= owners(changed).items()
         assert changed.state() == whole.state()
         if looks:
-            known.learn(changed.peers)
+            known.load(changed.peers)
 
 
 def test_one_prefix_more_is_all_that_is_sent() -> None:
     known = AllowedIps()
-    known.changes([SetPeer(WgPeer(KEYS[0], tuple(PREFIXES[:3])))])
-    assert known.changes([SetPeer(WgPeer(KEYS[0], tuple(PREFIXES[:4])))]) == [
+    known.apply_as_deltas([SetPeer(WgPeer(KEYS[0], tuple(PREFIXES[:3])))])
+    assert known.apply_as_deltas([SetPeer(WgPeer(KEYS[0], tuple(PREFIXES[:4])))]) == [
         SetPeer(WgPeer(KEYS[0], (PREFIXES[3],)), adds=True)
     ]
 
 
 def test_a_prefix_that_moves_is_given_to_its_new_peer_and_taken_from_nobody() -> None:
     known = AllowedIps()
-    known.changes([SetPeer(WgPeer(KEYS[0], tuple(PREFIXES[:2]))), SetPeer(WgPeer(KEYS[1], ()))])
+    known.apply_as_deltas([SetPeer(WgPeer(KEYS[0], tuple(PREFIXES[:2]))), SetPeer(WgPeer(KEYS[1], ()))])
     moved = [SetPeer(WgPeer(KEYS[0], (PREFIXES[0],))), SetPeer(WgPeer(KEYS[1], (PREFIXES[1],)))]
-    assert known.changes(moved) == [
+    assert known.apply_as_deltas(moved) == [
         SetPeer(WgPeer(KEYS[0], ()), adds=True),
         SetPeer(WgPeer(KEYS[1], (PREFIXES[1],)), adds=True),
     ]
@@ -67,16 +67,16 @@ def test_a_prefix_that_moves_is_given_to_its_new_peer_and_taken_from_nobody() ->
 def test_ipv4_prefixes_that_people_have_given_to_a_peer_stay_until_a_mesh_needs_them() -> None:
     known, (office, other) = AllowedIps(), (IPv6Network(f"::ffff:192.0.{number}.0/120") for number in (2, 3))
     read = {KEYS[0]: WgPeer(KEYS[0], (other, office, PREFIXES[0]))}
-    assert known.learn(read)[KEYS[0]].allowed_ips == (PREFIXES[0],)
-    assert known.changes([SetPeer(WgPeer(KEYS[0], (PREFIXES[0], office)))]) == [
+    assert known.load(read)[KEYS[0]].allowed_ips == (PREFIXES[0],)
+    assert known.apply_as_deltas([SetPeer(WgPeer(KEYS[0], (PREFIXES[0], office)))]) == [
         SetPeer(WgPeer(KEYS[0], (office,)), adds=True)
     ]
-    assert known.learn(read)[KEYS[0]].allowed_ips == (office, PREFIXES[0])
+    assert known.load(read)[KEYS[0]].allowed_ips == (office, PREFIXES[0])
 
 
 def test_after_a_failure_peers_are_set_as_a_whole() -> None:
     known = AllowedIps()
     peer = SetPeer(WgPeer(KEYS[0], tuple(PREFIXES[:3])))
-    known.changes([peer])
+    known.apply_as_deltas([peer])
     known.forget()
-    assert known.changes([peer]) == [peer]
+    assert known.apply_as_deltas([peer]) == [peer]

@@ -9,7 +9,7 @@ import tracemalloc
 import pytest
 
 from smeg.edges.wireguard import programs
-from smeg.edges.wireguard.speed import slow_version
+from smeg.edges.wireguard.version_check import slow_version
 from tests.helpers.nodes import Node, make_world
 
 
@@ -33,48 +33,48 @@ def test_the_newest_is_chosen_wherever_it_is_and_whatever_it_is_called(install):
     install("first", "wireguard-go", "echo wireguard-go v0.0.20220316")
     newest = install("last", "wireguard", "echo wireguard-go v0.0.20250522; echo; echo 'Userspace WireGuard daemon'")
     install("second", "wireguard-go", "echo wireguard-go 0.0.20230223")
-    assert programs.chosen("wireguard-go") == newest
+    assert programs.choose_program("wireguard-go") == newest
     assert programs.version(newest) == (0, 0, 20250522)
 
 
 def test_of_equals_the_first_on_the_path_is_chosen(install):
     first = install("first", "wireguard-go", "echo wireguard-go v0.0.20250522")
     install("second", "wireguard-go", "echo wireguard-go v0.0.20250522")
-    assert programs.chosen("wireguard-go") == first
+    assert programs.choose_program("wireguard-go") == first
 
 
 def test_the_bundled_program_gives_way_only_to_a_higher_version(install):
     bundled = install("own", "wireguard-go", "echo wireguard-go v0.0.20250522")
     install("first", "wireguard-go", "echo wireguard-go v0.0.20250522")
-    assert programs.chosen("wireguard-go") == bundled
+    assert programs.choose_program("wireguard-go") == bundled
     newer = install("last", "wireguard-go", "echo wireguard-go v0.0.20270101")
-    assert programs.chosen("wireguard-go") == newer
+    assert programs.choose_program("wireguard-go") == newer
 
 
 def test_the_only_one_is_not_asked_for_its_version_though_a_link_leads_there_too(install, monkeypatch, tmp_path):
     only = install("first", "wireguard-go", f"touch {tmp_path}/asked")
     (tmp_path / "second").symlink_to(tmp_path / "first")
     monkeypatch.setenv("PATH", f"{tmp_path / 'first'}:{tmp_path / 'second'}")
-    assert programs.chosen("wireguard-go") == only
+    assert programs.choose_program("wireguard-go") == only
     assert not (tmp_path / "asked").exists()
 
 
 def test_a_configured_program_is_used(install):
     install("first", "wireguard-go", "echo wireguard-go v0.0.20250522")
-    assert programs.chosen("boringtun-cli") == "boringtun-cli"
-    assert programs.chosen("/opt/wireguard-go") == "/opt/wireguard-go"
+    assert programs.choose_program("boringtun-cli") == "boringtun-cli"
+    assert programs.choose_program("/opt/wireguard-go") == "/opt/wireguard-go"
 
 
 def test_one_that_does_not_say_its_version_is_better_than_none_and_others_of_that_name_are_not(install, tmp_path):
     install("first", "wireguard", "echo a window opens")
     silent = install("second", "wireguard-go", "exit 1")
-    found = [one for one in programs.installed() if one.startswith(str(tmp_path))]
+    found = [one for one in programs.installed_programs() if one.startswith(str(tmp_path))]
     assert found == [silent]
 
 
 def test_without_any_the_usual_name_is_tried_and_fails_by_name(install, monkeypatch, tmp_path):
     monkeypatch.setenv("PATH", str(tmp_path))
-    assert programs.chosen("wireguard-go") == "wireguard-go"
+    assert programs.choose_program("wireguard-go") == "wireguard-go"
 
 
 def test_the_chosen_program_is_known_to_be_slow_or_fast(install):
@@ -91,7 +91,7 @@ def test_of_two_that_say_the_same_version_the_fast_one_is_chosen(install):
     slow = install("first", "wireguard-go", "echo wireguard-go v0.0.20230223")
     assert slow_version("wireguard-go", []) == ("0.0.20230223", False)
     fast = install("second", "wireguard-go", "echo wireguard-go v0.0.20230223 # handleVirtioRead")
-    assert programs.chosen("wireguard-go") == fast
+    assert programs.choose_program("wireguard-go") == fast
     assert slow_version("wireguard-go", []) == ("", False)
     assert slow_version(slow, []) == ("0.0.20230223", False)
 
@@ -107,7 +107,7 @@ def test_a_large_program_is_recognised_as_fast_without_being_read_into_memory(in
         version, (_, peak) = programs.version(program), tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()
-    assert version == programs.FAST
+    assert version == programs.FIRST_FAST_VERSION
     assert peak < place / 4
 
 
@@ -137,7 +137,7 @@ def test_doctor_learns_from_the_daemon_that_a_slow_one_still_runs_and_does_not_r
     assert "runs /proc/" not in done.stderr
     version = programs.version(real)
     warnings = [row for row in json.loads(done.stdout)["checks"] if "is slow" in row["message"]]
-    expected = [(".".join(map(str, version)), "stop")] if version < programs.FAST else []
+    expected = [(".".join(map(str, version)), "stop")] if version < programs.FIRST_FAST_VERSION else []
     assert [(row["message"].split()[1], row["hint"].split()[0]) for row in warnings] == expected
 
 

@@ -13,7 +13,7 @@ from smeg.documents.tokens import read_token
 from smeg.edges.gossip import key_queries, sealed_beats
 from smeg.edges.serving.metrics_server import MetricsServer
 from smeg.edges.underlay.nat64 import read_prefixes
-from smeg.edges.wireguard.port import split_joined
+from smeg.edges.wireguard.port import split_gro_batch
 from smeg.errors import LocalError, RemoteError, SmegError
 from smeg.liveness.beat import Beat
 from smeg.local.codes.code_exchange import Inviter, Joiner, read_opening
@@ -83,7 +83,7 @@ class Datagrams(Target):
             sealed_beats.unseal(data, bytes(16))
         answered(data, bytes(ENTROPY))
         self._probes.receive(data, relaying.A)
-        table, packets = relaying.connected(relaying.relay()), list(split_joined(data))
+        table, packets = relaying.connected(relaying.relay()), list(split_gro_batch(data))
         assert b"".join(packets) == data
         assert not any(table.pass_on(packet, relaying.STRANGER, 1) for packet in packets)
         receivers = [table.pass_on(packet, source, 1) for packet in packets for source in (relaying.A, relaying.B)]

@@ -12,7 +12,7 @@ from pathlib import Path
 
 from smeg.config.configuration import Config
 from smeg.edges.system.daemon_user import NAME, belongs_to_daemon, own_capabilities
-from smeg.edges.wireguard.programs import DEFAULT_NAME, chosen, version
+from smeg.edges.wireguard.programs import DEFAULT_NAME, choose_program, version
 from smeg.errors import LocalError
 
 _ABSOLUTE_PATH = re.compile(r"""(?<![\w./])/[^\s<>'";|&(),]*""")
@@ -49,7 +49,9 @@ def missing_access(config: Config) -> Iterator[str]:
         yield f"the service lacks the capabilities {', '.join(missing)}"
     needed = [config.state_dir.resolve().parent, config.state_dir.absolute().parent]
     needed += [Path(sys.executable).resolve(), Path(__file__).resolve().parent]
-    program = shutil.which(chosen(config.wireguard_program)) if config.backend in ("auto", "userspace") else None
+    program = (
+        shutil.which(choose_program(config.wireguard_program)) if config.backend in ("auto", "userspace") else None
+    )
     for path in (*needed, *([Path(program).resolve()] if program else [])):
         for step in (path, *path.parents):
             if step.exists() and not step.stat().st_mode & stat.S_IXOTH:

@@ -12,7 +12,7 @@ from contextlib import closing
 
 from smeg.edges.firewalls.firewall_chains import listings_of_dropping_chains
 from smeg.edges.netlink.requests import DUMP, HEADER_BYTES, Netlink, attributes, text_attribute
-from smeg.edges.wireguard.netlink_errors import explained
+from smeg.edges.wireguard.errors import translate_errors
 from smeg.errors import LocalError, Problem
 from smeg.host.dropped_packets import DropMonitor
 from smeg.host.outcome import Outcome
@@ -96,7 +96,7 @@ class CounterCheck:
 
 def _list_counters() -> list[bytes]:
     """The attributes of each counter. Raises `LocalError`."""
-    with explained("read the nftables counters", "the kernel"), closing(Netlink(_NETLINK_NETFILTER)) as kernel:
+    with translate_errors("read the nftables counters", "the kernel"), closing(Netlink(_NETLINK_NETFILTER)) as kernel:
         answers = kernel.request(_GET_OBJECT, DUMP, _FAMILY_INET + text_attribute(_TABLE_OF_OBJECT, TABLE))
     return [bytes(answer[HEADER_BYTES + len(_FAMILY_INET) :]) for answer in answers]
 

@@ -11,7 +11,7 @@ from smeg.edges.firewalls.nftables import TIMEOUT_SECONDS, NftablesTable, has_ch
 from smeg.edges.host_setup.owned_tables import OwnedTables
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import mesh_interfaces
-from smeg.edges.wireguard.netlink_errors import explained
+from smeg.edges.wireguard.errors import translate_errors
 from smeg.host.nft_text import changed_elements, contents, table_name
 from smeg.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN, TABLE
 from smeg.host.rules_filter import closed_filter, pausing_filter
@@ -139,7 +139,7 @@ def has_kill_switch() -> bool:
 def remove_exit_chains() -> str:
     """Let traffic leave directly, and leave the rest of the packet path as it is. Raises `LocalError` if the kernel
     does not say which chains there are."""
-    with explained("read the nftables tables", "the kernel"):
+    with translate_errors("read the nftables tables", "the kernel"):
         named = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if has_chain(TABLE, name)]
         has_earlier_table = has_chain(_EXIT_OF_RELEASE_3, "last")
     commands = [f"{verb} {each}\n" for verb in ("flush", "delete") for each in named]

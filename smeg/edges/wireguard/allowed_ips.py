@@ -38,7 +38,7 @@ class AllowedIps:
         self._by_peer.clear()
         self._owners.clear()
 
-    def learn(self, read: Mapping[bytes, WgPeer]) -> Mapping[bytes, WgPeer]:
+    def load(self, read: Mapping[bytes, WgPeer]) -> Mapping[bytes, WgPeer]:
         """Remember the peers that were read from the device. Returns them without the prefixes that somebody else has
         given them."""
         peers = {key: self._without_foreign(peer) for key, peer in read.items()}
@@ -62,7 +62,7 @@ class AllowedIps:
             network.prefixlen == 0 or (network.prefixlen == 32 and is_private(network))
         )
 
-    def changes(self, operations: Iterable[SetPeer | RemovePeer]) -> list[SetPeer | RemovePeer]:
+    def apply_as_deltas(self, operations: Iterable[SetPeer | RemovePeer]) -> list[SetPeer | RemovePeer]:
         """Operations with the same result that only send the differences."""
         differences: list[SetPeer | RemovePeer] = []
         lost: dict[IPv6Network, None] = {}

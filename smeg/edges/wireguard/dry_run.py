@@ -12,7 +12,7 @@ from ipaddress import IPv6Network
 from zlib import crc32
 
 from smeg.documents.keys import x25519_public
-from smeg.edges.wireguard.netlink_errors import check_mtu, check_name, device_gone
+from smeg.edges.wireguard.errors import check_mtu, check_name, device_gone
 from smeg.interface.interface_model import InterfaceModel
 from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, Operation, PeerStats, SetInterface, Table
 

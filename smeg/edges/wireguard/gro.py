@@ -12,9 +12,9 @@ import socket
 import struct
 
 from smeg.edges.system.interfaces import mesh_interfaces
-from smeg.edges.wireguard.programs import FAST
-from smeg.edges.wireguard.speed import running_version
+from smeg.edges.wireguard.programs import FIRST_FAST_VERSION
 from smeg.edges.wireguard.uapi import uapi_socket
+from smeg.edges.wireguard.version_check import running_version
 
 # From linux/sockios.h and linux/ethtool.h.
 _SIOCETHTOOL = 0x8946
@@ -29,15 +29,16 @@ _REQUEST_BYTES = 40
 """The size of struct ifreq, at most."""
 
 
-def wireguard_wants_joined() -> bool:
+def wireguard_uses_udp_gro() -> bool:
     """Whether an interface of a mesh is run by a `wireguard-go` that asks for joined packets. That is assumed of a
     process of root, whose version a daemon with its own user cannot read."""
     return any(
-        uapi_socket(name).needs_helper() or (running_version(name) or (0, 0, 0)) >= FAST for name in mesh_interfaces()
+        uapi_socket(name).needs_helper() or (running_version(name) or (0, 0, 0)) >= FIRST_FAST_VERSION
+        for name in mesh_interfaces()
     )
 
 
-def joins_packets(link: str, wanted: bool) -> bool:
+def may_coalesce(link: str, wanted: bool) -> bool:
     """Whether this link may join packets, as `ethtool --show-features` shows it. Also true if that cannot be read.
 
     `wanted`: whether the program that has the port asks for it."""

@@ -13,7 +13,7 @@ from msgspec import Struct
 from smeg.documents.keys import x25519_public
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.wireguard.allowed_ips import AllowedIps
-from smeg.edges.wireguard.netlink_errors import check_mtu, check_name, device_gone, interface_taken, no_permission
+from smeg.edges.wireguard.errors import check_mtu, check_name, device_gone, interface_taken, no_permission
 from smeg.edges.wireguard.routes import Routes
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
@@ -52,7 +52,7 @@ class OpenInterface(Struct):
     def remove(self) -> None:
         """Remove the interface, and undo the changes that were made for it."""
         self.ip.remove_link(self.index)
-        self.routes.settle()
+        self.routes.reconcile_tables()
 
 
 class HostBackend(ABC):
@@ -88,7 +88,7 @@ class HostBackend(ABC):
             self._interface = interface = OpenInterface(spec, link.index, ip, Routes(ip))
             self._cleanup.callback(interface.remove)
             self._configure(spec.listen_port, spec.mtu)
-            interface.routes.settle()
+            interface.routes.reconcile_tables()
             self._watch = self._cleanup.enter_context(closing(HostWatch()))
         except BaseException:
             self.close()
@@ -102,7 +102,7 @@ class HostBackend(ABC):
 
     def read(self) -> InterfaceState:
         state = self._read_wireguard(self.read_link())
-        return replace(state, peers=self._allowed_ips.learn(state.peers))
+        return replace(state, peers=self._allowed_ips.load(state.peers))
 
     def program_version(self) -> str:
         return ""
@@ -142,12 +142,12 @@ class HostBackend(ABC):
                 case SetPeer() | RemovePeer():
                     self._change_peers(each for each in batch if isinstance(each, SetPeer | RemovePeer))
         if not all(isinstance(operation, SetPeer | RemovePeer) for operation in operations):
-            interface.routes.settle()
+            interface.routes.reconcile_tables()
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         interface = self._opened()
-        if sizes or interface.routes.are_narrowed:
-            interface.routes.narrow(interface.link(), sizes)
+        if sizes or interface.routes.has_mtu_routes:
+            interface.routes.set_mtus(interface.link(), sizes)
 
     @property
     def descriptors(self) -> tuple[int, ...]:
@@ -158,7 +158,7 @@ class HostBackend(ABC):
 
     def _change_peers(self, operations: Iterable[SetPeer | RemovePeer]) -> None:
         try:
-            self._set_peers(self._allowed_ips.changes(operations))
+            self._set_peers(self._allowed_ips.apply_as_deltas(operations))
         except LocalError:
             self._allowed_ips.forget()
             raise

@@ -30,8 +30,8 @@ from smeg.edges.netlink.requests import (
     number_in,
     text_attribute,
 )
+from smeg.edges.wireguard.errors import port_in_use, translate_errors
 from smeg.edges.wireguard.host_backend import HostBackend, check_key
-from smeg.edges.wireguard.netlink_errors import explained, port_in_use
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError
@@ -49,7 +49,7 @@ from smeg.replacing import replace
 
 MESSAGE_BYTES = 32 << 10
 """The approximate size of a message with peers in bytes. The length of an attribute has only 16 bits."""
-PREFIXES_IN_PIECE = 512
+PREFIXES_PER_PART = 512
 """The most prefixes of one peer in one message. Further messages have the others."""
 
 _NETLINK_GENERIC = 16
@@ -141,7 +141,7 @@ class KernelBackend(HostBackend):
 
     def _get(self, name: str) -> tuple[Attributes, _PeerParts]:
         """The attributes of the device, and those of its peers."""
-        with explained("read the WireGuard state", name):
+        with translate_errors("read the WireGuard state", name):
             messages = self._request(_GET_DEVICE, DUMP, text_attribute(_NAME, name))
         device: Attributes = {}
         peers: _PeerParts = {}
@@ -154,7 +154,7 @@ class KernelBackend(HostBackend):
 
     def _set(self, what: str, changes: bytes) -> None:
         name = self._opened().spec.name
-        with explained(what, name):
+        with translate_errors(what, name):
             self._request(_SET_DEVICE, CHANGE, text_attribute(_NAME, name) + changes)
 
     def _request(self, command: int, flags: int, body: bytes) -> list[Attributes]:
@@ -203,8 +203,8 @@ def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
             ]
             if peer.endpoint is not None:
                 about.append(attribute(_ENDPOINT, _socket_address(peer.endpoint)))
-            for start in range(0, max(len(peer.allowed_ips), 1), PREFIXES_IN_PIECE):
-                prefixes = peer.allowed_ips[start : start + PREFIXES_IN_PIECE]
+            for start in range(0, max(len(peer.allowed_ips), 1), PREFIXES_PER_PART):
+                prefixes = peer.allowed_ips[start : start + PREFIXES_PER_PART]
                 yield nested(0, (*about, nested(_ALLOWED_IPS, map(_allowed, prefixes))))
                 about = about[:1]
 

@@ -16,7 +16,7 @@ from contextlib import ExitStack
 
 from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import BindWireGuardSocket, OpenTun
-from smeg.edges.wireguard.programs import FAST, TUN, version
+from smeg.edges.wireguard.programs import FIRST_FAST_VERSION, TUN, version
 from smeg.errors import LocalError
 from smeg.problems.interfaces import NO_BACKEND
 
@@ -70,7 +70,7 @@ def _create_tun(program: str, name: str, opened: ExitStack) -> int:
         raise NO_BACKEND.error(f"root cannot open {TUN}: {error.strerror}", "closed_tun") from error
     opened.callback(os.close, tun)
     # The fast versions expect the header of virtio before each packet, and the older versions that of tun.
-    header = _IFF_NO_PI | _IFF_VNET_HDR if (version(program) or (0, 0, 0)) >= FAST else 0
+    header = _IFF_NO_PI | _IFF_VNET_HDR if (version(program) or (0, 0, 0)) >= FIRST_FAST_VERSION else 0
     fcntl.ioctl(tun, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | header))
     return tun
 

@@ -134,7 +134,7 @@ class WireGuardPort:
                     source, address = _ends(host, datagram[:2], local)
                     joined = datagram[_HEADER.size :]
                     self.local_addresses.arrived(source, address, joined[:4] in (DATA, RESPONSE))
-                    for payload in split_joined(joined):
+                    for payload in split_gro_batch(joined):
                         yield source, payload
 
     def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
@@ -191,7 +191,7 @@ def _attach(raw: socket.socket, port: int, sessions: Sequence[int] | None) -> No
     raw.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HL", len(steps), ctypes.addressof(code)))
 
 
-def split_joined(payload: bytes) -> Iterator[bytes]:
+def split_gro_batch(payload: bytes) -> Iterator[bytes]:
     """The kernel may have joined packets of one sender. They have the same size, but the last one may be smaller."""
     size = _SIZES.get(payload[:4], 0)
     if payload[:4] == DATA:

@@ -22,11 +22,11 @@ OWN_FOLDER = f"{sys.prefix}/bin"
 """The folder of the bundled program. It is searched first, because older builds report the same version."""
 FOLDERS = ("/usr/lib/smegmesh", "/usr/local/bin", "/usr/local/sbin")
 """Folders that are searched after those in PATH, because services often have a short PATH."""
-FAST = (0, 0, 20250522)
+FIRST_FAST_VERSION = (0, 0, 20250522)
 """From this version on, it passes many packets to the kernel at once, which makes it about five times as fast."""
 _BATCHING_FUNCTION = b"handleVirtioRead"
-"""The name of the function that does this. Builds from snapshots before `FAST` may contain it or not, and all of them
-report version 0.0.20230223."""
+"""The name of the function that does this. Builds from snapshots before `FIRST_FAST_VERSION` may contain it or not, and
+all of them report version 0.0.20230223."""
 _PIECE_BYTES = 32 * 1024
 _VERSION_TIMEOUT_SECONDS = 5.0
 _VERSION = re.compile(rb"wireguard-go v?(\d+)\.(\d+)\.(\d+)")
@@ -38,19 +38,19 @@ def socket_path(interface: str) -> Path:
     return SOCKET_FOLDER / f"{interface}.sock"
 
 
-def chosen(program: str) -> str:
+def choose_program(program: str) -> str:
     """The program to start for a value of `wireguardProgram`: the value itself, or the newest installed version if it
     is the default name."""
     if program != DEFAULT_NAME:
         return program
-    found = installed()
+    found = installed_programs()
     if len(found) == 1:
         return found[0]
     # If two have the same version, `max` takes the program that was found first.
     return max(found, key=lambda path: version(path) or (0, 0, 0), default=program)
 
 
-def installed() -> list[str]:
+def installed_programs() -> list[str]:
     path = os.pathsep.join([OWN_FOLDER, os.environ.get("PATH", os.defpath), *FOLDERS])
     found = [
         str(Path(directory, name))
@@ -68,8 +68,8 @@ def installed() -> list[str]:
 
 
 def version(program: str, user: User | None = None, descriptors: Sequence[int] = ()) -> Version | None:
-    """The version of a program. None if it is not wireguard-go, or does not report a version. At least `FAST` for a
-    fast build. The program runs as `user`, and inherits the `descriptors`."""
+    """The version of a program. None if it is not wireguard-go, or does not report a version. At least
+    `FIRST_FAST_VERSION` for a fast build. The program runs as `user`, and inherits the `descriptors`."""
     try:
         output = subprocess.run(
             [program, "--version"],
@@ -91,7 +91,7 @@ def version(program: str, user: User | None = None, descriptors: Sequence[int] =
     if match is None:
         return None
     found = int(match[1]), int(match[2]), int(match[3])
-    return FAST if found < FAST and _has_batching(program) else found
+    return FIRST_FAST_VERSION if found < FIRST_FAST_VERSION and _has_batching(program) else found
 
 
 def _has_batching(program: str) -> bool:

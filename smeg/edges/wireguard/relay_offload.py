@@ -20,8 +20,8 @@ from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.underlay.addresses import source_address
 from smeg.edges.wireguard import relay_rules
-from smeg.edges.wireguard.gro import joins_packets, wireguard_wants_joined
-from smeg.edges.wireguard.relay_rules import NOTHING, Contents, Route
+from smeg.edges.wireguard.gro import may_coalesce, wireguard_uses_udp_gro
+from smeg.edges.wireguard.relay_rules import EMPTY_RULESET, Route, Ruleset
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.model.tunnels.path_state import LOCALHOST
@@ -44,7 +44,7 @@ class RelayOffload:
         self._port = port
         self._table = f"smeg-relay-{port}"
         self._removal = removal_script("netdev", self._table)
-        self._written: Contents | None = None
+        self._written: Ruleset | None = None
         """The rules in the kernel. None if they are unknown: an earlier daemon may have left some."""
         self._generation = 0
         """The generation number of nftables' rules after the last change."""
@@ -68,8 +68,8 @@ class RelayOffload:
         if not routes:
             self.close()
             return frozenset()
-        joining = {link: link.index != _LOOPBACK and joins_packets(link.name, self._wants_joined) for link in links}
-        wanted = relay_rules.contents(self._port, routes, joining)
+        joining = {link: link.index != _LOOPBACK and may_coalesce(link.name, self._wants_joined) for link in links}
+        wanted = relay_rules.build_ruleset(self._port, routes, joining)
         if refusal := self._write(relay_rules.by_sender(wanted) if self._nft_is_old else wanted):
             self.problem = SLOW_RELAY.problem(f"{_SLOW}: {refusal}", nft_remedy(refusal))
             self._written = None
@@ -77,7 +77,7 @@ class RelayOffload:
             return frozenset()
         return frozenset(routes)
 
-    def _write(self, wanted: Contents) -> str:
+    def _write(self, wanted: Ruleset) -> str:
         """Change what differs, or else write the whole table. Returns the error if that failed."""
         before = filter_generation()
         present = self._written if before == self._generation else None
@@ -104,7 +104,7 @@ class RelayOffload:
     @cached_property
     def _wants_joined(self) -> bool:
         """Asked once, because a new interface gets a new `RelayOffload`."""
-        return wireguard_wants_joined()
+        return wireguard_uses_udp_gro()
 
     def offloaded_flows(self) -> frozenset[Flow]:
         """The flows in the rules that an earlier daemon has left."""
@@ -115,9 +115,9 @@ class RelayOffload:
 
     def close(self) -> None:
         """Remove all rules."""
-        if self._written != NOTHING:
+        if self._written != EMPTY_RULESET:
             run(["nft", "-f", "-"], self._removal)
-            self._written = NOTHING
+            self._written = EMPTY_RULESET
 
 
 def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route], set[Link]]:

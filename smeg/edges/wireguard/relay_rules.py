@@ -52,7 +52,7 @@ class Route(Struct, frozen=True):
     mtu: int
 
 
-class Contents(Struct, frozen=True):
+class Ruleset(Struct, frozen=True):
     """The contents of the table."""
 
     links: Mapping[Link, bool]
@@ -65,10 +65,10 @@ class Contents(Struct, frozen=True):
     """Whether the keys of the flows lack the session: see `by_sender`."""
 
 
-NOTHING = Contents({}, {}, {})
+EMPTY_RULESET = Ruleset({}, {}, {})
 
 
-def contents(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, bool]) -> Contents:
+def build_ruleset(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, bool]) -> Ruleset:
     """The rules that pass on these flows from this port. They arrive by `links`."""
     chains = {_chain("to", flow.to): _to_rules(port, flow.to, route, links) for flow, route in routes.items()}
     elements = {
@@ -83,7 +83,7 @@ def contents(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, bool]
     for sender, flows in transfers.items():
         chain = elements[f"transfers{_version(sender)}", _key(sender)] = _chain("transfer", sender)
         chains[chain] = _transfer_rules(port, flows, routes[flows[0]])
-    return Contents(links, chains, elements)
+    return Ruleset(links, chains, elements)
 
 
 def _to_rules(port: int, to: Endpoint, route: Route, links: Iterable[Link]) -> tuple[str, ...]:
@@ -115,7 +115,7 @@ def _forwarding(port: int, to: Endpoint, route: Route) -> str:
     )
 
 
-def by_sender(whole: Contents) -> Contents:
+def by_sender(whole: Ruleset) -> Ruleset:
     """The same for an old nftables, which takes no raw bytes of a packet as part of a key. The maps lead to a chain for
     each sender, which compares its sessions in turn."""
     senders: dict[str, list[str]] = {}
@@ -128,7 +128,7 @@ def by_sender(whole: Contents) -> Contents:
         chain = elements[name, f"{host} . {port}"] = _chain("sender", Endpoint(host, int(port)))
         senders.setdefault(chain, []).append(f'@th,96,32 {session} goto {onward} comment "for {key} : goto {onward}"')
     chains = {**whole.chains, **{chain: tuple(rules) for chain, rules in senders.items()}}
-    return Contents(whole.links, chains, elements, by_sender=True)
+    return Ruleset(whole.links, chains, elements, by_sender=True)
 
 
 def listed_flows(listing: str) -> frozenset[Flow]:
@@ -162,7 +162,7 @@ def _session(flow: Flow) -> str:
     return f"{int.from_bytes(flow.session.to_bytes(4, 'little'), 'big'):#010x}"
 
 
-def table_text(table: str, port: int, wanted: Contents) -> str:
+def table_text(table: str, port: int, wanted: Ruleset) -> str:
     """Input for `nft -f` that makes the table."""
     # A packet for another host is routed as usual. A fragment has other data where the ports and the number would be.
     data = f"udp dport {port} udp checksum != 0 @th,64,32 0x04000000 fib daddr type local"
@@ -182,10 +182,10 @@ def table_text(table: str, port: int, wanted: Contents) -> str:
     for link in sorted(wanted.links, key=lambda link: link.index):
         hook = f'type filter hook ingress device "{link.name}" priority -500; policy accept;'
         lines += [f"chain from-{link.index} {{", hook, f"goto {'joined' if wanted.links[link] else 'separate'}", "}"]
-    return "\n".join([f"table netdev {table} {{", *lines, "}", changes_text(table, NOTHING, wanted)])
+    return "\n".join([f"table netdev {table} {{", *lines, "}", changes_text(table, EMPTY_RULESET, wanted)])
 
 
-def changes_text(table: str, written: Contents, wanted: Contents) -> str:
+def changes_text(table: str, written: Ruleset, wanted: Ruleset) -> str:
     """Input for `nft -f` that changes only what differs. The links have to be the same."""
     gone = [element for element, chain in written.elements.items() if wanted.elements.get(element) != chain]
     new = {element: chain for element, chain in wanted.elements.items() if written.elements.get(element) != chain}

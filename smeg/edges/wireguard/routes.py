@@ -49,7 +49,7 @@ class Routes:
         """The tables and prefixes with an additional route that limits the size of packets."""
 
     @property
-    def are_narrowed(self) -> bool:
+    def has_mtu_routes(self) -> bool:
         return bool(self._with_mtu)
 
     def read(self, index: int, listed: Sequence[KernelRoute]) -> dict[Table, tuple[IPv6Network, ...]]:
@@ -63,21 +63,21 @@ class Routes:
         return {table: tuple(sorted(found.get(_table_number(table, index), ()))) for table in Table}
 
     def add(self, link: Link, table: Table, prefix: IPv6Network) -> None:
-        """Call `settle` afterwards."""
+        """Call `reconcile_tables` afterwards."""
         check_ipv6(link.name)
         if table is not Table.MAIN:
             self._ip.check_policy_routing(6)
         self._ip.add_route(KernelRoute(_table_number(table, link.index), prefix, link.index, METRIC), link.name)
 
     def remove(self, link: Link, table: Table, prefix: IPv6Network) -> None:
-        """Call `settle` afterwards."""
+        """Call `reconcile_tables` afterwards."""
         numbers = (MAIN_TABLE, OVERLAY_TABLE) if table is Table.MAIN else (_table_number(table, link.index),)
         has_mtu = any((number, prefix) in self._with_mtu for number in numbers)
         for metric in (MTU_METRIC, METRIC) if has_mtu else (METRIC,):
             for number in numbers:
                 self._ip.remove_route(KernelRoute(number, prefix, link.index, metric))
 
-    def narrow(self, link: Link, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
+    def set_mtus(self, link: Link, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
         """Limit the size of packets that take certain routes, in bytes. For each, a route with a lower metric and an
         MTU is added."""
         routes = [route for route in self._ip.routes() if route.index == link.index]
@@ -96,7 +96,7 @@ class Routes:
     def is_settled(self, listed: Sequence[KernelRoute]) -> bool:
         return not self._misplaced(listed)[0]
 
-    def settle(self) -> None:
+    def reconcile_tables(self) -> None:
         """Move the routes into the meshes to the right table."""
         with _settling:
             misplaced, table = self._misplaced(self._ip.routes())

@@ -20,7 +20,7 @@ from pyroute2.netlink.rtnl.ifinfmsg import IFF_UP, ifinfmsg
 from pyroute2.netlink.rtnl.rtmsg import rtmsg
 
 from smeg.edges.netlink.requests import APPEND, CHANGE, CREATE, DUMP, GET, HEADER_BYTES, Netlink
-from smeg.edges.wireguard.netlink_errors import GONE, device_gone, explained, ipv6_disabled
+from smeg.edges.wireguard.errors import GONE, device_gone, ipv6_disabled, translate_errors
 from smeg.edges.wireguard.route_messages import (
     FAMILIES,
     address_message,
@@ -65,7 +65,7 @@ class RouteSocket:
     called. All methods raise `LocalError`. Those that add or remove something do nothing if that is done already."""
 
     def __init__(self) -> None:
-        with explained("open a netlink socket", "the kernel"):
+        with translate_errors("open a netlink socket", "the kernel"):
             self._netlink = Netlink(NETLINK_ROUTE)
             self._netlink.filter_dumps()
         self._with_policy_routing: set[int] = set()
@@ -88,7 +88,7 @@ class RouteSocket:
     # Links.
 
     def find_link(self, name: str) -> Link | None:
-        with explained("look for the interface", name, ignored=GONE):
+        with translate_errors("look for the interface", name, ignored=GONE):
             return self._read_link(message(ifinfmsg, IFLA_IFNAME=name))
         return None
 
@@ -100,7 +100,7 @@ class RouteSocket:
         return link
 
     def link_at(self, index: int) -> Link:
-        with explained("look for the interface", f"interface {index}"):
+        with translate_errors("look for the interface", f"interface {index}"):
             return self._read_link(message(ifinfmsg, index=index))
 
     def _read_link(self, query: nlmsg) -> Link:
@@ -112,23 +112,23 @@ class RouteSocket:
     def create_link(self, name: str, kind: str) -> Link:
         """The new interface is down. The error code is `no-backend` if the kernel does not know the kind."""
         link = message(ifinfmsg, IFLA_IFNAME=name, IFLA_LINKINFO={"attrs": [("IFLA_INFO_KIND", kind)]})
-        with explained(f"create a {kind} interface", name, {errno.EOPNOTSUPP: "no-backend"}):
+        with translate_errors(f"create a {kind} interface", name, {errno.EOPNOTSUPP: "no-backend"}):
             self._request(rtnl.RTM_NEWLINK, CREATE, link)
         return self.link(name)
 
     def remove_link(self, index: int) -> None:
         """Its addresses and routes go with it."""
-        with explained("remove", f"interface {index}", ignored=GONE):
+        with translate_errors("remove", f"interface {index}", ignored=GONE):
             self._request(rtnl.RTM_DELLINK, CHANGE, message(ifinfmsg, index=index))
 
     def bring_up(self, name: str, mtu: int) -> None:
         """Set the MTU in bytes, and bring the interface up."""
         link = self.link(name)
         if link.mtu != mtu:
-            with explained("set the MTU", name):
+            with translate_errors("set the MTU", name):
                 self._request(rtnl.RTM_NEWLINK, CHANGE, message(ifinfmsg, index=link.index, IFLA_MTU=mtu))
         if not link.up:
-            with explained("bring up the interface", name):
+            with translate_errors("bring up the interface", name):
                 self._request(
                     rtnl.RTM_NEWLINK, CHANGE, message(ifinfmsg, index=link.index, flags=IFF_UP, change=IFF_UP)
                 )
@@ -145,7 +145,7 @@ class RouteSocket:
         return [*self._addresses(AF_INET, 0), *self._addresses(AF_INET6, 0)]
 
     def _addresses(self, family: int, index: int) -> list[tuple[int, IPv4Interface | IPv6Interface]]:
-        with explained("read the addresses", f"interface {index}" if index else "the kernel", ignored=GONE):
+        with translate_errors("read the addresses", f"interface {index}" if index else "the kernel", ignored=GONE):
             answers = self._request(rtnl.RTM_GETADDR, DUMP, message(ifaddrmsg, family=family, index=index))
             return [(each["index"], read_address(each)) for each in answers if each["family"] == family]
         return []
@@ -154,11 +154,11 @@ class RouteSocket:
         if address.version == 6:
             check_ipv6(link.name)
         codes = {errno.EACCES: "ipv6-disabled"}
-        with explained(f"add the address {address}", link.name, codes, ignored=(errno.EEXIST,)):
+        with translate_errors(f"add the address {address}", link.name, codes, ignored=(errno.EEXIST,)):
             self._request(rtnl.RTM_NEWADDR, CREATE, address_message(link.index, address))
 
     def remove_address(self, link: Link, address: IPv4Interface | IPv6Interface) -> None:
-        with explained(f"remove the address {address}", link.name, ignored=(errno.EADDRNOTAVAIL,)):
+        with translate_errors(f"remove the address {address}", link.name, ignored=(errno.EADDRNOTAVAIL,)):
             self._request(rtnl.RTM_DELADDR, CHANGE, address_message(link.index, address))
 
     # Routes.
@@ -166,17 +166,17 @@ class RouteSocket:
     def routes(self, family: int = 6) -> list[KernelRoute]:
         """smegmesh's routes of all interfaces and tables. The kernel leaves out the others, of which a router may have
         a million."""
-        with explained("read the routes", "the kernel"):
+        with translate_errors("read the routes", "the kernel"):
             answers = self._request(rtnl.RTM_GETROUTE, DUMP, message(rtmsg, family=FAMILIES[family], proto=PROTOCOL))
         return [read_route(each) for each in answers if (each["family"], each["proto"]) == (FAMILIES[family], PROTOCOL)]
 
     def add_route(self, route: KernelRoute, interface: str) -> None:
         """`interface` is the name for error messages."""
-        with explained(f"add the route {route.prefix}", interface, ignored=(errno.EEXIST,)):
+        with translate_errors(f"add the route {route.prefix}", interface, ignored=(errno.EEXIST,)):
             self._request(rtnl.RTM_NEWROUTE, APPEND, new_route_message(route))
 
     def remove_route(self, route: KernelRoute) -> None:
-        with explained(f"remove the route {route.prefix}", "the kernel", ignored=(errno.ESRCH, errno.ENODEV)):
+        with translate_errors(f"remove the route {route.prefix}", "the kernel", ignored=(errno.ESRCH, errno.ENODEV)):
             self._request(rtnl.RTM_DELROUTE, CHANGE, route_message(route))
 
     def next_hop(
@@ -191,7 +191,7 @@ class RouteSocket:
         query = message(
             rtmsg, family=family, dst_len=address.max_prefixlen, RTA_DST=without_zone, RTA_MARK=DIRECT_MARK, **origin
         )
-        with explained("find the route", str(address)):
+        with translate_errors("find the route", str(address)):
             (route,) = self._request(rtnl.RTM_GETROUTE, GET, query)
         if route["type"] != _UNICAST or not route.get("oif") or route.get("via") or route.get("encap_type"):
             return None
@@ -211,7 +211,7 @@ class RouteSocket:
         return None if found is None else [read_other_rule(each) for each in found if each.get("protocol") != PROTOCOL]
 
     def _all_rules(self, family: int) -> list[nlmsg] | None:
-        with explained("read the routing rules", "the kernel", ignored=(errno.EAFNOSUPPORT, errno.EOPNOTSUPP)):
+        with translate_errors("read the routing rules", "the kernel", ignored=(errno.EAFNOSUPPORT, errno.EOPNOTSUPP)):
             return self._request(rtnl.RTM_GETRULE, DUMP, message(fibmsg, family=FAMILIES[family]))
         return None
 
@@ -224,11 +224,11 @@ class RouteSocket:
         self._with_policy_routing.add(family)
 
     def add_rule(self, rule: RoutingRule) -> None:
-        with explained(f"add the routing rule {rule.priority}", "policy routing", ignored=(errno.EEXIST,)):
+        with translate_errors(f"add the routing rule {rule.priority}", "policy routing", ignored=(errno.EEXIST,)):
             self._request(rtnl.RTM_NEWRULE, CREATE, rule_message(rule))
 
     def remove_rule(self, rule: RoutingRule) -> None:
-        with explained(f"remove the routing rule {rule.priority}", "policy routing", ignored=(errno.ENOENT,)):
+        with translate_errors(f"remove the routing rule {rule.priority}", "policy routing", ignored=(errno.ENOENT,)):
             self._request(rtnl.RTM_DELRULE, CHANGE, rule_message(rule))
 
 

@@ -24,7 +24,7 @@ from smeg.documents.keys import KEY_BYTES, Secret, x25519_public
 from smeg.edges.system import root_helper
 from smeg.edges.system.listeners import connect_to, listener_of
 from smeg.edges.system.root_requests import ConnectToWireGuard, RemoveWireGuardSocket
-from smeg.edges.wireguard.netlink_errors import device_gone, failure
+from smeg.edges.wireguard.errors import device_gone, error_for_errno
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.edges.wireguard.programs import STOP_SECONDS, socket_path
 from smeg.errors import LocalError
@@ -131,7 +131,7 @@ class DeviceReader:
             body, _, last = f"\n{answer.decode('ascii')}".rstrip("\n").rpartition("\n")
             number = _status(last)
         if number:
-            raise failure(number, "read the state", "the userspace WireGuard device")
+            raise error_for_errno(number, "read the state", "the userspace WireGuard device")
         with _garbled():
             head, *texts = body.split("\npublic_key=")
             public_key, listen_port, fwmark = self._read_head(head)
@@ -167,7 +167,7 @@ class UapiSocket:
         """Send a `set`. Returns the error number (0 or positive) of the answer."""
         return parse_status(self._ask(request)[0])
 
-    def answers(self) -> bool:
+    def is_listening(self) -> bool:
         """Whether a process listens on the socket. The socket file alone does not show that: a killed process leaves it
         behind."""
         try:
@@ -175,7 +175,7 @@ class UapiSocket:
         except (FileNotFoundError, ConnectionRefusedError):
             return False
         except OSError as error:
-            raise failure(error.errno or 0, "use the control socket", self._name) from error
+            raise error_for_errno(error.errno or 0, "use the control socket", self._name) from error
         return True
 
     def needs_helper(self) -> bool:
@@ -204,18 +204,18 @@ class UapiSocket:
                         raise UAPI_GARBLED.error(f"the control socket of {self._name} broke off its answer")
                     answer += chunk
         except TimeoutError as error:
-            problem = failure(errno.ETIMEDOUT, "use the control socket", self._name).problem
+            problem = error_for_errno(errno.ETIMEDOUT, "use the control socket", self._name).problem
             raise UapiTimeoutError(problem.code, problem.message) from error
         except (FileNotFoundError, ConnectionError) as error:
             raise device_gone(self._name) from error
         except OSError as error:
-            raise failure(error.errno or 0, "use the control socket", self._name) from error
+            raise error_for_errno(error.errno or 0, "use the control socket", self._name) from error
         return bytes(answer), listener.pid
 
 
 class _UapiSocketWithHelper(UapiSocket):
     def needs_helper(self) -> bool:
-        return not os.access(self.path, os.W_OK) and self.answers()
+        return not os.access(self.path, os.W_OK) and self.is_listening()
 
     def remove(self) -> None:
         root_helper.ask(RemoveWireGuardSocket(self._name), object, 2 * STOP_SECONDS)

@@ -16,12 +16,11 @@ from collections.abc import Callable, Mapping
 
 from smeg.documents.keys import x25519_public
 from smeg.edges.system.other_process import OtherProcess
+from smeg.edges.wireguard.errors import device_gone, error_for_errno, interface_taken, port_in_use
 from smeg.edges.wireguard.host_backend import HostBackend, check_key
 from smeg.edges.wireguard.launching import error_output, launch
-from smeg.edges.wireguard.netlink_errors import device_gone, failure, interface_taken, port_in_use
-from smeg.edges.wireguard.programs import STOP_SECONDS, TUN, chosen
+from smeg.edges.wireguard.programs import STOP_SECONDS, TUN, choose_program
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
-from smeg.edges.wireguard.speed import running_version, version_text
 from smeg.edges.wireguard.uapi import (
     DeviceReader,
     UapiDevice,
@@ -34,6 +33,7 @@ from smeg.edges.wireguard.uapi import (
     render_port,
     uapi_socket,
 )
+from smeg.edges.wireguard.version_check import running_version, version_text
 from smeg.errors import LocalError
 from smeg.model.tunnels.interface import (
     DIRECT_MARK,
@@ -49,7 +49,7 @@ from smeg.replacing import replace
 START_SECONDS = 10.0
 PAUSE_SECONDS = 0.002
 """Seconds between two checks while waiting."""
-PEERS_IN_SET = 250
+PEERS_PER_REQUEST = 250
 """The most peers in one request."""
 ATTEMPTS_UNTIL_HUNG = 2
 """A process hangs if so many requests in a row time out. One timeout may come from a stall of the whole host."""
@@ -80,13 +80,13 @@ class UserspaceBackend(HostBackend):
 
     def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link:
         socket = uapi_socket(spec.name)
-        if socket.answers():
+        if socket.is_listening():
             raise interface_taken(spec.name, f"{socket.path} belongs to a device in another namespace")
         socket.remove()
         self._socket = socket
-        self._child = launch(chosen(self._program), spec.name)
+        self._child = launch(choose_program(self._program), spec.name)
         # A socket from the root helper takes connections before the process has made the interface.
-        self._await(lambda: socket.answers() and ip.find_link(spec.name) is not None, spec.name)
+        self._await(lambda: socket.is_listening() and ip.find_link(spec.name) is not None, spec.name)
         return ip.link(spec.name)
 
     def _adopt(self, spec: InterfaceSpec) -> None:
@@ -118,8 +118,8 @@ class UserspaceBackend(HostBackend):
         )
 
     def _set_peers(self, operations: list[SetPeer | RemovePeer]) -> None:
-        for start in range(0, len(operations), PEERS_IN_SET):
-            self._set("set peers", render_peers(operations[start : start + PEERS_IN_SET]))
+        for start in range(0, len(operations), PEERS_PER_REQUEST):
+            self._set("set peers", render_peers(operations[start : start + PEERS_PER_REQUEST]))
 
     def _close_wireguard(self) -> None:
         try:
@@ -151,7 +151,7 @@ class UserspaceBackend(HostBackend):
 
     def _set(self, what: str, request: bytes) -> None:
         if number := self._uapi().set(request):
-            raise failure(number, what, self._opened().spec.name)
+            raise error_for_errno(number, what, self._opened().spec.name)
 
     def _await(self, ready: Callable[[], bool], name: str) -> None:
         """Wait until `ready()` is true. Raises `LocalError` with code `no-backend` if the child process ends, or after
@@ -160,7 +160,7 @@ class UserspaceBackend(HostBackend):
         while not ready():
             ended = self._child is not None and self._child.poll() is not None
             if ended or time.monotonic() > deadline:
-                output = error_output(chosen(self._program), name) if ended else ""
+                output = error_output(choose_program(self._program), name) if ended else ""
                 why = "stopped immediately" if ended else f"was not ready within {START_SECONDS:g} s"
                 message = f"{self._program} -f {name} {why}{output and ': ' + output}"
                 if not os.path.exists(TUN):
@@ -193,7 +193,7 @@ class UserspaceBackend(HostBackend):
         socket.set(render_port(before))
         if number == errno.EADDRINUSE:
             raise port_in_use(spec.name, wanted)
-        raise failure(number, "set the port", spec.name)
+        raise error_for_errno(number, "set the port", spec.name)
 
     def _end_process(self) -> None:
         if self._child is not None:

@@ -26,7 +26,7 @@ GONE = (errno.ENODEV, errno.ENXIO)
 
 
 @contextmanager
-def explained(
+def translate_errors(
     what: str, where: str, codes: dict[int, str] | None = None, ignored: tuple[int, ...] = ()
 ) -> Iterator[None]:
     """Turns `OSError` into `LocalError`, and drops errors whose number is in `ignored`.
@@ -39,10 +39,10 @@ def explained(
     except OSError as error:
         number = error.errno or 0
         if number not in ignored:
-            raise failure(number, what, where, codes) from error
+            raise error_for_errno(number, what, where, codes) from error
 
 
-def failure(number: int, what: str, where: str, codes: dict[int, str] | None = None) -> LocalError:
+def error_for_errno(number: int, what: str, where: str, codes: dict[int, str] | None = None) -> LocalError:
     """The `LocalError` for an error number. `what` is the action that failed, `where` the object of it."""
     message = f"{where}: cannot {what}: {os.strerror(number) if number else 'no reason was given'}"
     code = (codes or {}).get(number)

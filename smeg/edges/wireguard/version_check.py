@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable
 
 from smeg.edges.system.listeners import listener_at
-from smeg.edges.wireguard.programs import FAST, Version, chosen, socket_path, version
+from smeg.edges.wireguard.programs import FIRST_FAST_VERSION, Version, choose_program, socket_path, version
 
 _VERSION = re.compile(r"(\d{1,9})\.(\d{1,9})\.(\d{1,9})")
 
@@ -16,12 +16,12 @@ def slow_version(program: str, reported: Iterable[str]) -> tuple[str, bool]:
     """Returns two values. The first is the oldest version that the daemon has reported for its interfaces, or that
     would run a new interface, if it is slow, and otherwise empty. The second is whether a faster version is installed:
     a process keeps running when its program is replaced or the daemon restarts."""
-    newest = version(chosen(program))
+    newest = version(choose_program(program))
     running = [(int(found[1]), int(found[2]), int(found[3])) for found in map(_VERSION.fullmatch, reported) if found]
     oldest = min(running, default=newest)
-    if oldest is None or oldest >= FAST:
+    if oldest is None or oldest >= FIRST_FAST_VERSION:
         return "", False
-    return version_text(oldest), newest is not None and newest >= FAST
+    return version_text(oldest), newest is not None and newest >= FIRST_FAST_VERSION
 
 
 def version_text(found: Version | None) -> str:
