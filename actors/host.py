@@ -229,7 +229,7 @@ class HostActor(Actor):
         facts, overtaken = self._keeper.read(networks), {}
         self._route_changes.follow([*networks, *map(ip_network, facts.resolvers)])
         for family, rules in facts.other_rules.items():
-            if (priority := self._overtaking[family].follow(rules.diversion, self.runtime.now())) is not None:
+            if (priority := self._overtaking[family].update(rules.diversion, self.runtime.now())) is not None:
                 overtaken[family] = priority
         can_rewrite = bool(self._meshes.settings.shared.ipv4) and self._keeper.tables.can_rewrite_packets()
         return replace(facts, overtaken=overtaken, can_rewrite_packets=can_rewrite)

@@ -35,12 +35,12 @@ with suppress(ChildProcessError):
 ENDINGS = {
     "daemon": "late_removal.remove_later(folder / 'lock')",
     "root helper": """
-from smeg.edges.as_root.request_handler import Duties
+from smeg.edges.as_root.request_handler import RequestHandler
 from smeg.edges.system.config_source import ConfigSource, ConfigText
 from smeg.edges.system.root_requests import RemoveLater
 source = ConfigSource(None, folder, {"HOME": str(folder)})
-duties = Duties(source, source.parse(ConfigText()), None)
-duties.carry_out(RemoveLater(), None)
+duties = RequestHandler(source, source.parse(ConfigText()), None)
+duties.handle(RemoveLater(), None)
 duties.end()
 """,
 }

@@ -20,7 +20,7 @@ def requests(destinations):
 
 
 @pytest.mark.parametrize(
-    ("seconds", "is_lasting"),
+    ("seconds", "is_down"),
     [
         ([requests(3)] * 11, True),
         ([requests(3)] * 9 + [Counter()] * 20, False),

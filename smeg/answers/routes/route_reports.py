@@ -93,7 +93,7 @@ class RouteReports(Struct, frozen=True):
             several = f"the shortest of {len(candidates)} routes, across {_meshes(shortest)}"
             reason = several if len(candidates) > 1 else "the only route"
             return ("chosen" if is_used else "waiting"), reason
-        method = "rendezvous hashing spreads the nodes" if candidate.is_exit else "hashing spreads the addresses"
+        method = "rendezvous hashing spreads the nodes" if candidate.is_originator else "hashing spreads the addresses"
         return ("chosen" if is_used else "standby"), f"one of {len(equal)} equally short routes; {method} over them"
 
     def _advertisement_rows(self, view: MeshView) -> Iterable[OfferRow]:

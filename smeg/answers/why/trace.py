@@ -267,7 +267,7 @@ class Tracer:
                     candidate for candidate in candidates if candidate.mesh == view.id and candidate.via == route.via
                 ]
                 for candidate in sorted(same_next_hop, key=lambda candidate: len(candidate.route.hops)):
-                    if candidate.is_exit or not candidate.route.hops[0].mesh or candidate.mask >> part_of(to) & 1:
+                    if candidate.is_originator or not candidate.route.hops[0].mesh or candidate.mask >> part_of(to) & 1:
                         return candidate, candidates
         return None, []
 

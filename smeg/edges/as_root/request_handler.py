@@ -94,9 +94,9 @@ class RequestHandler:
 
                 return caller.wait_for(register(request, self._configs, cache(self._accepted_domains)))
             case r.HasLegacyIptables() | r.ChangeIptables() | r.EnsurePolicy():
-                from smeg.edges.as_root.firewalls import handle
+                from smeg.edges.as_root.firewalls import handle_request
 
-                return handle(request, config)
+                return handle_request(request, config)
             case r.OpenTun():
                 caller.give(os.open(TUN, os.O_RDWR))
             case r.BindWireGuardSocket(interface):
