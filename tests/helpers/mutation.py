@@ -37,7 +37,13 @@ TESTS = {
     "replica": ("membership/replica", "membership/removals", "membership/annexes"),
 }
 """The test files that are about each module."""
-ALL = ("membership/admins", "membership/ledger", "membership/checks", "membership/membership", "membership/gossip")
+ALL = (
+    "membership/admins",
+    "membership/document_store",
+    "membership/checks",
+    "membership/membership",
+    "membership/gossip",
+)
 """Test files that run after those of the module, for every module."""
 TARGET = 85
 """Percent of the mutants that the tests should notice."""
