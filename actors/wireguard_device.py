@@ -50,7 +50,7 @@ class InterfaceSettings(Struct, frozen=True):
     """The key that this node had before, and its interface."""
     worked: tuple[Endpoint, ...] = ()
     """The endpoints at which earlier daemons reached others, after other endpoints had failed."""
-    awaits_guard: bool = False
+    awaits_firewall: bool = False
     """Whether a new interface gets no tunnels until the Host actor has sent `InterfaceFirewalled`."""
 
 
@@ -92,7 +92,7 @@ class WireGuardDeviceActor(Actor):
             HostForwarding(config),
             LinkWatch(self._interface, self._descriptors.part()),
             FormerInterface(mesh, settings.former, spec, open_backend, underlay, runtime.wall),
-            settings.awaits_guard,
+            settings.awaits_firewall,
         )
         self._released = False
         self._stopping = False
@@ -117,7 +117,7 @@ class WireGuardDeviceActor(Actor):
         out = self._after_hook(ended, now) if ended is not None else []
         if self._released:
             return out
-        if self._controller.is_reopening_due(schedule):
+        if self._controller.poll_reopen_due(schedule):
             out += self._bring_up(now)
         was_open = self._interface.is_open
         out += self._controller.act(schedule)

@@ -191,7 +191,7 @@ class HandshakingInterface(SimulatedInterface):
     def is_test_answered(self, port: int, initiation: bytes, to: Endpoint) -> bool:
         """Send an initiation that WireGuard has not made. The receiver treats it like any other."""
         signed, mac = initiation[:-32], initiation[-32:-16]
-        key = next((key for key in self.tunnels if table.checksum(signed, table.mac_key(key)) == mac), None)
+        key = next((key for key in self.tunnels if table.mac1(signed, table.mac_key(key)) == mac), None)
         found = self._arrive(key, port, to) if key is not None else None
         if found is None:
             return False

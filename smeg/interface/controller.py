@@ -49,7 +49,7 @@ class InterfaceController:
         host: HostForwarding,
         watch: LinkWatch,
         former: FormerInterface,
-        awaits_guard: bool = False,
+        awaits_firewall: bool = False,
     ) -> None:
         self._mesh = planner.view.mesh
         self._interface = interface
@@ -66,7 +66,7 @@ class InterfaceController:
         """None while the interface has the tunnels of an earlier daemon, and the members are not known yet."""
         self._awaited: set[type[Message]] = {m.RoutesChanged, m.DevicesServed}
         """The messages that an adopted interface still waits for."""
-        self._awaits_guard = awaits_guard
+        self._awaits_firewall = awaits_firewall
         """Whether tunnels would let in what the rules forbid, because the table of the rules may still be missing."""
         self._has_applied = False
         self._failure: Problem | None = None
@@ -84,7 +84,7 @@ class InterfaceController:
             case m.MembersChanged():
                 return [*self._planner.inherited_paths()]
             case m.InterfaceFirewalled() if message.interface == self._interface.name:
-                self._awaits_guard = False
+                self._awaits_firewall = False
             case m.DuplicatePaused() if self._interface.is_open:
                 # The other ends may have replaced these sessions by sessions with the twin.
                 for key, tunnel in self._interface.read_stats().items():
@@ -139,7 +139,7 @@ class InterfaceController:
         self._retry_at = -inf
         self._check_at = now + CHECK_INTERVAL
         self._keep_adopted_until = None if state.peers else -inf
-        self._awaits_guard &= not state.peers
+        self._awaits_firewall &= not state.peers
         self._planner.adopt(state, interface.read_stats() if state.peers else {})
         self._watch.listen()
         self._monitor.opened(now)
@@ -156,7 +156,7 @@ class InterfaceController:
         )
         return [ready, *self._planner.inherited_paths()]
 
-    def is_reopening_due(self, schedule: Schedule) -> bool:
+    def poll_reopen_due(self, schedule: Schedule) -> bool:
         """Whether to call `open` again, because it has failed or another program has removed the interface."""
         if not schedule.is_due(self._reopen_at):
             return False
@@ -172,7 +172,7 @@ class InterfaceController:
     # Keeping the interface as it should be.
 
     def _is_plan_due(self, schedule: Schedule) -> bool:
-        if self._awaits_guard or not (self._planner.is_outdated or self._interface.needs_plan):
+        if self._awaits_firewall or not (self._planner.is_outdated or self._interface.needs_plan):
             return False
         if self._interface.needs_plan:
             self._paused_until = -inf

@@ -60,14 +60,14 @@ def member_peers(
     table = view.members.table
     endpoints = choose([table[hops.relayed.get(member.key, member.key)] for member in neighbours])
     # The tunnel with a relay keeps the NAT mapping open for all tunnels that it relays.
-    keepalive = view.keepalive if view.keeps_tunnels_open else 0
+    keepalive = view.keepalive if view.needs_keepalives else 0
     peers = {}
-    for member, in_turn in zip(neighbours, endpoints, strict=True):
+    for member, candidate in zip(neighbours, endpoints, strict=True):
         key, wireguard = member.key, member.certified.wireguard
         allowed = [prefix for by_neighbour in prefixes for prefix in by_neighbour.get(key, ())]
         if key in view.ipv4_addresses and _takes_ipv4(view, hops, key):
             allowed.append(view.ipv4_addresses[key])
-        endpoint = choose_path(key, view, hops, in_turn).endpoint
+        endpoint = choose_path(key, view, hops, candidate).endpoint
         peers[wireguard] = WgPeer(wireguard, tuple(sorted(allowed)), endpoint, 0 if key in hops.relayed else keepalive)
     return peers
 
@@ -188,10 +188,10 @@ def routes_of(
                 assigned.add(prefix)
                 behind.setdefault(hop, []).append(prefix)
             tables[Table.OWN if are_own else table_for(route, underlay)].add(prefix)
-    return {table: joined(prefixes) for table, prefixes in tables.items()}, behind
+    return {table: aggregate(prefixes) for table, prefixes in tables.items()}, behind
 
 
-def joined(prefixes: set[IPv6Network]) -> set[IPv6Network]:
+def aggregate(prefixes: set[IPv6Network]) -> set[IPv6Network]:
     """Replaces two halves of a prefix by the whole prefix, again and again, up to the prefix of a whole mesh.
 
     If another mesh lies entirely beyond one interface, the kernel thus has one route to it. That route stays the same

@@ -18,9 +18,9 @@ from smeg.interface.udp_tester import UdpTester
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.diagnosis import steps
-from smeg.paths.diagnosis.answering import Answering
-from smeg.paths.diagnosis.asking import Asking, HandshakeTest
 from smeg.paths.diagnosis.causes import Observation, diagnose
+from smeg.paths.diagnosis.initiator import HandshakeTest, Initiator
+from smeg.paths.diagnosis.responder import Responder
 from smeg.paths.evidence.endpoint_search import EndpointSearches
 from smeg.paths.evidence.initiation import initiation
 from smeg.relaying.shared_port import SharedPort
@@ -51,8 +51,10 @@ class Diagnoser:
         self._udp = udp
         self._searches = searches
         self._wall = wall
-        self.asking = Asking(interface.public_key, entropy, lambda key: margin.through_peers(self._wireguard(key)))
-        self._answering = Answering(entropy, wall)
+        self.initiator = Initiator(
+            interface.public_key, entropy, lambda key: margin.through_peers(self._wireguard(key))
+        )
+        self._responder = Responder(entropy, wall)
         self._waiting: deque[tuple[NodeKey, steps.Step]] = deque(maxlen=MAX_WAITING)
 
     def receive(self, message: m.TestStepReceived) -> None:
@@ -62,10 +64,10 @@ class Diagnoser:
     def poll(
         self, stats: Mapping[bytes, PeerStats], seen: m.TunnelsPolled, in_use: Container[NodeKey], now: float
     ) -> list[Message]:
-        self.asking.set_troubled(self._troubled(seen), now)
+        self.initiator.set_troubled(self._troubled(seen), now)
         outgoing = list(self._handle_waiting(stats, now))
-        self._port.await_initiations(self._answering.awaited_indexes(now))
-        due = self.asking.due(in_use, now)
+        self._port.await_initiations(self._responder.awaited_indexes(now))
+        due = self.initiator.due(in_use, now)
         for test in due.handshakes:
             self._send_handshake(test, stats, now)
         for test in due.ended:
@@ -79,7 +81,7 @@ class Diagnoser:
     def _troubled(self, seen: m.TunnelsPolled) -> dict[NodeKey, bool]:
         """The members that can take part in a test of their troubled tunnels, each with whether the tunnel is stuck."""
         view, relayed = self._planner.view, self._planner.relayed
-        by_tcp = (key for key in view.by_tcp if not view.state_of(key).agreement.is_udp_too_narrow)
+        by_tcp = (key for key in view.by_tcp if not view.state_of(key).agreement.is_udp_mtu_low)
         # A direct path through NAT is given up when it falls silent, and a silent relay is tested itself.
         direct = (key for key in seen.silent if key not in view.dialled)
         behind_relays = [key for key in sorted(seen.silent_through_relay) if relayed.get(key) not in seen.silent]
@@ -97,15 +99,15 @@ class Diagnoser:
             if member is None:
                 continue
             if isinstance(step, steps.Announcement):
-                if (watching := self._answering.watch(member, step, stats, now)) is not None:
+                if (watching := self._responder.watch(member, step, stats, now)) is not None:
                     yield key, watching
             elif isinstance(step, steps.Question):
                 arrived = self._port.arrived_initiations if self._port.is_usable else None
-                if (report := self._answering.report(member, step, stats, arrived, now)) is not None:
+                if (report := self._responder.report(member, step, stats, arrived, now)) is not None:
                     self._interface.reset_peers([member.certified.wireguard] if report.has_forgotten else [])
                     yield key, report
             else:
-                self.asking.receive_step(key, step, now)
+                self.initiator.receive_step(key, step, now)
 
     def _send_handshake(self, test: HandshakeTest, stats: Mapping[bytes, PeerStats], now: float) -> None:
         planner, wireguard = self._planner, self._wireguard(test.member)
@@ -115,7 +117,7 @@ class Diagnoser:
         except RemoteError:
             return
         used = stats[wireguard].endpoint if wireguard in stats else None
-        test.is_relayed = test.member in planner.relayed and self.asking.is_stuck(test.member)
+        test.is_relayed = test.member in planner.relayed and self.initiator.is_stuck(test.member)
         if not test.is_relayed:
             own_endpoint = None if test.member in planner.relayed else used
             test.was_sent = self._udp.send_test(test.member, packet, own_endpoint, now)
@@ -126,8 +128,8 @@ class Diagnoser:
     def _conclude(self, test: HandshakeTest, now: float) -> None:
         key = test.member
         blames_port = self._planner.view.members.rings.is_peer(key) and self._udp.has_worked_since(test.troubled_since)
-        is_stuck = self.asking.is_stuck(key)
+        is_stuck = self.initiator.is_stuck(key)
         own = Observation(test.was_sent, test.was_answered, test.is_relayed, is_stuck, blames_port, self._wall())
-        self.asking.conclude(key, diagnose(own, test.report))
+        self.initiator.conclude(key, diagnose(own, test.report))
         if test.was_answered or (test.report is not None and test.report.has_forgotten):
             self._searches.hurry([self._wireguard(key)], now + RETRY_AFTER_TEST)

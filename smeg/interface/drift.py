@@ -19,7 +19,7 @@ WATCH_AFTER_MOVE = MOVE_GRACE + 1.0
 """Seconds after a tunnel has left its relay in which that relay's last packets may still arrive."""
 
 
-class LeftRelays:
+class FormerRelays:
     """The tunnels that have just moved from a relay to a direct path."""
 
     def __init__(self) -> None:
@@ -32,11 +32,11 @@ class LeftRelays:
             self._relays[before.public_key] = before.endpoint, now + WATCH_AFTER_MOVE
 
     @property
-    def is_watched(self) -> bool:
+    def is_monitored(self) -> bool:
         """Whether any tunnel needs another check."""
         return bool(self._relays)
 
-    def drawn_back(
+    def poll_drifted(
         self, stats: Mapping[bytes, PeerStats], planned: Mapping[bytes, WgPeer], now: float
     ) -> dict[bytes, Endpoint]:
         """The tunnels that send to their former relay again, each with the right endpoint."""
@@ -91,7 +91,7 @@ def former_keys_at_relays(
     return right
 
 
-def drawn_from_tcp(view: View, stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint]:
+def drifted_from_tcp(view: View, stats: Mapping[bytes, PeerStats]) -> dict[bytes, Endpoint]:
     """The tunnels that use UDP although this node has chosen TCP for them, each with its local endpoint. Where small
     packets pass, such a tunnel would seem to work."""
     chosen = {view.members[key].certified.wireguard: at for key, at in view.by_tcp.items() if key in view.members}

@@ -62,9 +62,9 @@ class FormerInterface:
         self._keep_tunnels_until = 0.0
         self._is_preferred = True
         self._apply_at = inf
-        self._to_greet: list[bytes] = []
+        self._to_handshake: list[bytes] = []
         """The new peers. After a reboot they still have a session, and would use it in vain for 15 s."""
-        self._greet_at = 0.0
+        self._handshake_at = 0.0
 
     def mirror(self, present: InterfaceState, view: View, now: float) -> None:
         """The present interface has this state from now on."""
@@ -86,10 +86,10 @@ class FormerInterface:
             self._apply_at = self._keep_tunnels_until if schedule.now < self._keep_tunnels_until else inf
             self._is_preferred = False
             self._apply(schedule.now)
-        if self._to_greet and self._interface is not None and schedule.is_due(self._greet_at):
-            keys, self._to_greet = self._to_greet[:HANDSHAKES], self._to_greet[HANDSHAKES:]
+        if self._to_handshake and self._interface is not None and schedule.is_due(self._handshake_at):
+            keys, self._to_handshake = self._to_handshake[:HANDSHAKES], self._to_handshake[HANDSHAKES:]
             self._interface.send_keepalives({key: None for key in keys if self._interface.can_dial(key)})
-            self._greet_at = schedule.now + HANDSHAKES_EVERY
+            self._handshake_at = schedule.now + HANDSHAKES_EVERY
 
     def check(self, now: float) -> None:
         """Check whether the former key has expired, and whether another program has changed the interface."""
@@ -127,7 +127,7 @@ class FormerInterface:
             backend.limit_packet_sizes({})
             wanted = second_interface(present, self._mesh, interface.public_key, interface.ports[0], self._is_preferred)
             _, added = interface.apply(replace(wanted, peers=self._peers(interface, present, now)))
-            self._to_greet += added
+            self._to_handshake += added
         except LocalError:
             self._apply_at = min(self._apply_at, now + RETRY_AFTER)
 

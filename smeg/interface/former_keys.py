@@ -17,7 +17,7 @@ from smeg.paths.hops import Hops
 from smeg.replacing import replace
 
 
-def still_used(members: Members, wall: int) -> frozenset[NodeKey]:
+def with_valid_former_key(members: Members, wall: int) -> frozenset[NodeKey]:
     """The members that are reached by two keys. `wall`: seconds since 1970."""
     return frozenset(
         key for key in members.rekeyed if (former := members[key].certified.former) is not None and former.until > wall

@@ -14,7 +14,7 @@ from collections.abc import Collection, Container, Iterable, Mapping
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
-from smeg.interface.drift import LeftRelays
+from smeg.interface.drift import FormerRelays
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
 from smeg.model.membership.members import Members
@@ -54,7 +54,7 @@ class HandshakeStarter:
         self._keepalive_after_plan: set[bytes] = set()
         self._moved: set[bytes] = set()
         """Tunnels in use that the next plan gives another path."""
-        self.left_relays = LeftRelays()
+        self.former_relays = FormerRelays()
 
     def send_keepalives(self, keys: Iterable[bytes], now: float) -> None:
         self._keepalives |= dict.fromkeys(keys, now)
@@ -75,7 +75,7 @@ class HandshakeStarter:
             return
         after = {member: planner.relayed[member] for member in kept if member in planner.relayed}
         stats = self._interface.read_stats()
-        rerouted = unknown_to_relays(planner.view.members, before, after, stats)
+        rerouted = sessions_unknown_to_relays(planner.view.members, before, after, stats)
         direct = {member: key for member, key in kept.items() if member not in after}
         self._moved |= {key for key in rerouted if has_session(stats.get(key)) or key in self._searches.pending}
         for member, key in direct.items():
@@ -85,7 +85,7 @@ class HandshakeStarter:
             if key in stats and stats[key].sent and (relay_died or not has_session(stats[key])):
                 self._moved.add(key)
             elif has_session(stats.get(key)):
-                self.left_relays.add(self._interface.planned[key], now)
+                self.former_relays.add(self._interface.planned[key], now)
                 if not planner.is_client():
                     # The other end may have moved first, and then have followed a last packet back to the relay.
                     self._keepalive_after_plan.add(key)
@@ -118,7 +118,7 @@ class HandshakeStarter:
         restarts = _pop_due(self._restarts, schedule.now, BATCH - len(keepalives))
         if len(keepalives) + len(restarts) == BATCH:
             self._next_batch_at = schedule.now + BATCH_INTERVAL
-        may_have_moved, can_dial = self._planner.view.keeps_tunnels_open, self._interface.can_dial
+        may_have_moved, can_dial = self._planner.view.needs_keepalives, self._interface.can_dial
         stats = self._interface.read_stats() if may_have_moved or restarts else {}
         # If WireGuard is given the endpoint that it already uses, it chooses its source address again. Otherwise
         # wireguard-go would use an address that the host has lost for another 15 s.
@@ -136,7 +136,7 @@ def _pop_due(times: dict[bytes, float], now: float, limit: int) -> list[bytes]:
     return due
 
 
-def unknown_to_relays(
+def sessions_unknown_to_relays(
     members: Members,
     before: Mapping[NodeKey, NodeKey],
     after: Mapping[NodeKey, NodeKey],

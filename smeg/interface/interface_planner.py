@@ -13,7 +13,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, Secret
-from smeg.interface.former_keys import still_used
+from smeg.interface.former_keys import with_valid_former_key
 from smeg.interface.planned_peers import PlannedPeers
 from smeg.model.devices.static_clients import StaticClient, still_valid
 from smeg.model.tracked_map import TrackedMap, changed_keys
@@ -79,7 +79,7 @@ class InterfacePlanner:
         view = self.view
         match message:
             case m.MembersChanged(members=members):
-                self._set_view(replace(view, members=members, rekeyed=still_used(members, self._wall())))
+                self._set_view(replace(view, members=members, rekeyed=with_valid_former_key(members, self._wall())))
                 self._forget_relayed({key for key in members.changed_since(view.members) if key not in members}, view)
             case m.LivenessChanged():
                 self._set_view(replace(view, pruned=message.pruned, down=message.down))
@@ -135,7 +135,7 @@ class InterfacePlanner:
         valid, view = still_valid(self._static_clients, self._wall()), self.view
         clients = tuple(client for client in valid if client.wireguard not in self._standby)
         standby = tuple(client.wireguard for client in valid if client.wireguard in self._standby)
-        rekeyed = still_used(self.view.members, self._wall())
+        rekeyed = with_valid_former_key(self.view.members, self._wall())
         if (clients, standby, rekeyed) != (view.static_clients, view.standby_keys, view.rekeyed):
             self._set_view(replace(view, static_clients=clients, standby_keys=standby, rekeyed=rekeyed))
 

@@ -1,10 +1,10 @@
 """Measures the paths that are in use: the round-trip time, the loss, and how large packets may be.
 
 While this host exchanges packets with a member, it sends the member an echo request every few seconds. The member's
-kernel answers, whatever else runs there. `smeg/paths/evidence/path_size.py` adds larger requests. If these get no
+kernel answers, whatever else runs there. `smeg/paths/evidence/path_mtu.py` adds larger requests. If these get no
 answer,
 
-- the routes to and through the member get a smaller MTU (`smeg/interface/route_sizes.py`). Those of IPv4 belong to
+- the routes to and through the member get a smaller MTU (`smeg/interface/route_mtus.py`). Those of IPv4 belong to
   the Host actor, which gets `Ipv4MtusChanged`;
 - and if even the smallest MTU is too large, `PathsMeasured` makes `smeg/paths/agreements/tcp_fallback.py` move the
   tunnel to TCP, if the member is a live peer or a relay of this node.
@@ -30,12 +30,12 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.interface.interface import Interface
 from smeg.interface.interface_planner import InterfacePlanner
-from smeg.interface.route_sizes import device_routes, ipv4_sizes, route_sizes
+from smeg.interface.route_mtus import device_routes, ipv4_route_mtus, ipv6_route_mtus
 from smeg.interface.underlay import Underlay
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tracked_map import changed_keys
 from smeg.model.tunnels.interface import Quality, Table
-from smeg.paths.evidence.path_size import MIN_MTU, SMALL, PathSize
+from smeg.paths.evidence.path_mtu import MIN_MTU, SMALL, PathMtuSearch
 from smeg.paths.evidence.traffic import longest_matches
 from smeg.schedule import Schedule
 
@@ -72,19 +72,19 @@ class PathMeter:
         self._planner = planner
         self._underlay = underlay
         self._paths = MeasuredPaths()
-        self._member_sizes: Mapping[NodeKey, int] = {}
-        self._route_sizes: Mapping[tuple[Table, IPv6Network], int] | None = None
+        self._member_mtus: Mapping[NodeKey, int] = {}
+        self._route_mtus: Mapping[tuple[Table, IPv6Network], int] | None = None
         """The MTUs that the routes were given last. None if they may still have those of an earlier daemon."""
-        self._ipv4_sizes: tuple[tuple[IPv4Network, int], ...] = ()
+        self._ipv4_mtus: tuple[tuple[IPv4Network, int], ...] = ()
         self._devices: Collection[Route] = ()
         self._mesh = planner.view.mesh
         self._host_reply_at = inf
-        self._ways: Mapping[NodeKey, object] = {}
+        self._agreed_paths: Mapping[NodeKey, object] = {}
         """The agreed hop and the TCP endpoints of each member that has any."""
 
     def opened(self) -> None:
         """The interface was opened. It may be another one than before."""
-        self._route_sizes = None
+        self._route_mtus = None
 
     def used(self, members: Iterable[NodeKey], addresses: Collection[IPv6Address], now: float) -> None:
         """This host exchanges packets with these members, and with the devices among these addresses. If only small
@@ -102,10 +102,10 @@ class PathMeter:
 
     def paths_changed(self) -> None:
         """Measure the paths again that agreements have changed. A changed path to a peer may concern all members."""
-        view, before = self._planner.view, self._ways
+        view, before = self._planner.view, self._agreed_paths
         ways = ((key, (each.agreement.hop_to(key), each.chosen_tcp, each.tcp)) for key, each in view.states.items())
-        self._ways = {key: way for key, way in ways if any(way)}
-        changed = changed_keys(before, self._ways)
+        self._agreed_paths = {key: way for key, way in ways if any(way)}
+        changed = changed_keys(before, self._agreed_paths)
         self._paths.restart(None if any(map(view.members.rings.is_peer, changed)) else changed)
 
     def ping_host(self, key: NodeKey, now: float) -> None:
@@ -122,11 +122,11 @@ class PathMeter:
         for echo in echoes:
             self._send(echo)
         # The routes may have changed, too. That is checked with each request.
-        if (echoes and self._route_sizes != {}) or self._paths.sizes() != self._member_sizes:
-            self._limit_routes()
+        if (echoes and self._route_mtus != {}) or self._paths.sizes() != self._member_mtus:
+            self._set_route_mtus()
         members = self._planner.view.members
         quality = {key: each for key, each in self._paths.quality().items() if key in members}
-        return [*out, m.PathsMeasured(self._mesh, quality), m.Ipv4MtusChanged(self._mesh, self._ipv4_sizes)]
+        return [*out, m.PathsMeasured(self._mesh, quality), m.Ipv4MtusChanged(self._mesh, self._ipv4_mtus)]
 
     def _send(self, echo: Echo) -> None:
         member = self._planner.view.members.get(echo.to)
@@ -145,14 +145,14 @@ class PathMeter:
                 self._paths.answered(key, number, seconds)
         return out
 
-    def _limit_routes(self) -> None:
+    def _set_route_mtus(self) -> None:
         state = self._interface.without_peers()
         if state is not None:
-            self._member_sizes = self._paths.sizes()
-            self._ipv4_sizes = ipv4_sizes(self._planner.view, self._member_sizes, self._devices)
-            sizes = route_sizes(self._planner.view, state, self._member_sizes, self._devices)
-            if sizes != self._route_sizes and self._interface.limit_packet_sizes(sizes):
-                self._route_sizes = sizes
+            self._member_mtus = self._paths.sizes()
+            self._ipv4_mtus = ipv4_route_mtus(self._planner.view, self._member_mtus, self._devices)
+            sizes = ipv6_route_mtus(self._planner.view, state, self._member_mtus, self._devices)
+            if sizes != self._route_mtus and self._interface.limit_packet_sizes(sizes):
+                self._route_mtus = sizes
 
 
 class Echo(Struct, frozen=True):
@@ -165,7 +165,7 @@ class Echo(Struct, frozen=True):
 
 
 class _Path(Struct):
-    search: PathSize
+    search: PathMtuSearch
     used_at: float
     begins_at: float
     is_idle: bool = False
@@ -213,7 +213,9 @@ class MeasuredPaths:
                 path.is_idle = False
                 path.used_at = now
             elif self._make_room():
-                self._paths[key] = _Path(PathSize(mtu), now, now + RELAYED_DELAY + delay if key in relayed else -inf)
+                self._paths[key] = _Path(
+                    PathMtuSearch(mtu), now, now + RELAYED_DELAY + delay if key in relayed else -inf
+                )
 
     def _make_room(self) -> bool:
         """If necessary, forget the path that has been idle for the longest time. Returns whether there is room."""

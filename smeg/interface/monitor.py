@@ -3,7 +3,7 @@
 WireGuard is polled every few seconds, and more often while packets are sent. While none pass, the next packet wakes the
 actor. So a node learns early that it needs a direct path to a member, and few packets take a relay. Each poll
 
-1. finds the direct paths that have answered a probe (`direct_seeker.py`);
+1. finds the direct paths that have answered a probe (`direct_prober.py`);
 2. restarts tunnels that do not answer, each at its next endpoint (`smeg/paths/evidence/endpoint_search.py`);
 3. tests whether UDP works at all, and whether it works again with members that are reached by TCP
    (`udp_tester.py`);
@@ -23,12 +23,12 @@ from smeg.documents.keys import Entropy, NodeKey
 from smeg.interface.descriptors import Descriptors
 from smeg.interface.device_tunnels import DeviceTunnels
 from smeg.interface.diagnoser import Diagnoser
-from smeg.interface.direct_seeker import DirectSeeker
+from smeg.interface.direct_prober import DirectProber
 from smeg.interface.drift import (
     WATCH_AFTER_MOVE,
     answered_through_relay,
     at_closed_ports,
-    drawn_from_tcp,
+    drifted_from_tcp,
     former_keys_at_relays,
 )
 from smeg.interface.handshakes import (
@@ -93,7 +93,7 @@ class TunnelMonitor:
         self.port = SharedPort(interface.public_key, self._probes, descriptors.part(), interface.read_stats, clock)
         self.handshakes = HandshakeStarter(interface, planner, self._searches, self._margin)
         self._udp_tester = UdpTester(self._udp, interface, planner, underlay, self.port, self._searches)
-        self._seeker = DirectSeeker(self._probes, interface, planner, self.port, self._udp)
+        self._prober = DirectProber(self._probes, interface, planner, self.port, self._udp)
         self._diagnoser = Diagnoser(
             interface, planner, self.port, self._udp_tester, self._searches, self._margin, entropy, wall
         )
@@ -133,8 +133,8 @@ class TunnelMonitor:
             self._searches.forget_failures(self._planner.wireguard_keys(outdated).values(), now)
             self._meter.restart(outdated)
             if any(key in outdated for key in self._planner.view.by_tcp):
-                self._seeker.update(now)
-            self._diagnoser.asking.forget(outdated)
+                self._prober.update(now)
+            self._diagnoser.initiator.forget(outdated)
         match message:
             case m.PathsChanged():
                 self._paths_changed(now)
@@ -152,14 +152,14 @@ class TunnelMonitor:
                 self._underlay.refresh(now)
                 self._moved_at = now if message.has_moved else self._moved_at
             case m.RttsMeasured():
-                self._margin.learn(message.tunnels, message.least)
+                self._margin.set_rtts(message.tunnels, message.least)
             case m.PeerLagChanged():
                 self._margin.set_peer_lag(message.seconds)
             case m.RestartTunnel() if self._interface.can_dial(message.wireguard):
                 view = self._planner.view
                 if not view.waits_for(view.members.with_wireguard(message.wireguard)):
                     self.handshakes.restart([message.wireguard])
-            case m.LinkRestored() if self._planner.view.keeps_tunnels_open:
+            case m.LinkRestored() if self._planner.view.needs_keepalives:
                 # A NAT that has lost one mapping has probably lost the others. Peers learn the new ones from a packet.
                 self.handshakes.send_keepalives(self._open_tunnels(), now)
                 # A host that was restarted has lost its session. An unanswered ping shows that.
@@ -206,7 +206,7 @@ class TunnelMonitor:
         new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._planned_by_tcp.keys())
         self._interface.reset_peers(new_by_tcp.values())
         self._searches.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
-        self._seeker.restart_dialled_standby()
+        self._prober.restart_dialled_standby()
 
     def _leave_closed_ports(self, tcp: m.TcpTunnels) -> None:
         interface, still_open = self._interface, tcp.all()
@@ -227,11 +227,11 @@ class TunnelMonitor:
         is_new = self._udp.is_new(now)
         self._searches.set_peers(self._interface.planned, relayed)
         self.port.set_relayed(relayed)
-        self._seeker.update(now)
+        self._prober.update(now)
         if is_new or (not self._reports.has_reported_traffic and planner.is_client()):
             # Members that want a tunnel with a client have to know its addresses. A new peer may have to find clients.
             self._poll_by(now + WAKE_DELAY)
-        elif self.handshakes.left_relays.is_watched:
+        elif self.handshakes.former_relays.is_monitored:
             self._poll_by(now + FAST_POLL)
         self._poll_fast_while_connecting(now)
         # After a move between UDP and TCP, the other end learns from a packet where to answer.
@@ -266,8 +266,8 @@ class TunnelMonitor:
     def _poll_fast_while_connecting(self, now: float) -> None:
         """Both ends wait for the handshake of a new path, which takes only a round trip."""
         report, by_tcp = self._reports.seen, self._planner.view.by_tcp
-        has_left_relay = self.handshakes.left_relays.is_watched
-        is_moving = self._seeker.awaits_poll(report.direct_works) or (has_left_relay and not self._is_idle)
+        has_left_relay = self.handshakes.former_relays.is_monitored
+        is_moving = self._prober.awaits_poll(report.direct_works) or (has_left_relay and not self._is_idle)
         is_expected = is_moving or now < self._returning_until or self._devices.is_connecting(now)
         if is_expected or by_tcp.keys() & report.silent.keys() or (report.udp_blocked and not by_tcp):
             self._poll_by(now + FAST_POLL)
@@ -286,9 +286,9 @@ class TunnelMonitor:
         self.port.act(schedule)
         out: list[Message] = []
         if self._poll_at is not None:
-            self._seeker.act(schedule)
+            self._prober.act(schedule)
             # These parts can act only on fresh counters of WireGuard, so each of their timeouts causes a poll.
-            parts = self._searches, self._udp, self._diagnoser.asking
+            parts = self._searches, self._udp, self._diagnoser.initiator
             poll_at = min(self._poll_at, *(part.next_poll() for part in parts))
             if schedule.is_due(max(poll_at, self._unreadable_until)):
                 out = self._poll(schedule.now)
@@ -310,7 +310,7 @@ class TunnelMonitor:
         keepalives = interface.take_keepalive_counts()
         answered = self._searches.update(stats, now, planner.tunnels_to(active), keepalives, is_quiet)
         if self._searches.pending:
-            needed = planner.tunnels_to(in_use | self._seeker.sought())
+            needed = planner.tunnels_to(in_use | self._prober.sought())
             # Without a reset, WireGuard would go on repeating its handshake.
             interface.reset_peers(self._searches.end_unused(needed, now))
         if answered and self._searches.pending:
@@ -324,31 +324,33 @@ class TunnelMonitor:
         self._udp_tester.send_due(stats, now)
         for key in self._udp.answering_by_udp - answering:
             self._begin_large_probes(key, now)
-        drawn_back = self.handshakes.left_relays.drawn_back(stats, interface.planned, now)
-        drawn_back |= former_keys_at_relays(view, stats, interface.planned)
-        interface.send_keepalives(drawn_back | answered_through_relay(view, planner.relayed, stats, interface.planned))
+        poll_drifted = self.handshakes.former_relays.poll_drifted(stats, interface.planned, now)
+        poll_drifted |= former_keys_at_relays(view, stats, interface.planned)
+        interface.send_keepalives(
+            poll_drifted | answered_through_relay(view, planner.relayed, stats, interface.planned)
+        )
         # Only a handshake makes the other end accept packets by TCP again.
-        interface.send_keepalives(drawn_from_tcp(view, stats), restart=True)
+        interface.send_keepalives(drifted_from_tcp(view, stats), restart=True)
         devices = self._devices.update(stats, now)
         if active:
             self._wake_on_traffic(None)
         elif not self._searches.is_busy:
             self._wake_on_traffic(self._underlay.traffic_descriptor())
-        seen = self._reports.tunnels(stats, interface.planned, self._seeker.use_answers(), now)
+        seen = self._reports.tunnels(stats, interface.planned, self._prober.use_answers(), now)
         test_steps = self._diagnoser.poll(stats, seen, in_use, now)
         diagnoses = self._diagnoses()
         seen = replace(seen, udp_restored=self._udp_restored, udp_blocked=self._udp.udp_blocked, diagnoses=diagnoses)
         out = [m.PeerStatsRead(self._mesh, stats), *self._reports.publish(seen), *test_steps, *devices]
         out += self._reports.traffic(active)
         self._poll_fast_while_connecting(now)
-        worked = self._endpoints.newly_worked(answered, stats, view, now)
+        worked = self._endpoints.note_working(answered, stats, view, now)
         return [*out, m.EndpointsWorked(self._mesh, worked)] if worked else out
 
     def _diagnoses(self) -> Mapping[NodeKey, Diagnosis]:
         """On a tunnel by TCP, an answered handshake means that large packets are lost only if they are being tried.
         Until then, UDP may just have come back."""
         untried = self._planner.view.by_tcp.keys() - self._udp.answering_by_udp
-        found = self._diagnoser.asking.diagnoses
+        found = self._diagnoser.initiator.diagnoses
         return {key: each for key, each in found.items() if each.cause is not Cause.ANSWERED or key not in untried}
 
     def _try_again(self, searches: Mapping[bytes, Search], now: float) -> None:
@@ -366,17 +368,17 @@ class TunnelMonitor:
     def _read_udp_answers(self, stats: Mapping[bytes, PeerStats], now: float) -> None:
         answers = self._udp_tester.take_answers()
         for _, packet in answers:
-            self._diagnoser.asking.receive_packet(packet)
+            self._diagnoser.initiator.receive_packet(packet)
         self._udp_tester.evaluate(stats, answers, now)
         self._update_udp_restored(now)
 
     def _begin_large_probes(self, key: NodeKey, now: float) -> None:
         """A member that is reached by TCP answers small packets by UDP."""
         view = self._planner.view
-        self._diagnoser.asking.begin_again(key)
-        self._seeker.update(now)
+        self._diagnoser.initiator.begin_again(key)
+        self._prober.update(now)
         has_moved = self._moved_at is not None and now < self._moved_at + RECENT_MOVE
-        if has_moved and key in view.members and not view.state_of(key).agreement.is_udp_too_narrow:
+        if has_moved and key in view.members and not view.state_of(key).agreement.is_udp_mtu_low:
             self._probes.suspect_stale_mapping(view.members[key].certified.wireguard, now)
 
     def _update_udp_restored(self, now: float) -> None:

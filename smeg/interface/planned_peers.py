@@ -61,18 +61,18 @@ class PlannedPeers:
             return None
         if view.members.has_rivals or view.paths.is_exceptional:
             return self._plan_as_a_whole(view, choose)
-        concerned = self._concerned(view, moved)
-        if concerned is None:
+        affected = self._affected(view, moved)
+        if affected is None:
             self._clear()
-            concerned = set(view.members.table)
-        if view.members.decrypting_relays and any(map(view.paths.relays.is_decrypted, concerned)):
+            affected = set(view.members.table)
+        if view.members.decrypting_relays and any(map(view.paths.relays.is_decrypted, affected)):
             return self._plan_as_a_whole(view, choose)
         self._view = view
-        gone = self._update_hops(view, concerned)
+        gone = self._update_hops(view, affected)
         tables, behind = routes_of(view, self.hops, self._neighbours, self._underlay)
-        concerned |= changed_keys(self._behind, behind)
+        affected |= changed_keys(self._behind, behind)
         self._behind = behind
-        neighbours = [self._neighbours[key] for key in sorted(concerned) if key in self._neighbours]
+        neighbours = [self._neighbours[key] for key in sorted(affected) if key in self._neighbours]
         addresses = {member.key: [host_prefix(member.address)] for member in neighbours if member.key in self._to}
         peers = member_peers(view, self.hops, neighbours, (addresses, behind), choose)
         self._peers = self._peers.change({**dict.fromkeys(gone), **peers})
@@ -84,7 +84,7 @@ class PlannedPeers:
         self.relayed_keys = {view.members[key].certified.wireguard for key in view.hops.relayed}
         return desired_state(view, choose)
 
-    def _concerned(self, view: View, moved: AbstractSet[NodeKey]) -> set[NodeKey] | None:
+    def _affected(self, view: View, moved: AbstractSet[NodeKey]) -> set[NodeKey] | None:
         """The members that have to be planned again. None for all."""
         last = self._view
         if last is None or last.keepalive != view.keepalive or last.paths.own_relays != view.paths.own_relays:
@@ -110,17 +110,17 @@ class PlannedPeers:
         clients = self._dependencies.clients_of([*peers, view.own] if peers else ())
         return changed | clients | changed_keys(last.ipv4_addresses, view.ipv4_addresses)
 
-    def _update_hops(self, view: View, concerned: Collection[NodeKey]) -> list[bytes]:
+    def _update_hops(self, view: View, affected: Collection[NodeKey]) -> list[bytes]:
         """Work out the paths to these members again. Returns the WireGuard keys that they had as neighbours."""
-        hops = view.paths.hops_to(concerned)
-        gone = [self._remove_neighbour(key) for key in concerned if key in self._neighbours]
+        hops = view.paths.hops_to(affected)
+        gone = [self._remove_neighbour(key) for key in affected if key in self._neighbours]
         for key in hops.neighbours - {view.own}:
             self._add_neighbour(view.members[key], key in hops.relayed)
-        for key in concerned:
+        for key in affected:
             self._to.pop(key, None)
             self._dependencies.replace(key, _deciding_peers(view, key, key in hops.to))
         self._to.update(hops.to)
-        self._relayed = self._relayed.change({key: hops.relayed.get(key) for key in concerned})
+        self._relayed = self._relayed.change({key: hops.relayed.get(key) for key in affected})
         self.hops = Hops(self._neighbours.keys(), self._to, None, self._relayed)
         return gone
 

@@ -122,7 +122,7 @@ class Heartbeat(Scheduled):
                 self._set_members(message, now)
                 return [] if message.initial_sync.is_awaited else self._hiding.documents_complete(now)
             case m.RttsMeasured():
-                self._probes.margin.learn(message.members, message.least)
+                self._probes.margin.set_rtts(message.members, message.least)
             case m.DigestChanged():
                 self._anti_entropy.set_root(message.root, now)
             case m.HostProbeAnswered():

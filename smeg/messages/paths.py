@@ -88,17 +88,17 @@ class PathsChanged(Struct, frozen=True):
     @property
     def dialled(self) -> dict[NodeKey, tuple[Endpoint, ...]]:
         """Members with which a direct path is being tried or used, and the endpoints where they may be."""
-        return {key: each.endpoints for key, each in self.agreements.items() if each.is_dialled}
+        return {key: each.endpoints for key, each in self.agreements.items() if each.has_candidates}
 
     @property
     def by_tcp(self) -> frozenset[NodeKey]:
         """Members to which this node's WireGuard sends over TCP."""
-        return frozenset(key for key, each in self.agreements.items() if each.begins_tcp)
+        return frozenset(key for key, each in self.agreements.items() if each.initiates_tcp)
 
     @property
     def served_by_tcp(self) -> frozenset[NodeKey]:
         """Members that have asked this node to answer over TCP."""
-        return frozenset(key for key, each in self.agreements.items() if each.serves_tcp)
+        return frozenset(key for key, each in self.agreements.items() if each.accepts_tcp)
 
 
 class PathStates(Struct, frozen=True):

@@ -171,7 +171,7 @@ class TimeoutMargin(Generic[Key]):
         self._least = UNKNOWN_RTT
         self._peer_lag = 0.0
 
-    def learn(self, slow: Mapping[Key, RoundTrip], least: RoundTrip) -> None:
+    def set_rtts(self, slow: Mapping[Key, RoundTrip], least: RoundTrip) -> None:
         """`slow` has the round-trip times on slow links, by key. `least` counts for all other members. It is zero
         unless every measured link is slow, which means that this node's own link is."""
         self._slow = slow
@@ -182,7 +182,7 @@ class TimeoutMargin(Generic[Key]):
 
     def of(self, key: Key) -> float:
         """Seconds of additional time for the member with this key."""
-        return self._slow.get(key, self._least).answer_time
+        return self._slow.get(key, self._least).response_time
 
     def through_peers(self, key: Key) -> float:
         """The same for an answer that the daemons of peers have to forward."""
@@ -201,4 +201,4 @@ class TimeoutMargin(Generic[Key]):
     @property
     def least(self) -> float:
         """Seconds of additional time if any member may answer."""
-        return self._least.answer_time
+        return self._least.response_time

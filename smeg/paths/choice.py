@@ -51,7 +51,7 @@ class Reason(Enum):
     MEMBER_IS_CLIENT = auto()
     NO_DIRECT_ANSWER = auto()
     NO_ANSWER_BY_UDP = auto()
-    UDP_TOO_NARROW = auto()
+    UDP_MTU_LOW = auto()
     NEXT_HOP_SILENT = auto()
     SILENT_THROUGH_RELAY = auto()
     DEAD = auto()
@@ -59,7 +59,7 @@ class Reason(Enum):
 
 
 class ChosenPath(Struct, frozen=True):
-    way: Way
+    kind: Way
     reason: Reason | None
     """None for a direct path that works."""
     next_hop: NodeKey | None = None
@@ -71,24 +71,24 @@ class ChosenPath(Struct, frozen=True):
     @property
     def works(self) -> bool:
         """Whether nothing shows that packets are lost."""
-        return self.way is not Way.NONE and self.reason not in (Reason.NEXT_HOP_SILENT, Reason.SILENT_THROUGH_RELAY)
+        return self.kind is not Way.NONE and self.reason not in (Reason.NEXT_HOP_SILENT, Reason.SILENT_THROUGH_RELAY)
 
 
 def choose_path(
-    member: NodeKey, view: View, hops: Hops, in_turn: Endpoint | None, observed: Observed = lambda _: None
+    member: NodeKey, view: View, hops: Hops, candidate: Endpoint | None, observed: Observed = lambda _: None
 ) -> ChosenPath:
-    """`in_turn` is the UDP endpoint to try for the member, or for its relay if it has one."""
+    """`candidate` is the UDP endpoint to try for the member, or for its relay if it has one."""
     first = view.state_of(hops.relayed.get(member, member))
-    endpoint = first.chosen_tcp or (first.roamed_to if member in hops.relayed else None) or in_turn
+    endpoint = first.chosen_tcp or (first.roamed_to if member in hops.relayed else None) or candidate
     next_hop, used = _next_hop(member, view, hops, observed), observed(member)
     if next_hop is None or member in view.pruned:
         return ChosenPath(Way.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY, None, endpoint, used)
-    way, reason = _own_way(member, view, used) if next_hop == member else _relayed_way(member, view)
+    kind, reason = _unrelayed_kind(member, view, used) if next_hop == member else _relayed_kind(member, view)
     if view.state_of(next_hop).silence is not None:
         reason = Reason.NEXT_HOP_SILENT
     elif next_hop != member and view.state_of(member).is_silent_through_relay:
         reason = Reason.SILENT_THROUGH_RELAY
-    return ChosenPath(way, reason, next_hop, endpoint, used)
+    return ChosenPath(kind, reason, next_hop, endpoint, used)
 
 
 def _next_hop(member: NodeKey, view: View, hops: Hops, observed: Observed) -> NodeKey | None:
@@ -106,15 +106,15 @@ def _next_hop(member: NodeKey, view: View, hops: Hops, observed: Observed) -> No
     return view.neighbours_by_endpoint.get(used, member if view.state_of(member).silence is None else planned)
 
 
-def _own_way(member: NodeKey, view: View, used: Endpoint | None) -> tuple[Way, Reason | None]:
+def _unrelayed_kind(member: NodeKey, view: View, used: Endpoint | None) -> tuple[Way, Reason | None]:
     state = view.state_of(member)
     if state.tcp is not None and (used or state.chosen_tcp) == state.tcp:
-        answers_small_packets = state.agreement.is_udp_too_narrow or state.diagnosis == Diagnosis(Cause.ANSWERED)
-        return Way.TCP, Reason.UDP_TOO_NARROW if answers_small_packets else Reason.NO_ANSWER_BY_UDP
+        answers_small_packets = state.agreement.is_udp_mtu_low or state.diagnosis == Diagnosis(Cause.ANSWERED)
+        return Way.TCP, Reason.UDP_MTU_LOW if answers_small_packets else Reason.NO_ANSWER_BY_UDP
     return Way.THROUGH_NAT if state.agreement.udp is AgreedPath.DIRECT else Way.PUBLISHED, None
 
 
-def _relayed_way(member: NodeKey, view: View) -> tuple[Way, Reason]:
+def _relayed_kind(member: NodeKey, view: View) -> tuple[Way, Reason]:
     if view.is_client:
         return Way.RELAY, Reason.OWN_IS_CLIENT
     if view.members.rings.is_peer(member):

@@ -29,7 +29,7 @@ from smeg.model.tracked_map import TrackedMap, changed_keys
 from smeg.model.tunnels.interface import InterfaceState, PeerStats
 from smeg.model.tunnels.path_state import LOCALHOST
 from smeg.paths.evidence.endpoint_search import Search
-from smeg.paths.recursive_routes import outside
+from smeg.paths.recursive_routes import outside_overlay
 from smeg.paths.view import View
 from smeg.problems.tunnels import ENDPOINT_INSIDE_MESH
 from smeg.replacing import replace
@@ -143,7 +143,7 @@ class MemberEndpoints:
             self._dialled[member.key] = endpoint
             self._moved.add(member.key)
 
-    def newly_worked(
+    def note_working(
         self, answered: Collection[bytes], stats: Mapping[bytes, PeerStats], view: View, now: float
     ) -> tuple[Endpoint, ...]:
         """These peers have answered. Returns the endpoints that are tried first from now on, if they have changed."""
@@ -180,7 +180,7 @@ class MemberEndpoints:
         return self._dialled.get(key, choice.endpoint)
 
     def _choose(self, member: Member, now: float) -> _Choice:
-        endpoints = outside(self._published_and_code(member), self._overlay)
+        endpoints = outside_overlay(self._published_and_code(member), self._overlay)
         inherited = self._inherited.pop(member.certified.wireguard, None)
         if inherited is not None and endpoints:
             return _Choice(member.direct_endpoints, inherited, is_pinned=True)
@@ -209,7 +209,7 @@ class MemberEndpoints:
 
     def published(self, member: Member, now: float) -> tuple[Endpoint, ...]:
         """The resolved endpoints in a member's record."""
-        return self._resolver.candidates(outside(member.record.wireguard, self._overlay), now)
+        return self._resolver.candidates(outside_overlay(member.record.wireguard, self._overlay), now)
 
     def all_resolved(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
         return self._resolver.candidates(self._all(member, view, now), now)
@@ -218,7 +218,7 @@ class MemberEndpoints:
         """All endpoints at which a member may be. Names are not resolved."""
         learned = (at for at in view.state_of(member.key).agreement.endpoints if self.may_use(member, at, now))
         published = () if member.key in view.dialled else self._published_and_code(member)
-        return outside((*published, *learned), self._overlay)
+        return outside_overlay((*published, *learned), self._overlay)
 
     def may_use(self, member: Member, endpoint: Endpoint, now: float) -> bool:
         return not self._resolver.may_be_overlay(endpoint, now) or endpoint in self.published(member, now)
@@ -301,7 +301,7 @@ class MemberEndpoints:
         for key in members.changed_since(self._checked):
             self._inside.discard(key)
             endpoints = members[key].direct_endpoints if key in members else ()
-            if outside(endpoints, self._overlay) != endpoints:
+            if outside_overlay(endpoints, self._overlay) != endpoints:
                 self._inside.add(key)
         self._checked = members
         names = sorted(members[key].record.name for key in self._inside if key in self._choices)

@@ -34,7 +34,7 @@ def ipv6_numbers(endpoints: Iterable[Endpoint]) -> list[int]:
     return sorted(number for endpoint in endpoints if (number := _number(endpoint.host)) is not None)
 
 
-def outside(endpoints: tuple[Endpoint, ...], overlay: IPv6Network) -> tuple[Endpoint, ...]:
+def outside_overlay(endpoints: tuple[Endpoint, ...], overlay: IPv6Network) -> tuple[Endpoint, ...]:
     """The endpoints that are not inside the mesh itself. A member cannot be reached at an endpoint inside it."""
     return tuple(each for each in endpoints if (at := _number(each.host)) is None or not _contains_any(overlay, [at]))
 

@@ -69,7 +69,7 @@ class View(Struct, frozen=True, dict=True):
     def dialled(self) -> Mapping[NodeKey, tuple[Endpoint, ...]]:
         """Members with which a direct path is being tried or used, and the endpoints where they may be."""
         agreements = ((key, state.agreement) for key, state in self.states.items())
-        return {key: each.endpoints for key, each in agreements if each.is_dialled}
+        return {key: each.endpoints for key, each in agreements if each.has_candidates}
 
     @cached_property
     def by_tcp(self) -> Mapping[NodeKey, Endpoint]:
@@ -83,7 +83,7 @@ class View(Struct, frozen=True, dict=True):
     @cached_property
     def silent_peers(self) -> frozenset[NodeKey]:
         """The peers that a client reaches through its relay, because their tunnels are silent and do not take TCP."""
-        silent = (key for key, state in self.states.items() if state.silence and not state.agreement.begins_tcp)
+        silent = (key for key, state in self.states.items() if state.silence and not state.agreement.initiates_tcp)
         return frozenset(filter(self.members.rings.is_peer, silent) if self.is_client else ())
 
     @cached_property
@@ -104,7 +104,7 @@ class View(Struct, frozen=True, dict=True):
         return self.paths.hops()
 
     @cached_property
-    def keeps_tunnels_open(self) -> bool:
+    def needs_keepalives(self) -> bool:
         """Whether the others cannot dial this node, and so depend on its packets to find it."""
         return self.is_client or (self.own in self.members and self.members[self.own].is_undiallable_peer)
 

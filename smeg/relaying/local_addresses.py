@@ -18,7 +18,7 @@ from smeg.documents.endpoints import Endpoint
 
 MAX_CANDIDATES = 8
 """The most addresses from which one packet is sent."""
-MAX_STRANGERS = 4096
+MAX_NON_MEMBERS = 4096
 """The most endpoints that are remembered besides those of members."""
 ROUTED = ""
 """Stands for the source address that the kernel's routes choose."""
@@ -33,7 +33,7 @@ class LocalAddresses:
         endpoints, and each relayed packet needs two look-ups."""
         self._by_host: dict[str, tuple[str]] = {}
         """The latest address for each host. It stays right when a NAT changes the port."""
-        self._trim_above = MAX_STRANGERS
+        self._trim_above = MAX_NON_MEMBERS
         self.changes = 0
         """Grows whenever the packets of a host arrive at another address than before."""
 
@@ -67,4 +67,4 @@ class LocalAddresses:
         if len(self._by_endpoint) > self._trim_above:
             self._by_endpoint = {key: known for key, known in self._by_endpoint.items() if is_member(Endpoint(*key))}
             self._by_host = {host: self._by_host[host] for host, _ in self._by_endpoint}
-            self._trim_above = len(self._by_endpoint) + MAX_STRANGERS
+            self._trim_above = len(self._by_endpoint) + MAX_NON_MEMBERS

@@ -22,7 +22,7 @@ from smeg.schedule import Schedule
 
 REFRESH_FOR_HANDSHAKE = 1.0
 """Seconds after which the endpoints of the peers are read again when a handshake is to be passed on."""
-REFRESH_FOR_STRANGER = 0.05
+REFRESH_FOR_UNKNOWN_SOURCE = 0.05
 """The same when a packet comes from an unknown endpoint: a NAT may have changed the port of a peer."""
 REFRESH_PAUSE_FACTOR = 5.0
 """The least pause after such a read, as a multiple of the time that it took. No packet is relayed during a read."""
@@ -118,7 +118,7 @@ class SharedPort:
         if port is None:
             return False
         local = port.local_addresses
-        answered_before, changes_before = len(self._probes.answered), (self._table.transfers_seen, local.changes)
+        answered_before, changes_before = len(self._probes.answered), (self._table.flow_changes, local.changes)
         responses: list[tuple[bytes, Endpoint]] = []
         has_handshake = False
         for source, packet in _newest_initiations_first(list(port.received())):
@@ -137,7 +137,7 @@ class SharedPort:
             self._update_filter(port, now)
         for packet, endpoint in responses:
             _send_from_candidates(port, packet, endpoint)
-        if (self._table.transfers_seen, local.changes) != changes_before:
+        if (self._table.flow_changes, local.changes) != changes_before:
             self._offload_at = min(self._offload_at, now)
         local.trim(self._table.knows)
         return has_handshake or len(self._probes.answered) > answered_before
@@ -149,10 +149,10 @@ class SharedPort:
         # A host that relays nothing needs no endpoints for its own handshakes.
         if self._sessions or not self._table.is_for_own(packet):
             if not self._table.knows(source):
-                self._refresh_endpoints(port, REFRESH_FOR_STRANGER, now)
+                self._refresh_endpoints(port, REFRESH_FOR_UNKNOWN_SOURCE, now)
             elif kind != DATA:
                 self._refresh_endpoints(port, REFRESH_FOR_HANDSHAKE, now)
-        endpoint = self._table.pass_on(packet, source, now)
+        endpoint = self._table.route(packet, source, now)
         if endpoint is None and kind in (RESPONSE, COOKIE):
             self._answers.append((source, packet))
         return endpoint

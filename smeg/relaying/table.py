@@ -28,7 +28,7 @@ INITIATION, RESPONSE, COOKIE, DATA = (bytes((kind, 0, 0, 0)) for kind in (1, 2, 
 """The first four octets of each kind of packet."""
 RESPONSE_BYTES = 92
 COOKIE_BYTES = 64
-LEAST_DATA_BYTES = 32
+MIN_DATA_BYTES = 32
 _LABEL_MAC1 = b"mac1----"
 RESPONSE_TIMEOUT = 5.0
 """Seconds after which a handshake packet is not answered any more (REKEY_TIMEOUT of WireGuard)."""
@@ -49,7 +49,7 @@ HANDSHAKE_RATE = 20.0
 HANDSHAKE_BURST = 200.0
 TRANSFER_PACKETS = 64
 """So many large packets of one size to one receiver are a transfer."""
-LEAST_TRANSFER_PACKET_BYTES = 1000
+MIN_TRANSFER_PACKET_BYTES = 1000
 TRANSFER_PAUSE_SECONDS = 0.3
 """A transfer gives way to another one of its sender when it has paused for so long."""
 OFFLOAD_PACKETS = 16
@@ -133,9 +133,9 @@ class RelayTable:
         self._runs: dict[bytes, _Run] = {}
         """The packets of each neighbour that may become its next transfer."""
         self._expired_at = -inf
-        self.transfers_seen = 0
+        self.flow_changes = 0
         """Grows whenever data packets change `flows`."""
-        self._allowances = TokenBuckets(HANDSHAKE_RATE, HANDSHAKE_BURST, None, MAX_SENDERS)
+        self._rate_limits = TokenBuckets(HANDSHAKE_RATE, HANDSHAKE_BURST, None, MAX_SENDERS)
 
     def set_endpoints(self, tunnels: Mapping[bytes, PeerStats], relayed: Collection[bytes], now: float) -> None:
         """Update the endpoints of all peers of the interface. The endpoint of a `relayed` peer is that of another
@@ -165,39 +165,39 @@ class RelayTable:
 
     def is_for_own(self, handshake: bytes) -> bool:
         """Whether an initiation or a response is addressed to this host. Both end with `mac1` and `mac2`."""
-        return checksum(handshake[:-32], self._own) == handshake[-32:-16]
+        return mac1(handshake[:-32], self._own) == handshake[-32:-16]
 
-    def pass_on(self, packet: bytes, source: Endpoint, now: float) -> Endpoint | None:
+    def route(self, packet: bytes, source: Endpoint, now: float) -> Endpoint | None:
         """The endpoint to which this packet has to be sent on. None if it is for this host's own WireGuard, or if one
         of its ends is not a member."""
         sender, kind = self._neighbours.get(source), packet[:4]
         if sender is None:
             return None
-        if kind == DATA and len(packet) >= LEAST_DATA_BYTES:
-            return self._pass_data(packet, sender, now)
+        if kind == DATA and len(packet) >= MIN_DATA_BYTES:
+            return self._route_data(packet, sender, now)
         if kind == INITIATION and len(packet) == INITIATION_BYTES:
-            return self._pass_initiation(packet, sender, now)
+            return self._route_initiation(packet, sender, now)
         if kind == RESPONSE and len(packet) == RESPONSE_BYTES:
-            return self._pass_response(packet, sender, now)
+            return self._route_response(packet, sender, now)
         if kind == COOKIE and len(packet) == COOKIE_BYTES:
             # A busy host answers with it to either packet of a handshake.
             initiation = self._initiations.get((sender, packet[4:8]))
-            return self._endpoints.get(initiation.neighbour) if initiation else self._pass_data(packet, sender, now)
+            return self._endpoints.get(initiation.neighbour) if initiation else self._route_data(packet, sender, now)
         return None
 
-    def _pass_data(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
+    def _route_data(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
         session = self._sessions.get((sender, packet[4:8]))
         if session is None:
             return None
         session.packets += 1
         if session.packets == OFFLOAD_PACKETS and now < session.offload_at:
             self._offload_now(session.ends, now)
-        if len(packet) >= LEAST_TRANSFER_PACKET_BYTES:
+        if len(packet) >= MIN_TRANSFER_PACKET_BYTES:
             self._count(sender, session.to, len(packet), now)
         return self._endpoints.get(session.to)
 
     def _offload_now(self, ends: frozenset[bytes], now: float) -> None:
-        self.transfers_seen += 1
+        self.flow_changes += 1
         for session in self._sessions.values():
             if session.ends == ends:
                 session.offload_at = min(session.offload_at, now)
@@ -213,10 +213,10 @@ class RelayTable:
         run.last_at = now
         if run.count >= TRANSFER_PACKETS and (transfer is None or now >= transfer.last_at + TRANSFER_PAUSE_SECONDS):
             self._transfers[sender] = self._runs.pop(sender)
-            self.transfers_seen += 1
+            self.flow_changes += 1
 
-    def _pass_initiation(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
-        if self.is_for_own(packet) or not self._allowances.take(sender, now):
+    def _route_initiation(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
+        if self.is_for_own(packet) or not self._rate_limits.take(sender, now):
             return None
         member = self._receiver(packet)
         if member is None:
@@ -242,7 +242,7 @@ class RelayTable:
         """The member to which an initiation or a response is addressed. This takes one hash for each member that is
         tried, so recent ones come first: retries, renewals and popular hosts then cost few hashes."""
         signed, mac = packet[:-32], packet[-32:-16]
-        member = next((member for member, key in reversed(self._macs.items()) if checksum(signed, key) == mac), None)
+        member = next((member for member, key in reversed(self._macs.items()) if mac1(signed, key) == mac), None)
         if member is not None:
             self._try_first(member)
         return member
@@ -260,7 +260,7 @@ class RelayTable:
             for initiation in self._initiations.values()
         )
 
-    def _pass_response(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
+    def _route_response(self, packet: bytes, sender: bytes, now: float) -> Endpoint | None:
         number, request = packet[4:8], (sender, packet[8:12])
         initiation = self._initiations.get(request)
         if initiation is None or (initiation.neighbour, number) in self._sessions:
@@ -328,6 +328,6 @@ def mac_key(public: bytes) -> bytes:
     return blake2s(_LABEL_MAC1 + public).digest()
 
 
-def checksum(signed: bytes, key: bytes) -> bytes:
+def mac1(signed: bytes, key: bytes) -> bytes:
     """`mac1` of a packet."""
     return blake2s(signed, key=key, digest_size=16).digest()

@@ -8,7 +8,7 @@ import time
 import pytest
 
 from smeg.documents.keys import Secret, x25519_public
-from smeg.paths.evidence.initiation import ENTROPY, initiation
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, initiation
 from tests.helpers.left_out import need
 from tests.helpers.nodes import Node, make_world, start_mesh, wait_for
 
@@ -76,7 +76,7 @@ def test_a_client_whose_last_handshake_was_an_hour_ahead_reaches_its_relay_again
         address = relay.address(MESH)
         wait_for("the tunnel works", lambda: client.pings(address), 30)
         relay_key = x25519_public(private_key(relay))
-        ahead = initiation(private_key(client), relay_key, time.time() + 3600, os.urandom(ENTROPY))
+        ahead = initiation(private_key(client), relay_key, time.time() + 3600, os.urandom(ENTROPY_BYTES))
         client.stop()
         client.host.run([sys.executable, "-c", SEND, ahead.hex(), str(relay.host.address(4))])
         client.start()

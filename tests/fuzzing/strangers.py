@@ -17,7 +17,7 @@ from smeg.edges.wireguard.port import split_gro_batch
 from smeg.errors import LocalError, RemoteError, SmegError
 from smeg.liveness.beat import Beat
 from smeg.local.codes.code_exchange import Inviter, Joiner, read_opening
-from smeg.paths.evidence.initiation import ENTROPY, answered
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered
 from smeg.paths.evidence.path_probes import PathProbes
 from tests.edges.routers import played_router as played
 from tests.fuzzing.target import Target, choose, choosing
@@ -81,12 +81,12 @@ class Datagrams(Target):
     def feed(self, data):
         with suppress(RemoteError):
             sealed_beats.unseal(data, bytes(16))
-        answered(data, bytes(ENTROPY))
+        answered(data, bytes(ENTROPY_BYTES))
         self._probes.receive(data, relaying.A)
         table, packets = relaying.connected(relaying.relay()), list(split_gro_batch(data))
         assert b"".join(packets) == data
-        assert not any(table.pass_on(packet, relaying.STRANGER, 1) for packet in packets)
-        receivers = [table.pass_on(packet, source, 1) for packet in packets for source in (relaying.A, relaying.B)]
+        assert not any(table.route(packet, relaying.STRANGER, 1) for packet in packets)
+        receivers = [table.route(packet, source, 1) for packet in packets for source in (relaying.A, relaying.B)]
         return any(receivers)
 
 

@@ -13,7 +13,7 @@ from smeg.documents.certificates import FormerKey, Role
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, x25519_public
 from smeg.documents.records import OwnRecord, Route
-from smeg.interface.desired_state import desired_state, joined
+from smeg.interface.desired_state import aggregate, desired_state
 from smeg.local.record import OwnRecordWriter
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import Rings
@@ -37,8 +37,8 @@ def nodes() -> list[Node]:
     founder = MESH.founder("founder")
     clients = MESH.invite("clients", uses=3, given=grant(Role.CLIENT, ("::/0",)))
     peers = [MESH.founder(f"peer {index}", given=WIDE) for index in range(5)]
-    joined = [MESH.joined(f"client {i}", clients, founder, given=grant(Role.CLIENT, ("::/0",))) for i in range(3)]
-    return sorted([founder, *peers, *joined], key=lambda node: node.key)
+    aggregate = [MESH.joined(f"client {i}", clients, founder, given=grant(Role.CLIENT, ("::/0",))) for i in range(3)]
+    return sorted([founder, *peers, *aggregate], key=lambda node: node.key)
 
 
 @cache
@@ -262,9 +262,9 @@ def test_routes_and_own_routes_lead_to_living_peers_and_no_prefix_to_two(
         return {prefix: known[hop].certified.wireguard for prefix, hop in found if hop is not None}
 
     to_meshes = {prefix for prefix in leading(routes) if prefix in PARTS}
-    assert set(state.routes) == joined({OVERLAY, *to_meshes})
+    assert set(state.routes) == aggregate({OVERLAY, *to_meshes})
     assert set(state.unmarked_routes) == leading(routes).keys() - to_meshes
-    assert set(state.own_routes) == joined(set(leading(own_routes)))
+    assert set(state.own_routes) == aggregate(set(leading(own_routes)))
     for prefix, key in (leading(own_routes) | leading(routes)).items():
         assert owners[prefix] == key, "the route for forwarded packets wins"
 
@@ -377,13 +377,13 @@ def test_a_node_that_sees_a_newer_record_of_its_own_continues_above_it() -> None
 def test_parts_of_a_mesh_that_two_bridges_share_are_as_few_routes_as_the_parts_of_both(mask: int, others: int) -> None:
     shared = {*prefixes(OVERLAY, mask & ~others)} if mask & ~others else set()
     rest = {*prefixes(OVERLAY, mask & others)} if mask & others else set()
-    assert joined(shared | rest) == set(prefixes(OVERLAY, mask))
+    assert aggregate(shared | rest) == set(prefixes(OVERLAY, mask))
 
 
 @given(st.sets(st.sampled_from([*OVERLAY.subnets(3), *OVERLAY.subnets(4), OVERLAY, *PREFIXES])))
 def test_joined_routes_lead_where_the_single_ones_did_and_others_stay(single: set[IPv6Network]) -> None:
-    routes = joined(single)
+    routes = aggregate(single)
     for part in OVERLAY.subnets(new_prefix=OVERLAY.prefixlen + 5):
         assert any(part.subnet_of(each) for each in routes) == any(part.subnet_of(each) for each in single)
     assert {each for each in single if each.prefixlen <= OVERLAY.prefixlen} <= routes
-    assert joined(routes) == routes
+    assert aggregate(routes) == routes

@@ -8,7 +8,7 @@ from smeg.documents.certificates import FormerKey
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.interface.drift import answered_through_relay, former_keys_at_relays
-from smeg.interface.handshakes import unknown_to_relays
+from smeg.interface.handshakes import sessions_unknown_to_relays
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import PeerStats, WgPeer
 from smeg.paths.view import View
@@ -30,7 +30,9 @@ def endpoint(key: NodeKey) -> Endpoint:
 def restarted(at: Endpoint | None, before: dict[NodeKey, NodeKey]) -> list[bytes]:
     """The tunnels to restart when `NEW` becomes the relay of a member whose last packets came from `at`."""
     seen = {wireguard(key): PeerStats(endpoint(key), 1.0, 0, 0) for key in peers()}
-    return unknown_to_relays(everybody(), before, {CLIENT: NEW}, {**seen, wireguard(CLIENT): PeerStats(at, 1.0, 0, 0)})
+    return sessions_unknown_to_relays(
+        everybody(), before, {CLIENT: NEW}, {**seen, wireguard(CLIENT): PeerStats(at, 1.0, 0, 0)}
+    )
 
 
 def test_a_tunnel_that_still_uses_the_former_relay_is_restarted() -> None:

@@ -43,9 +43,9 @@ def test_an_endpoint_found_by_a_search_is_tried_first_after_a_reboot() -> None:
     search = Search(0.0, 0.0, tried={DEAD: 0.0})
     assert before.endpoints.try_next({OTHER.wireguard_key: search}, {}, before.view, 1.0) == [OTHER.wireguard_key]
     seen = {OTHER.wireguard_key: PeerStats(ALIVE, 0.1, 92, 180)}
-    worked = before.endpoints.newly_worked([OTHER.wireguard_key], seen, before.view, 1.1)
+    worked = before.endpoints.note_working([OTHER.wireguard_key], seen, before.view, 1.1)
     assert worked == (ALIVE,)
-    assert before.endpoints.newly_worked([OTHER.wireguard_key], seen, before.view, 2.1) == ()
+    assert before.endpoints.note_working([OTHER.wireguard_key], seen, before.view, 2.1) == ()
     assert chosen(new_planner(*worked)) == ALIVE
 
 

@@ -21,7 +21,7 @@ from smeg.interface.meter import (
     Echo,
     MeasuredPaths,
 )
-from smeg.paths.evidence.path_size import CHECK_INTERVAL, MIN_MTU, RAISE_INTERVAL, SMALL, STEP, PathSize
+from smeg.paths.evidence.path_mtu import CHECK_INTERVAL, MIN_MTU, RAISE_INTERVAL, SMALL, STEP, PathMtuSearch
 from smeg.schedule import Schedule, act_until_settled
 from tests.helpers.builders import QUICK
 
@@ -221,7 +221,7 @@ def test_a_reply_with_an_impossible_time_counts_as_lost(claimed: float) -> None:
 
 @pytest.mark.parametrize("silent_rounds", range(1, 8))
 def test_an_outage_that_ends_between_the_large_packets_and_a_small_one_does_not_lower_the_size(silent_rounds) -> None:
-    search, now, rounds = PathSize(MTU), 0.0, 0
+    search, now, rounds = PathMtuSearch(MTU), 0.0, 0
     while rounds < silent_rounds + 3:
         if sizes := search.due(Schedule(now)):
             rounds += 1

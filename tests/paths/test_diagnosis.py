@@ -11,11 +11,11 @@ from smeg.gossip_versions import Since
 from smeg.model.membership.record_settings import MeshSettings
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.path_state import Cause, Diagnosis
-from smeg.paths.agreements.numbers import RequestNumbers
+from smeg.paths.agreements.sequence_numbers import SequenceNumbers
 from smeg.paths.diagnosis import steps
-from smeg.paths.diagnosis.answering import FORGET_INTERVAL, Answering
-from smeg.paths.diagnosis.asking import FIRST_TEST_AFTER, Asking
 from smeg.paths.diagnosis.causes import CLOCK_TOLERANCE, Observation, diagnose
+from smeg.paths.diagnosis.initiator import FIRST_TEST_AFTER, Initiator
+from smeg.paths.diagnosis.responder import FORGET_INTERVAL, Responder
 from smeg.replacing import replace
 from tests.helpers.builders import QUICK, WALL
 from tests.paths.random_networks import started_stage
@@ -59,7 +59,7 @@ def test_any_body_is_read_or_refused(body):
 
 class OtherEnd:
     def __init__(self):
-        self.answering = Answering(Random(1).randbytes, lambda: WALL)
+        self.answering = Responder(Random(1).randbytes, lambda: WALL)
 
     def question(self, now, asker=ASKER, index=INDEX):
         watching = self.answering.watch(asker, steps.Announcement(index, KEY), self._stats(100), now)
@@ -95,7 +95,7 @@ def test_a_peer_stays_if_wireguard_accepts_its_packets_or_another_member_asks():
 
 def test_the_cause_for_a_direct_path_is_not_taken_for_the_cause_when_the_other_path_fails_too():
     """A cause counts as a sign that the member is alive, but the member may have lost its power just now."""
-    asking = Asking(KEY, Random(1).randbytes, lambda _: 0.0)
+    asking = Initiator(KEY, Random(1).randbytes, lambda _: 0.0)
     asking.set_troubled({OTHER.key: False}, 0.0)
     asking.due((), 100.0)
     asking.conclude(OTHER.key, Diagnosis(Cause.NOT_ARRIVING))
@@ -104,8 +104,8 @@ def test_the_cause_for_a_direct_path_is_not_taken_for_the_cause_when_the_other_p
 
 
 def test_a_correction_changes_only_the_numbers_for_the_member_that_sent_it():
-    numbers = RequestNumbers(lambda: WALL)
-    numbers.go_on_from(OTHER.key, 2**64 - 1)
+    numbers = SequenceNumbers(lambda: WALL)
+    numbers.continue_from(OTHER.key, 2**64 - 1)
     assert 2**63 < numbers.next_for(OTHER.key) < numbers.next_for(OTHER.key) < 2**64
     assert numbers.next_for(ASKER.key) < 1000 * (WALL + 1)
 

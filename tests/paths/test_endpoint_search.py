@@ -141,7 +141,7 @@ def test_a_tunnel_whose_silence_was_real_is_suspected_as_soon_the_next_time() ->
 @given(st.floats(0.0, 5.0), st.booleans())
 def test_a_far_peer_has_time_to_shake_hands_and_to_answer(seconds: float, second: bool) -> None:
     margin = TimeoutMargin[bytes]()
-    margin.learn({PEER: RoundTrip(seconds, 0.0)}, UNKNOWN_RTT)
+    margin.set_rtts({PEER: RoundTrip(seconds, 0.0)}, UNKNOWN_RTT)
     searches = EndpointSearches(b"c" * 32 if second else OWN, margin)
     searches.begin({PEER: ENDPOINTS[0]}, 0.0)
     assert searches.due(ATTEMPT_TIMEOUT + seconds) == {}

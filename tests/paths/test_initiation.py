@@ -7,7 +7,7 @@ import shlex
 import sys
 
 from smeg.documents.keys import Secret, wireguard_text, x25519_public
-from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered, initiation
 
 PORT = 51820
 OWN, KNOCKING, STRANGE = (Secret(bytes([number]) * 32) for number in (1, 2, 3))
@@ -25,7 +25,7 @@ def main() -> None:
 
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as one:
         for secret, patience in ((KNOCKING, 20.0), (STRANGE, 0.5)):
-            entropy = os.urandom(ENTROPY)
+            entropy = os.urandom(ENTROPY_BYTES)
             one.settimeout(patience)
             one.sendto(initiation(secret, x25519_public(OWN), time.time(), entropy), ("127.0.0.1", PORT))
             try:
@@ -47,10 +47,10 @@ def test_an_interface_answers_only_the_expected_key() -> None:
 
 
 def test_only_an_answer_to_this_packet_is_one() -> None:
-    entropy = bytes(range(ENTROPY))
+    entropy = bytes(range(ENTROPY_BYTES))
     cookie = (bytes([3, 0, 0, 0]) + entropy[-4:]).ljust(64, b"\0")
     assert answered(cookie, entropy)
-    assert not answered(cookie, bytes(ENTROPY))
+    assert not answered(cookie, bytes(ENTROPY_BYTES))
     assert not answered(b"", entropy)
 
 

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
-from smeg.paths.agreements.key_agreement import Ends, accept, complete, name_of, offer
+from smeg.paths.agreements.key_agreement import Ends, accept, complete, fingerprint, offer
 from smeg.paths.agreements.key_messages import KeyMessage, Step, pack, read
 from smeg.paths.agreements.ml_kem import INSTALLED
 from smeg.replacing import replace
@@ -65,7 +65,7 @@ def test_an_altered_ciphertext_gives_another_key(at: int, change: int) -> None:
     kept, public = offer(Random(1).randbytes, INSTALLED)
     ciphertext, key = accept(public, ENDS, INSTALLED)
     altered = ciphertext[:at] + bytes([ciphertext[at] ^ change]) + ciphertext[at + 1 :]
-    assert name_of(complete(kept, altered, ENDS, INSTALLED)) != name_of(key)
+    assert fingerprint(complete(kept, altered, ENDS, INSTALLED)) != fingerprint(key)
 
 
 @given(st.binary(max_size=1300))

@@ -32,7 +32,7 @@ class LossyTunnel:
         self._round_trip = round_trip
         self._random = Random(seed)
         margin = TimeoutMargin[bytes]()
-        margin.learn({}, measured)
+        margin.set_rtts({}, measured)
         self._searches = EndpointSearches(OWN, margin)
         self._steps = self._sent = self._received = 0
         self._answers: list[float] = []

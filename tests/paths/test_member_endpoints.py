@@ -80,7 +80,7 @@ class Reached:
     def answer(self, at: Endpoint) -> tuple[Endpoint, ...]:
         """The member answers at this endpoint. Returns the endpoints to remember, if they have changed."""
         key = self.member.certified.wireguard
-        return self.endpoints.newly_worked([key], {key: PeerStats(at, 0.1, 92, 180)}, self.view, 0.0)
+        return self.endpoints.note_working([key], {key: PeerStats(at, 0.1, 92, 180)}, self.view, 0.0)
 
 
 def test_the_underlay_is_asked_once_until_the_member_publishes_other_endpoints() -> None:

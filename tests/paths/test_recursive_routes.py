@@ -11,7 +11,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model.tunnels.interface import Table
-from smeg.paths.recursive_routes import ipv6_numbers, outside, table_for
+from smeg.paths.recursive_routes import ipv6_numbers, outside_overlay, table_for
 
 prefixes = st.builds(
     lambda bits, length: IPv6Network((bits, length), strict=False), st.integers(0, 2**128 - 1), st.integers(0, 128)
@@ -54,5 +54,5 @@ def test_names_and_ipv4_addresses_are_in_no_prefix() -> None:
 def test_an_endpoint_inside_the_mesh_is_left_out() -> None:
     overlay = IPv6Network("fd00:1::/64")
     good = (Endpoint("fd00::1", 1), Endpoint("192.0.2.1", 1), Endpoint("host.example", 1))
-    assert outside(good, overlay) == good
-    assert outside((Endpoint("fd00:1::5", 1), *good), overlay) == good
+    assert outside_overlay(good, overlay) == good
+    assert outside_overlay((Endpoint("fd00:1::5", 1), *good), overlay) == good

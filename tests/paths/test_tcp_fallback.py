@@ -18,7 +18,7 @@ from smeg.interface.handshakes import HIGHER_KEY_WAIT
 from smeg.model.tunnels.interface import PeerStats, Quality
 from smeg.model.tunnels.path_state import LOCALHOST, Agreement
 from smeg.paths.evidence.endpoint_search import AFTER_RETURN
-from smeg.paths.evidence.path_size import SMALL
+from smeg.paths.evidence.path_mtu import SMALL
 from smeg.paths.evidence.udp_tests import ANSWER_TIMEOUT
 from tests.paths.cores import DELAY, KEYS, MESH, NODES, Cores, ledger_of
 
@@ -175,7 +175,7 @@ def test_the_end_that_has_agreed_serves_tcp_until_its_socket_is_closed() -> None
     mesh.run(3 * DELAY)
     mesh.send(server, m.TcpTunnels(MESH.id, {}, {nas: PORT}))
     mesh.run(60.0)
-    assert mesh.reports[server].agreements == {nas: Agreement(is_udp_too_narrow=True, serves_tcp=True)}
+    assert mesh.reports[server].agreements == {nas: Agreement(is_udp_mtu_low=True, accepts_tcp=True)}
     mesh.send(server, m.TcpTunnels(MESH.id))
     assert mesh.reports[server].agreements == {}
 

@@ -7,13 +7,13 @@ from collections.abc import Mapping
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.model.tunnels.interface import PeerStats
-from smeg.paths.evidence.initiation import ENTROPY, initiation
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, initiation
 from smeg.relaying.table import (
     COOKIE,
     DATA,
     RESPONSE,
     RelayTable,
-    checksum,
+    mac1,
     mac_key,
 )
 from tests.helpers.builders import WALL, secret
@@ -33,13 +33,13 @@ def octets(number: int) -> bytes:
 
 def initiate(to, number=ONE, by=ALICE) -> bytes:
     """The first packet of a handshake."""
-    return initiation(by, KEYS[to], WALL, bytes(ENTROPY - 5) + b"\1" + octets(number))
+    return initiation(by, KEYS[to], WALL, bytes(ENTROPY_BYTES - 5) + b"\1" + octets(number))
 
 
 def answer(number: int, to: int, caller=ALICE) -> bytes:
     """The second packet of a handshake, in which the called member chooses its own number."""
     signed = (RESPONSE + octets(number) + octets(to)).ljust(60, b"r")
-    return signed + checksum(signed, mac_key(KEYS[caller])) + bytes(16)
+    return signed + mac1(signed, mac_key(KEYS[caller])) + bytes(16)
 
 
 def data(to: int) -> bytes:
@@ -62,6 +62,6 @@ def relay(own=RELAY, through: Mapping = {}, endpoints: Mapping = ENDPOINTS) -> R
 
 def connected(table: RelayTable, now: float = 0.0) -> RelayTable:
     """The relay, after Alice has made a session with Bob. She has the number `ONE`, he has `TWO`."""
-    assert table.pass_on(initiate(BOB), A, now) == B
-    assert table.pass_on(answer(TWO, ONE), B, now) == A
+    assert table.route(initiate(BOB), A, now) == B
+    assert table.route(answer(TWO, ONE), B, now) == A
     return table

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.endpoints import Endpoint
-from smeg.relaying.local_addresses import MAX_STRANGERS, ROUTED, LocalAddresses
-from smeg.relaying.shared_port import REFRESH_FOR_STRANGER
+from smeg.relaying.local_addresses import MAX_NON_MEMBERS, ROUTED, LocalAddresses
+from smeg.relaying.shared_port import REFRESH_FOR_UNKNOWN_SOURCE
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, RELAY, TWO, A, B, answer, data, initiate
 from tests.relaying.port_bench import Bench
 
@@ -36,7 +36,7 @@ def test_the_daemon_and_the_kernel_follow_each_member_to_the_address_that_it_use
 
 def test_the_address_stays_when_a_nat_changes_the_port(bench: Bench) -> None:
     bench.endpoints[KEYS[BOB]] = Endpoint(B.host, B.port + 1)
-    bench.passed(1.0 + REFRESH_FOR_STRANGER, (bench.endpoints[KEYS[BOB]], data(ONE)))
+    bench.passed(1.0 + REFRESH_FOR_UNKNOWN_SOURCE, (bench.endpoints[KEYS[BOB]], data(ONE)))
     assert sources(bench, 2.0, (A, data(TWO))) == [SECOND]
 
 
@@ -73,7 +73,7 @@ def test_own_probes_also_leave_from_the_routed_address(bench: Bench) -> None:
 
 
 def test_a_flood_of_strangers_is_forgotten_and_members_are_not(bench: Bench) -> None:
-    strangers = [Endpoint("203.0.113.99", port) for port in range(1, MAX_STRANGERS + 1)]
+    strangers = [Endpoint("203.0.113.99", port) for port in range(1, MAX_NON_MEMBERS + 1)]
     for stranger in strangers:
         bench.port.local_addresses.arrived(stranger, FIRST, in_session=False)
     bench.passed(2.0)

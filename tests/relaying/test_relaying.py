@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import x25519_public
 from smeg.model.tunnels.interface import PeerStats
-from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered, initiation
 from smeg.relaying.table import (
     COOKIE,
     CROSSING_WINDOW,
@@ -22,7 +22,7 @@ from smeg.relaying.table import (
     RESPONSE_TIMEOUT,
     TRANSFER_PACKETS,
     RelayTable,
-    checksum,
+    mac1,
 )
 from tests.helpers.builders import QUICK, WALL, secret
 from tests.relaying.packets import (
@@ -53,20 +53,20 @@ from tests.relaying.packets import (
 def test_a_handshake_and_the_data_after_it_reach_the_other_end() -> None:
     table = connected(relay())
     assert answered(answer(TWO, ONE), bytes(32) + octets(ONE)), "an answer as WireGuard gives it"
-    assert table.pass_on(data(TWO), A, 1.0) == B
-    assert table.pass_on(data(ONE), B, 1.0) == A
+    assert table.route(data(TWO), A, 1.0) == B
+    assert table.route(data(ONE), B, 1.0) == A
     assert table.session_numbers() == {ONE, TWO}
 
 
 def test_the_cookies_of_busy_hosts_reach_the_sender_of_either_packet() -> None:
     table = relay()
-    table.pass_on(initiate(BOB), A, 0.0)
-    assert table.pass_on(cookie(ONE), B, 0.1) == A
-    assert connected(relay()).pass_on(cookie(TWO), A, 0.1) == B
+    table.route(initiate(BOB), A, 0.0)
+    assert table.route(cookie(ONE), B, 0.1) == A
+    assert connected(relay()).route(cookie(TWO), A, 0.1) == B
 
 
 def test_packets_for_the_relay_itself_are_left_to_its_wireguard() -> None:
-    assert relay().pass_on(initiate(RELAY), A, 0.0) is None
+    assert relay().route(initiate(RELAY), A, 0.0) is None
 
 
 PACKETS = st.one_of(
@@ -84,40 +84,40 @@ PACKETS = st.one_of(
 @given(PACKETS, st.sampled_from([A, B, C, STRANGER]))
 def test_packets_of_no_session_get_no_further(packet: bytes, source: Endpoint) -> None:
     table = connected(relay())
-    assert table.pass_on(packet, source, 1.0) is None
+    assert table.route(packet, source, 1.0) is None
     assert table.session_numbers() == {ONE, TWO}
 
 
 def test_strangers_reach_nobody_and_nobody_reaches_them() -> None:
     table = connected(relay())
     for packet in (initiate(BOB, 7), answer(7, ONE), cookie(ONE), data(ONE), data(TWO)):
-        assert table.pass_on(packet, STRANGER, 1.0) is None
+        assert table.route(packet, STRANGER, 1.0) is None
     unknown = secret("a stranger")
-    assert table.pass_on(initiation(ALICE, x25519_public(unknown), WALL, bytes(ENTROPY)), A, 1.0) is None
+    assert table.route(initiation(ALICE, x25519_public(unknown), WALL, bytes(ENTROPY_BYTES)), A, 1.0) is None
 
 
 def test_a_copied_session_number_cuts_nobody_off() -> None:
     table = relay()
-    table.pass_on(initiate(BOB), A, 0.0)
+    table.route(initiate(BOB), A, 0.0)
     # Carol uses Alice's number before Bob has answered her, and when the session exists.
-    table.pass_on(initiate(BOB, by=CAROL), C, 0.0)
-    assert table.pass_on(answer(TWO, ONE), B, 0.0) == A
-    table.pass_on(initiate(BOB, by=CAROL), C, 0.1)
-    table.pass_on(answer(3, ONE), B, 0.1)
+    table.route(initiate(BOB, by=CAROL), C, 0.0)
+    assert table.route(answer(TWO, ONE), B, 0.0) == A
+    table.route(initiate(BOB, by=CAROL), C, 0.1)
+    table.route(answer(3, ONE), B, 0.1)
     # Alice calls Carol, too, who answers with Bob's number.
-    assert table.pass_on(initiate(CAROL, 4), A, 0.2) == C
-    table.pass_on(answer(TWO, 4), C, 0.2)
-    assert table.pass_on(data(TWO), A, 0.3) == B
-    assert table.pass_on(data(ONE), B, 0.3) == A
-    assert table.pass_on(data(TWO), C, 0.3) is None
+    assert table.route(initiate(CAROL, 4), A, 0.2) == C
+    table.route(answer(TWO, 4), C, 0.2)
+    assert table.route(data(TWO), A, 0.3) == B
+    assert table.route(data(ONE), B, 0.3) == A
+    assert table.route(data(TWO), C, 0.3) is None
 
 
 def test_of_two_initiations_that_cross_only_the_first_arrives() -> None:
     table = relay()
-    assert table.pass_on(initiate(BOB), A, 0.0) == B
-    assert table.pass_on(initiate(ALICE, 5, BOB), B, 0.1) is None
-    assert table.pass_on(initiate(CAROL, 6, BOB), B, 0.1) == C
-    assert table.pass_on(initiate(ALICE, 7, BOB), B, CROSSING_WINDOW) == A, "the first initiation was lost"
+    assert table.route(initiate(BOB), A, 0.0) == B
+    assert table.route(initiate(ALICE, 5, BOB), B, 0.1) is None
+    assert table.route(initiate(CAROL, 6, BOB), B, 0.1) == C
+    assert table.route(initiate(ALICE, 7, BOB), B, CROSSING_WINDOW) == A, "the first initiation was lost"
 
 
 def test_an_initiation_does_not_loop_between_relays_that_disagree() -> None:
@@ -128,7 +128,7 @@ def test_an_initiation_does_not_loop_between_relays_that_disagree() -> None:
     source, to, hops = A, ENDPOINTS[RELAY], []
     while to in relays and len(hops) < 10:
         hops.append(to)
-        source, to = to, relays[to].pass_on(initiate(BOB), source, 0.0)
+        source, to = to, relays[to].route(initiate(BOB), source, 0.0)
     assert hops == [ENDPOINTS[each] for each in (RELAY, SECOND, THIRD, RELAY)]
 
 
@@ -137,20 +137,20 @@ def test_two_relays_pass_on_the_packets_between_their_clients() -> None:
     one, other = ENDPOINTS[RELAY], ENDPOINTS[SECOND]
     for packet, back in ((initiate(BOB), False), (answer(TWO, ONE), True), (data(TWO), False), (data(ONE), True)):
         if back:
-            assert second.pass_on(packet, B, 0.0) == one
-            assert first.pass_on(packet, other, 0.0) == A
+            assert second.route(packet, B, 0.0) == one
+            assert first.route(packet, other, 0.0) == A
         else:
-            assert first.pass_on(packet, A, 0.0) == other
-            assert second.pass_on(packet, one, 0.0) == B
+            assert first.route(packet, A, 0.0) == other
+            assert second.route(packet, one, 0.0) == B
 
 
 def test_a_member_whose_endpoint_changes_keeps_its_sessions() -> None:
     table, moved = connected(relay()), Endpoint("2001:db8::1", 4000)
     tunnels = {KEYS[each]: PeerStats(endpoint, 1.0, 0, 0) for each, endpoint in {**ENDPOINTS, ALICE: moved}.items()}
     table.set_endpoints(tunnels, [], 0.0)
-    assert table.pass_on(data(ONE), B, 1.0) == moved
-    assert table.pass_on(data(TWO), moved, 1.0) == B
-    assert table.pass_on(data(TWO), A, 1.0) is None
+    assert table.route(data(ONE), B, 1.0) == moved
+    assert table.route(data(TWO), moved, 1.0) == B
+    assert table.route(data(TWO), A, 1.0) is None
 
 
 def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
@@ -164,7 +164,7 @@ def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
         (initiate(ALICE, 13, CAROL), at),
         (answer(3, 13, CAROL), A),
     ):
-        assert table.pass_on(packet, source, 0.0)
+        assert table.route(packet, source, 0.0)
 
     def end(one: bytes, other: bytes) -> None:
         table.end(one, other, at=0.5)
@@ -172,8 +172,8 @@ def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
 
     end(KEYS[BOB], KEYS[ALICE])
     assert table.session_numbers() == {2, 12, 3, 13}
-    assert [table.pass_on(data(number), A, 1.0) for number in (11, 12, 13)] == [None, at, at]
-    assert [table.pass_on(data(number), at, 1.0) for number in (1, 2, 3)] == [None, A, A]
+    assert [table.route(data(number), A, 1.0) for number in (11, 12, 13)] == [None, at, at]
+    assert [table.route(data(number), at, 1.0) for number in (1, 2, 3)] == [None, A, A]
     end(KEYS[ALICE], KEYS[SECOND])
     assert table.session_numbers() == {2, 12, 3, 13}, "Carol's session only passes that relay"
     end(KEYS[ALICE], KEYS[CAROL])
@@ -182,10 +182,10 @@ def test_the_sessions_of_two_members_end_without_those_of_others() -> None:
 
 def test_sessions_and_initiations_are_forgotten_when_wireguard_does_not_use_them_any_more() -> None:
     table = connected(relay())
-    assert table.pass_on(initiate(CAROL, 5), A, 1.0) == C
-    table.pass_on(initiate(CAROL, 6), A, 1.0 + RESPONSE_TIMEOUT)
-    assert table.pass_on(answer(7, 5), C, 1.0 + RESPONSE_TIMEOUT) is None
-    table.pass_on(initiate(CAROL, 8), A, RELAYED_SESSION_LIFETIME)
+    assert table.route(initiate(CAROL, 5), A, 1.0) == C
+    table.route(initiate(CAROL, 6), A, 1.0 + RESPONSE_TIMEOUT)
+    assert table.route(answer(7, 5), C, 1.0 + RESPONSE_TIMEOUT) is None
+    table.route(initiate(CAROL, 8), A, RELAYED_SESSION_LIFETIME)
     assert table.session_numbers() == set()
 
 
@@ -194,7 +194,7 @@ def test_each_member_may_begin_a_limited_number_of_handshakes() -> None:
 
     def passed(count: int, now: float, by=ALICE) -> int:
         numbers = range(int(now) * 1000, int(now) * 1000 + count)
-        return [table.pass_on(initiate(BOB, number, by), ENDPOINTS[by], now) for number in numbers].count(B)
+        return [table.route(initiate(BOB, number, by), ENDPOINTS[by], now) for number in numbers].count(B)
 
     assert passed(int(HANDSHAKE_BURST) + 20, 1.0) == HANDSHAKE_BURST
     assert passed(2 * int(HANDSHAKE_RATE), 2.0) == HANDSHAKE_RATE
@@ -206,10 +206,10 @@ def test_a_repeated_handshake_takes_a_few_hashes_however_many_members_there_are(
     others = [(bytes([port]) * 32, PeerStats(Endpoint("192.0.2.99", port), 1.0, 0, 0)) for port in range(1, 201)]
     tunnels, table = dict(others[:100]) | ends | dict(others[100:]), RelayTable(KEYS[RELAY])
     table.set_endpoints(tunnels, [], 0.0)
-    assert table.pass_on(initiate(BOB, 5), A, 0.0) == B
+    assert table.route(initiate(BOB, 5), A, 0.0) == B
     table.set_endpoints(tunnels, [], 1.0)
     hashes = []
-    monkeypatch.setattr("smeg.relaying.table.checksum", lambda *given: hashes.append(given) or checksum(*given))
+    monkeypatch.setattr("smeg.relaying.table.mac1", lambda *given: hashes.append(given) or mac1(*given))
     connected(table, 1.0)
     assert len(hashes) <= 5
 
@@ -220,24 +220,24 @@ def test_a_member_may_send_to_its_former_relay_until_it_knows_the_new_one() -> N
     tunnels[KEYS[ALICE]] = PeerStats(A, 1.0, 0, 0)
     for now, expected in ((1.0, A), (1.0 + FORMER_RELAY_GRACE, None)):
         table.set_endpoints(tunnels, [KEYS[BOB]], now)
-        assert table.pass_on(data(ONE), B, now) == expected
+        assert table.route(data(ONE), B, now) == expected
 
 
 def test_a_lost_initiation_blocks_nothing_once_a_later_one_was_answered() -> None:
     table = relay()
-    assert table.pass_on(initiate(BOB, 5), A, 0.0) == B
-    assert connected(table, 0.1).pass_on(initiate(ALICE, 6, BOB), B, 0.2) == A
+    assert table.route(initiate(BOB, 5), A, 0.0) == B
+    assert connected(table, 0.1).route(initiate(ALICE, 6, BOB), B, 0.2) == A
 
 
 def test_a_transfer_gives_way_to_another_one_only_when_it_pauses() -> None:
     table = connected(relay())
-    assert table.pass_on(initiate(CAROL, 5), A, 0.0) == C
-    assert table.pass_on(answer(6, 5), C, 0.0) == A
+    assert table.route(initiate(CAROL, 5), A, 0.0) == C
+    assert table.route(answer(6, 5), C, 0.0) == A
 
     def transfers(now, *sent):
         for session, size in sent:
             for _ in range(TRANSFER_PACKETS):
-                table.pass_on(data(session).ljust(size), A, now)
+                table.route(data(session).ljust(size), A, now)
         return {(flow.to, flow.packet_bytes) for flow in table.flows() if flow.packet_bytes}
 
     assert transfers(1.0, (TWO, 112)) == set()

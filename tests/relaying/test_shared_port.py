@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from smeg.documents.endpoints import Endpoint
 from smeg.relaying.port import OffloadResult
-from smeg.relaying.shared_port import PAUSE_FACTOR, REFRESH_FOR_STRANGER
+from smeg.relaying.shared_port import PAUSE_FACTOR, REFRESH_FOR_UNKNOWN_SOURCE
 from smeg.relaying.table import (
     MOVE_GRACE,
     OFFLOAD_PACKETS,
@@ -23,7 +23,7 @@ def test_a_session_goes_on_when_a_nat_changes_the_port_of_one_end() -> None:
     bench.passed(1.0, (B, data(ONE)))
     assert bench.port.flows == {Flow(B, ONE, A), Flow(A, TWO, B)}
     bench.endpoints[KEYS[ALICE]] = MOVED
-    assert bench.passed(1.0 + REFRESH_FOR_STRANGER, (MOVED, data(TWO)), (B, data(ONE))) == [B, MOVED]
+    assert bench.passed(1.0 + REFRESH_FOR_UNKNOWN_SOURCE, (MOVED, data(TWO)), (B, data(ONE))) == [B, MOVED]
     assert bench.port.flows == {Flow(B, ONE, MOVED), Flow(MOVED, TWO, B)}
 
 

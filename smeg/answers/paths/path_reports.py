@@ -74,7 +74,7 @@ class PathReport:
         if member == self._own:
             return Path("self", member)
         chosen = self.chosen(member)
-        return Path(_KIND_OF[chosen.way] if chosen.works else "none", chosen.next_hop)
+        return Path(_KIND_OF[chosen.kind] if chosen.works else "none", chosen.next_hop)
 
     def condition(self, member: NodeKey) -> Condition:
         """The state of a member, but `unreachable` if it is alive and there is no path to it."""
@@ -101,7 +101,7 @@ class PathReport:
                 return f"it is a client{self._failed_attempt(member)}"
             case Reason.NO_DIRECT_ANSWER:
                 return f"WireGuard gets no direct answer from it{cause_clause(view, member)}"
-            case Reason.UDP_TOO_NARROW:
+            case Reason.UDP_MTU_LOW:
                 return "the path MTU for UDP is too small"
             case Reason.NO_ANSWER_BY_UDP:
                 return f"UDP packets got no answer{cause_clause(view, member)}"
@@ -208,7 +208,7 @@ class PathReport:
             rows.append({"endpoint": str(endpoint), "by": protocol, "result": result, "age": age})
 
         used = self._endpoint(key) if key not in view.silent_tunnels else None
-        if used is not None and self.chosen(key).way is not Way.TCP:
+        if used is not None and self.chosen(key).kind is not Way.TCP:
             add(used, "wireguard", "answered", view.handshakes[member.certified.wireguard].age)
         failed = view.history.wireguard.get(key, {})
         for endpoint, attempt in failed.items():

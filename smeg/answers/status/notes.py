@@ -75,11 +75,11 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
     reasons = {
         key: paths.chosen(key).reason
         for key, state in view.path_states.items()
-        if state.tcp and (state.agreement.is_udp_too_narrow or is_confirmed(view, key, now, key))
+        if state.tcp and (state.agreement.is_udp_mtu_low or is_confirmed(view, key, now, key))
     }
     found = []
     narrow = [key for key in reasons if reasons[key] is Reason.UDP_TOO_NARROW]
-    measured = [key for key in narrow if view.path_states[key].agreement.is_udp_too_narrow]
+    measured = [key for key in narrow if view.path_states[key].agreement.is_udp_mtu_low]
     if small := _names(view, measured):
         message = f"the path MTU for UDP between this host and {small} is too small; using TCP, which is slower"
         found.append(SMALL_PACKETS.problem(message))

@@ -26,7 +26,7 @@ from smeg.edges.system.sockets import family_of, is_readable, underlay_socket
 from smeg.edges.underlay.pings import Echo
 from smeg.errors import RemoteError
 from smeg.host.own_pings import ROUTINE_TEST
-from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered, initiation
 from smeg.schedule import Schedule
 
 MIN_TIMEOUT = 2.0
@@ -141,7 +141,7 @@ def start_attempt(own_key: Secret, request: m.DialBack, resolve: Resolve, now: f
         dealer.setsockopt(zmq.IPV6, int(":" in endpoint.host))
         with suppress(zmq.ZMQError):
             dealer.connect(f"tcp://{endpoint}")
-    entropy = os.urandom(ENTROPY)
+    entropy = os.urandom(ENTROPY_BYTES)
     return DialBackAttempt(request, gossip, tunnel, deadline, now, entropy, context, dealer, monitor, udp, echo)
 
 

@@ -56,8 +56,8 @@ class OpenInterface(Struct):
 
 
 class HostBackend(ABC):
-    """Implements most of `Backend` and `OnHost` (`smeg/model/tunnels/interface.py`). Subclasses add WireGuard
-    itself."""
+    """Implements most of `Backend` and `HostBackedMethods` (`smeg/model/tunnels/interface.py`). Subclasses add
+    WireGuard itself."""
 
     link_kind: str
     """The kind of the interfaces, as `ip -details link` shows it."""

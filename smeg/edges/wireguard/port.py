@@ -34,7 +34,7 @@ from smeg.relaying.table import (
     COOKIE_BYTES,
     DATA,
     INITIATION,
-    LEAST_DATA_BYTES,
+    MIN_DATA_BYTES,
     RESPONSE,
     RESPONSE_BYTES,
     Flow,
@@ -195,7 +195,7 @@ def split_gro_batch(payload: bytes) -> Iterator[bytes]:
     """The kernel may have joined packets of one sender. They have the same size, but the last one may be smaller."""
     size = _SIZES.get(payload[:4], 0)
     if payload[:4] == DATA:
-        found = _NEXT_PACKET.search(payload, LEAST_DATA_BYTES + 1)
+        found = _NEXT_PACKET.search(payload, MIN_DATA_BYTES + 1)
         size = found.start() - 1 if found is not None else 0
     if not 0 < size < len(payload):
         yield payload

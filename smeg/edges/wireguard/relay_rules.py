@@ -27,13 +27,13 @@ from msgspec import Struct
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.wireguard.rtnetlink import Link
 from smeg.relaying.local_addresses import ROUTED
-from smeg.relaying.table import LEAST_DATA_BYTES, Flow
+from smeg.relaying.table import MIN_DATA_BYTES, Flow
 
 MIXED_MILLISECONDS = 500
 _UDP_HEADER_BYTES = 8
 _IP_HEADER_BYTES = {4: 20, 6: 40}
 _LONGEST_DATAGRAM_BYTES = 65535
-_TWO_PACKETS_BYTES = 2 * (LEAST_DATA_BYTES + 32)
+_TWO_PACKETS_BYTES = 2 * (MIN_DATA_BYTES + 32)
 """The least length of two packets with data. An IP packet is padded to at least 32 bytes."""
 _SENDER_TYPES = {4: "type ipv4_addr . inet_service", 6: "type ipv6_addr . inet_service"}
 _IP = {4: "ip", 6: "ip6"}

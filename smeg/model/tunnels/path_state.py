@@ -38,15 +38,15 @@ class Agreement(Struct, frozen=True):
     endpoints: tuple[Endpoint, ...] = ()
     """The endpoints at which the other end may be, according to itself and to relays."""
     third_peer: NodeKey | None = None
-    begins_tcp: bool = False
+    initiates_tcp: bool = False
     """Whether this node sends by TCP. The other end only answers that way."""
-    is_udp_too_narrow: bool = False
+    is_udp_mtu_low: bool = False
     """Whether either end has begun TCP because only small packets get through by UDP."""
-    serves_tcp: bool = False
+    accepts_tcp: bool = False
     """Whether the other end has asked for TCP, and this node has agreed."""
 
     @property
-    def is_dialled(self) -> bool:
+    def has_candidates(self) -> bool:
         """Whether only the `endpoints` of this agreement are tried."""
         return self.udp in (AgreedPath.PROBING, AgreedPath.DIRECT)
 
@@ -108,7 +108,7 @@ class PathState(Struct, frozen=True):
     @property
     def chosen_tcp(self) -> Endpoint | None:
         """A tunnel takes TCP once the two ends have agreed on it, and the Gossip actor has opened a local port."""
-        return self.own_tcp if self.agreement.begins_tcp else None
+        return self.own_tcp if self.agreement.initiates_tcp else None
 
     @property
     def tcp(self) -> Endpoint | None:

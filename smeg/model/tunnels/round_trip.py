@@ -18,7 +18,7 @@ class RoundTrip(Struct, frozen=True):
     variation: float = 0.0
 
     @property
-    def answer_time(self) -> float:
+    def response_time(self) -> float:
         """Seconds within which an answer comes, if nothing is lost."""
         return self.smoothed + 2 * self.variation
 

@@ -14,10 +14,10 @@ from smeg.model.membership.members import Members
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats
 from smeg.model.tunnels.path_state import LOCALHOST
-from smeg.paths.agreements.numbers import RequestNumbers
-from smeg.paths.agreements.path_messages import FURTHER_STEPS, NOT_ABOUT_PATHS, Kind, PathMessage, nearby, write
+from smeg.paths.agreements.path_messages import FOLLOW_UPS, NOT_ABOUT_PATHS, Kind, PathMessage, on_local_networks, write
+from smeg.paths.agreements.sequence_numbers import SequenceNumbers
 from smeg.paths.evidence.endpoint_search import AFTER_RETURN
-from smeg.paths.evidence.path_size import MIN_MTU
+from smeg.paths.evidence.path_mtu import MIN_MTU
 from smeg.paths.relays import ClientRelays, Relays
 from smeg.schedule import Schedule
 
@@ -30,7 +30,7 @@ class PathContext:
         self.mesh = mesh
         self.own = own
         self._identity = identity
-        self.numbers = RequestNumbers(wall)
+        self.numbers = SequenceNumbers(wall)
         self.members = Members()
         self.margin = TimeoutMargin[NodeKey]()
         """How much longer than on a fast link the answers of members take."""
@@ -74,7 +74,7 @@ class PathContext:
                 self.members = message.members
                 self.relays = Relays(self.members, self.pruned, self.down)
             case m.RttsMeasured():
-                self.margin.learn(message.members, message.least)
+                self.margin.set_rtts(message.members, message.least)
             case m.PeerLagChanged():
                 self.margin.set_peer_lag(message.seconds)
             case m.LivenessChanged():
@@ -102,9 +102,9 @@ class PathContext:
 
     def note_returns(self, message: m.LivenessChanged, now: float) -> None:
         """Call this before `update`."""
-        self.give_time_to_answer(self.down - message.down, now)
+        self.grant_grace(self.down - message.down, now)
 
-    def give_time_to_answer(self, members: Iterable[NodeKey], now: float) -> None:
+    def grant_grace(self, members: Iterable[NodeKey], now: float) -> None:
         """The silence of these tunnels until now is no reason for another path."""
         returns = self._returned_at | dict.fromkeys(members, now)
         self._returned_at = {key: at for key, at in returns.items() if key in self.silent or now < at + AFTER_RETURN}
@@ -175,7 +175,7 @@ class PathContext:
     def is_on_same_lan(self, key: NodeKey) -> bool:
         """Whether a member seems to be in a network of this node, and accepts connections there."""
         member = self.members.get(key)
-        return member is not None and bool(nearby(member.record.gossip, self.own_endpoints))
+        return member is not None and bool(on_local_networks(member.record.gossip, self.own_endpoints))
 
     def is_own_port_forwarded_to_peer(self) -> bool:
         """Whether all peers that can be dialled are in this node's private network, and the router seems to forward
@@ -186,7 +186,9 @@ class PathContext:
             record, reached_at = self.members[key].record, self.endpoint_of(key)
             if not record.diallable:
                 continue
-            if reached_at is None or not (is_private(reached_at.host) and nearby([reached_at], self.own_endpoints)):
+            if reached_at is None or not (
+                is_private(reached_at.host) and on_local_networks([reached_at], self.own_endpoints)
+            ):
                 return False
             is_forwarded |= any(may_be_public_ipv4(at.host) and at.port in own_ports for at in record.wireguard)
         return is_forwarded
@@ -234,7 +236,7 @@ class PathContext:
         if self.own in near and not is_first_peer:
             # The other peers near the client have got the message, too.
             return [key]
-        if message.kind in FURTHER_STEPS and their_relays.relay in near and key in self._connected_to_relay:
+        if message.kind in FOLLOW_UPS and their_relays.relay in near and key in self._connected_to_relay:
             near = {their_relays.relay}
         return [key if peer == self.own else self.detours.get(peer, peer) for peer in sorted(near)]
 

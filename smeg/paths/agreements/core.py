@@ -70,7 +70,7 @@ class Paths(Scheduled):
         self._tcp = TcpFallback(self._context, random)
         self._outdated = OutdatedEvidence()
         self._preshared = KeyNegotiator(self._context, entropy, preshared, ml_kem)
-        self._allowances = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
+        self._rate_limits = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
         self._waiting: list[tuple[PathMessage, bytes]] = []
         """Messages that wait until it is known where their authors' packets come from."""
         self._move_requests: dict[tuple[NodeKey, NodeKey], int] = {}
@@ -85,7 +85,7 @@ class Paths(Scheduled):
         if outdated := self._outdated.after(message):
             self._tcp.forget_failures(outdated)
             self._direct.forget_failures(outdated)
-            self._context.give_time_to_answer(self._context.silent.keys() & outdated, now)
+            self._context.grant_grace(self._context.silent.keys() & outdated, now)
         match message:
             case m.MembersChanged():
                 self._direct.end_rekeyed(message.members)
@@ -108,14 +108,14 @@ class Paths(Scheduled):
                 self._context.update(message)
                 self._preshared.stats_changed(now)
                 waiting, self._waiting = self._waiting, []
-                return [out for path_message, payload in waiting for out in self._pass_on(path_message, payload, now)]
+                return [out for path_message, payload in waiting for out in self._forward(path_message, payload, now)]
             case m.PresharedApplied():
                 self._preshared.applied(message)
             case m.TunnelsUsed():
                 self._context.own_endpoints = message.own_endpoints
                 return [out for key in sorted(message.members) for out in self._used(key, now)]
             case m.SendTestStep():
-                return self._send_by_all_ways(self._context.new_message(Kind.TEST, message.member, message.body))
+                return self._send_by_all_routes(self._context.new_message(Kind.TEST, message.member, message.body))
             case m.InterfaceApplied():
                 self._evictions.peers = message.plan.peers
             case m.Request():
@@ -173,7 +173,7 @@ class Paths(Scheduled):
     def _receive(self, payload: bytes, sender: NodeKey, now: float) -> list[Message]:
         """`sender` has brought the message. It is the author, or a relay."""
         context = self._context
-        if not self._allowances.take(sender, now):
+        if not self._rate_limits.take(sender, now):
             return []
         try:
             message = read(self._mesh, payload)
@@ -188,18 +188,18 @@ class Paths(Scheduled):
         if context.awaits_endpoint(message) and len(self._waiting) < MAX_WAITING:
             self._waiting.append((message, payload))
             return [m.PeerStatsNeeded(self._mesh)]
-        return self._pass_on(message, payload, now)
+        return self._forward(message, payload, now)
 
     def _correct_number(self, message: PathMessage, now: float) -> list[Message]:
         context, author = self._context, message.author
         if message.kind in WITHOUT_OWN_NUMBER:
             return []
-        highest = context.numbers.correction(author, message.number, now)
+        highest = context.numbers.note_number(author, message.number, now)
         if highest is None or context.members[author].record.protocol < Since.TUNNEL_TESTS:
             return []
-        return self._send_by_all_ways(PathMessage(Kind.RENUMBER, context.own, author, highest))
+        return self._send_by_all_routes(PathMessage(Kind.RENUMBER, context.own, author, highest))
 
-    def _send_by_all_ways(self, message: PathMessage) -> list[Message]:
+    def _send_by_all_routes(self, message: PathMessage) -> list[Message]:
         """Two peers with a detour may or may not have a connection for gossip."""
         context = self._context
         direct = [message.to] if context.is_live_peer(message.to) and message.to in context.detours else []
@@ -222,7 +222,7 @@ class Paths(Scheduled):
             case Kind.TEST:
                 return [m.TestStepReceived(self._mesh, author, message.body)]
             case Kind.RENUMBER:
-                self._context.numbers.go_on_from(author, message.number)
+                self._context.numbers.continue_from(author, message.number)
             case _ if author not in self._context.pruned and self._context.numbers.take_if_new(author, message.number):
                 return self._handle_path_request(message, sender, now)
         return []
@@ -242,7 +242,7 @@ class Paths(Scheduled):
                 return self._detours.handle_request(message, sender, now)
         return self._direct.handle_request(message, now)
 
-    def _pass_on(self, message: PathMessage, payload: bytes, now: float) -> list[Message]:
+    def _forward(self, message: PathMessage, payload: bytes, now: float) -> list[Message]:
         """Pass on a message between two other members, and add where the author's packets come from."""
         context = self._context
         between_peers = context.is_live_peer(message.author) and context.is_live_peer(message.to)

@@ -28,7 +28,7 @@ MAX_REMEMBERED = 64
 """The most evictions whose answers are remembered."""
 
 
-def number_of(wireguard: bytes) -> int:
+def eviction_id(wireguard: bytes) -> int:
     """The number by which messages refer to the evicted node: the beginning of its WireGuard key."""
     return int.from_bytes(wireguard[:8], "big")
 
@@ -46,7 +46,7 @@ class EvictionChecks:
         """The members by whether they have applied the eviction of this WireGuard key, and the requests to send.
         Raises `LocalError`."""
         context = self._context
-        number = number_of(_parse_key(text))
+        number = eviction_id(_parse_key(text))
         is_new = number not in self._gone
         gone = self._gone[number] = self._gone.pop(number, set())
         while len(self._gone) > MAX_REMEMBERED:
@@ -79,7 +79,7 @@ class EvictionChecks:
         """Whether the evicted node is neither a member nor a peer of the interface any more, as far as this node
         knows."""
         known = (member.certified.wireguard for member in self._context.members.values())
-        return all(number_of(key) != number for key in chain(self.peers, known))
+        return all(eviction_id(key) != number for key in chain(self.peers, known))
 
     def handle_request(self, message: PathMessage) -> list[Message]:
         """Another member asks whether an eviction has been applied here."""

@@ -17,9 +17,9 @@ from smeg.documents.keys import KEY_BYTES, Entropy, NodeKey, Secret
 from smeg.errors import RemoteError
 from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, SEED_BYTES, MlKem
 
-NAME_BYTES = 16
+FINGERPRINT_BYTES = 16
 """Bytes of the name by which messages refer to a key."""
-NO_KEY = bytes(NAME_BYTES)
+NO_KEY = bytes(FINGERPRINT_BYTES)
 """The name that stands for no key."""
 _DOMAIN = b"smegmesh/1/preshared\0"
 
@@ -56,11 +56,11 @@ def complete(seed: Secret, ciphertext: bytes, ends: Ends, ml_kem: MlKem) -> Secr
     return _derive(shared, ml_kem.public_key(seed.reveal()), ciphertext, ends)
 
 
-def name_of(key: Secret | None) -> bytes:
+def fingerprint(key: Secret | None) -> bytes:
     """The name of a key in messages. It reveals nothing about the key."""
     if key is None:
         return NO_KEY
-    return hashlib.blake2b(key.reveal(), digest_size=NAME_BYTES, person=b"smeg-preshared").digest()
+    return hashlib.blake2b(key.reveal(), digest_size=FINGERPRINT_BYTES, person=b"smeg-preshared").digest()
 
 
 def _derive(shared: bytes, public: bytes, ciphertext: bytes, ends: Ends) -> Secret:

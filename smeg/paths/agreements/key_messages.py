@@ -1,7 +1,7 @@
 """The body of a message about the preshared key of a tunnel.
 
 One of the two members leads: it offers new keys, and says when to change keys. Messages contain only the names of keys
-(`key_agreement.name_of`).
+(`key_agreement.fingerprint`).
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ from msgspec import Struct
 
 from smeg.errors import RemoteError
 from smeg.messages.paths import NoKeyReason
-from smeg.paths.agreements.key_agreement import NAME_BYTES, NO_KEY
+from smeg.paths.agreements.key_agreement import FINGERPRINT_BYTES, NO_KEY
 from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES
 
-_HEAD = struct.Struct(f">c B Q {NAME_BYTES}s")
+_HEAD = struct.Struct(f">c B Q {FINGERPRINT_BYTES}s")
 
 
 class Step(bytes, Enum):

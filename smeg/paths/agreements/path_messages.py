@@ -61,7 +61,7 @@ class Kind(bytes, Enum):
 
 NOT_ABOUT_PATHS = frozenset({Kind.EVICTED, Kind.GONE, Kind.KEY, Kind.TEST, Kind.RENUMBER})
 """Messages that can be passed on without knowing where their author's packets come from."""
-FURTHER_STEPS = frozenset({Kind.AGREED, Kind.DIRECT, Kind.KEY})
+FOLLOW_UPS = frozenset({Kind.AGREED, Kind.DIRECT, Kind.KEY})
 """Messages that usually follow one from their addressee."""
 WITHOUT_OWN_NUMBER = frozenset({Kind.EVICTED, Kind.GONE, Kind.AGREED, Kind.RENUMBER})
 """Messages whose number is not the author's next one."""
@@ -151,10 +151,10 @@ def _endpoints(text: bytes) -> tuple[Endpoint, ...]:
 def candidate_endpoints(message: PathMessage, own: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
     """The endpoints at which to look for the author of a message. Its own addresses come first if they seem to be in
     a network of this node. Otherwise those come first that the relays have observed."""
-    return tuple(dict.fromkeys((*nearby(message.endpoints, own), *message.observed, *message.endpoints)))
+    return tuple(dict.fromkeys((*on_local_networks(message.endpoints, own), *message.observed, *message.endpoints)))
 
 
-def nearby(endpoints: Iterable[Endpoint], own: Iterable[Endpoint]) -> list[Endpoint]:
+def on_local_networks(endpoints: Iterable[Endpoint], own: Iterable[Endpoint]) -> list[Endpoint]:
     """The endpoints that seem to be in a network of this node."""
     near = {_network(endpoint) for endpoint in own}
     return [endpoint for endpoint in endpoints if _network(endpoint) in near]

@@ -26,7 +26,7 @@ from smeg.documents.certificates import Role
 from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.gossip_versions import Since
 from smeg.paths.agreements.context import PathContext
-from smeg.paths.agreements.key_agreement import Ends, accept, complete, name_of, offer
+from smeg.paths.agreements.key_agreement import Ends, accept, complete, fingerprint, offer
 from smeg.paths.agreements.key_messages import KeyMessage, Step, pack, read
 from smeg.paths.agreements.ml_kem import MlKem
 from smeg.paths.agreements.path_messages import Kind, PathMessage
@@ -172,7 +172,7 @@ class KeyNegotiator:
         for key, pair in sorted(self._pairs.items()):
             if key in context.pruned or key in context.down:
                 # A member that returns may have lost its key.
-                pair.unsure = pair.key is not None
+                pair.needs_sync = pair.key is not None
                 pair.proposed = pair.key
                 pair.reset_pause()
             else:
@@ -195,7 +195,7 @@ class KeyNegotiator:
         leads = self._leads(key)
         if self._context.members[key].record.protocol < Since.PRESHARED_KEYS:
             pair.no_key_reason = m.NoKeyReason.OLDER
-            pair.unsure = False
+            pair.needs_sync = False
             if must_compare:
                 # The member had a newer version when the two agreed. It has lost the key with its tunnel.
                 pair.use_key(None, now)
@@ -210,11 +210,11 @@ class KeyNegotiator:
         used_for = now - pair.first_used_at - self._context.margin.key_delay
         if not leads:
             awaits_offer = used and pair.key is None and used_for >= ASK_FOR_OFFER_AFTER
-            body = KeyMessage(Step.ASK, name_of(pair.key), refusal=self._no_key_reason)
-            return self._ask(key, pair, body, now) if pair.unsure or awaits_offer else []
-        if pair.unsure:
+            body = KeyMessage(Step.ASK, fingerprint(pair.key), refusal=self._no_key_reason)
+            return self._ask(key, pair, body, now) if pair.needs_sync or awaits_offer else []
+        if pair.needs_sync:
             # This end's interface has to have the key before the other end is told to rely on it.
-            body = KeyMessage(Step.TAKE, name_of(pair.proposed), refusal=self._no_key_reason)
+            body = KeyMessage(Step.TAKE, fingerprint(pair.proposed), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if self._is_applied() else []
         due = used_for >= 0 if pair.since is None else now >= pair.since + RENEW_AFTER
         if self._ml_kem is None or not used or not due or pair.new is not None:
@@ -226,7 +226,7 @@ class KeyNegotiator:
         """When an answer is due, or another request."""
         if pair.pending is not None:
             return pair.pending.until
-        return pair.paused_until if pair.unsure and self._is_applied() else None
+        return pair.paused_until if pair.needs_sync and self._is_applied() else None
 
     def _leads(self, key: NodeKey) -> bool:
         """Whether this node leads, of the two. If one of them is a client, the client leads, because its messages go
@@ -288,8 +288,10 @@ class KeyNegotiator:
             case Step.OFFER, False:
                 return self._accept(pair, message, body, sender)
             case Step.TAKE, False:
-                self._plan_handshake(pair, message.author, body.key not in (name_of(pair.key), name_of(pair.new)))
-                pair.use_key(pair.key_named(body.key) if self._no_key_reason is None else None, now)
+                self._plan_handshake(
+                    pair, message.author, body.key not in (fingerprint(pair.key), fingerprint(pair.new))
+                )
+                pair.use_key(pair.key_with_fingerprint(body.key) if self._no_key_reason is None else None, now)
                 pair.agreed(now)
                 pair.pending_reply = message.number, sender
                 if pair.key is None:
@@ -298,12 +300,12 @@ class KeyNegotiator:
             case Step.ACCEPT, True if request is not None and request.seed is not None:
                 self._complete(pair, message.author, body, request.seed, now)
             case Step.HAS, True if request is not None and request.step is Step.TAKE:
-                self._plan_handshake(pair, message.author, pair.differs or body.key != name_of(pair.proposed))
-                pair.use_key(pair.key_named(body.key), now)
+                self._plan_handshake(pair, message.author, pair.differs or body.key != fingerprint(pair.proposed))
+                pair.use_key(pair.key_with_fingerprint(body.key), now)
                 pair.agreed(now)
             case Step.ASK, True:
-                pair.differs = body.key != name_of(pair.key)
-                pair.use_key(pair.key_named(body.key), now)
+                pair.differs = body.key != fingerprint(pair.key)
+                pair.use_key(pair.key_with_fingerprint(body.key), now)
                 pair.propose(pair.key)
                 pair.pending = None
                 pair.used(now)
@@ -320,7 +322,7 @@ class KeyNegotiator:
         ciphertext = b""
         if self._ml_kem is not None:
             ciphertext, pair.new = accept(body.data, self._ends(message.author, message.to), self._ml_kem)
-        content = KeyMessage(Step.ACCEPT, name_of(pair.new), message.number, self._no_key_reason, ciphertext)
+        content = KeyMessage(Step.ACCEPT, fingerprint(pair.new), message.number, self._no_key_reason, ciphertext)
         return [self._context.send(sender, self._context.new_message(Kind.KEY, message.author, pack(content)))]
 
     def _complete(self, pair: Pair, author: NodeKey, body: KeyMessage, seed: Secret, now: float) -> None:
@@ -330,7 +332,7 @@ class KeyNegotiator:
             pair.refused(now)
             return
         key = complete(seed, body.data, self._ends(self._context.own, author), self._ml_kem)
-        if name_of(key) == body.key:
+        if fingerprint(key) == body.key:
             pair.pending = None
             pair.new = key
         else:
@@ -345,7 +347,7 @@ class KeyNegotiator:
         if pair.pending_reply is not None:
             number, sender = pair.pending_reply
             pair.pending_reply = None
-            content = KeyMessage(Step.HAS, name_of(pair.key), number, self._no_key_reason)
+            content = KeyMessage(Step.HAS, fingerprint(pair.key), number, self._no_key_reason)
             out.append(self._context.send(sender, self._context.new_message(Kind.KEY, key, pack(content))))
         if pair.needs_handshake:
             pair.needs_handshake = False

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from smeg.documents.keys import NodeKey, Secret
 from smeg.messages.paths import NoKeyReason, PresharedKey
-from smeg.paths.agreements.key_agreement import NO_KEY, name_of
+from smeg.paths.agreements.key_agreement import NO_KEY, fingerprint
 from smeg.paths.agreements.key_messages import Step
 
 PAUSE = 1.0
@@ -46,7 +46,7 @@ class Pair(Struct):
     no_key_reason: NoKeyReason | None = None
 
     pending: KeyRequest | None = None
-    unsure: bool = False
+    needs_sync: bool = False
     """Whether the other end may have another key. If this node leads, the other end has to take the key `proposed`."""
     proposed: Secret | None = None
     differs: bool = False
@@ -83,12 +83,12 @@ class Pair(Struct):
 
     def propose(self, key: Secret | None) -> None:
         """The two ends have to compare their keys. If this node leads, it asks the other end to take this one."""
-        self.unsure = True
+        self.needs_sync = True
         self.proposed = key
 
-    def key_named(self, name: bytes) -> Secret | None:
+    def key_with_fingerprint(self, name: bytes) -> Secret | None:
         """The key with this name. None if it is not known here."""
-        return next((key for key in (self.key, self.new) if name != NO_KEY and name_of(key) == name), None)
+        return next((key for key in (self.key, self.new) if name != NO_KEY and fingerprint(key) == name), None)
 
     def timed_out(self, now: float) -> None:
         self.pending = None
@@ -103,7 +103,7 @@ class Pair(Struct):
     def agreed(self, now: float) -> None:
         """Both ends have the same key."""
         self.pending = self.proposed = None
-        self.unsure = self.differs = False
+        self.needs_sync = self.differs = False
         self.compared_at = now
         self.reset_pause()
 

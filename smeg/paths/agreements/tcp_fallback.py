@@ -62,7 +62,7 @@ class _Tunnel(Struct):
     request_number: int
     fails_at: float = inf
     """When the tunnel is given up if it is still silent, or if the other end has asked for it and does not use it."""
-    is_udp_too_narrow: bool = False
+    is_udp_mtu_low: bool = False
     """Whether the reason for TCP is that only small packets get through."""
 
 
@@ -95,7 +95,7 @@ class TcpFallback:
     def _step_with_request(self, key: NodeKey, event: Event, request: PathMessage) -> _Tunnel:
         """A request of either end replaces what was known about the tunnel."""
         state = self._tunnels[key].state if key in self._tunnels else State.DERIVED
-        self._tunnels[key] = _Tunnel(state.after(event), request.number, is_udp_too_narrow=request.body == SMALL)
+        self._tunnels[key] = _Tunnel(state.after(event), request.number, is_udp_mtu_low=request.body == SMALL)
         return self._tunnels[key]
 
     def add_to(self, agreements: dict[NodeKey, Agreement]) -> None:
@@ -103,9 +103,9 @@ class TcpFallback:
             if tunnel.state is not State.TCP_ASKED:
                 agreements[key] = replace(
                     agreements.get(key, NO_AGREEMENT),
-                    begins_tcp=tunnel.state.sends_by_tcp,
-                    serves_tcp=tunnel.state is State.TCP_SERVED,
-                    is_udp_too_narrow=tunnel.is_udp_too_narrow,
+                    initiates_tcp=tunnel.state.sends_by_tcp,
+                    accepts_tcp=tunnel.state is State.TCP_SERVED,
+                    is_udp_mtu_low=tunnel.is_udp_mtu_low,
                 )
 
     def forget_failures(self, members: Iterable[NodeKey]) -> None:
@@ -180,7 +180,7 @@ class TcpFallback:
             return
         self._step(key, Event.TCP_AGREED)
         self._tunnels[key].fails_at = now + HANDSHAKE_TIMEOUT
-        self._tunnels[key].is_udp_too_narrow = key not in self._context.silent
+        self._tunnels[key].is_udp_mtu_low = key not in self._context.silent
         if not self._is_client():
             for other in self._asked:
                 self._step(other, Event.ENDED)
@@ -222,11 +222,11 @@ class TcpFallback:
             if self._udp_fails(key)
             and key not in begun
             and key not in context.agreed
-            and not self._has_better_way(key)
+            and not self._has_better_path(key)
             and context.members[key].record.protocol >= Since.TCP
         ]
 
-    def _has_better_way(self, key: NodeKey) -> bool:
+    def _has_better_path(self, key: NodeKey) -> bool:
         """Whether a member cannot be dialled, and is reached in another way. Only the end that begins a tunnel by TCP
         tests UDP again, at the published endpoints, so a tunnel that begins here would never return to UDP."""
         context = self._context

@@ -3,7 +3,7 @@
 A firewall closes the UDP port of a server. WireGuard's counters look the same as for a lost answer, an unknown key or a
 clock that went back. So the two daemons watch one test handshake together (`steps.py`):
 
-1. `asking.py` announces the index of the handshake, and `answering.py` on the server begins to watch for that index.
+1. `initiator.py` announces the index of the handshake, and `responder.py` on the server begins to watch for that index.
 2. The asker sends the handshake, looks for the answer, and asks the server what has happened there.
 3. The server has seen nothing. The asker reaches other members by UDP, so `causes.py` blames the server's port.
 

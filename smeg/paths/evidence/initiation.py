@@ -16,9 +16,9 @@ from hashlib import blake2s
 from nacl.bindings import crypto_aead_chacha20poly1305_ietf_encrypt as encrypt
 
 from smeg.documents.keys import Secret, shared_secret, x25519_public
-from smeg.relaying.table import COOKIE, COOKIE_BYTES, INITIATION, RESPONSE, RESPONSE_BYTES, checksum, mac_key
+from smeg.relaying.table import COOKIE, COOKIE_BYTES, INITIATION, RESPONSE, RESPONSE_BYTES, mac1, mac_key
 
-ENTROPY = 36
+ENTROPY_BYTES = 36
 """The number of random bytes for one handshake: its ephemeral private key, and the index by which an answer refers to
 it."""
 _CONSTRUCTION = b"Noise_IKpsk2_25519_ChaChaPoly_BLAKE2s"
@@ -34,7 +34,7 @@ def initiation(own: Secret, peer: bytes, wall: float, entropy: bytes) -> bytes:
     """The 148 bytes that start a handshake between the holder of the private key `own` and that of the public key
     `peer`. `wall`: seconds since 1970. The other side accepts each time only once, and none that is older than the
     last. Raises `RemoteError` if no handshake is possible with the key `peer`."""
-    ephemeral, index = Secret(entropy[:32]), entropy[32:ENTROPY]
+    ephemeral, index = Secret(entropy[:32]), entropy[32:ENTROPY_BYTES]
     public = x25519_public(ephemeral)
     chain = _hash(_CONSTRUCTION)
     digest = _hash(_hash(chain + _IDENTIFIER) + peer)
@@ -46,13 +46,13 @@ def initiation(own: Secret, peer: bytes, wall: float, entropy: bytes) -> bytes:
     chain, key = _derive(chain, shared_secret(own, peer), 2)
     timestamp = encrypt(_TIMESTAMP.pack(_TAI64 + int(wall), int(wall % 1 * 1e9)), digest, _NONCE, key)
     message = INITIATION + index + public + static + timestamp
-    return message + checksum(message, mac_key(peer)) + bytes(16)
+    return message + mac1(message, mac_key(peer)) + bytes(16)
 
 
 def answered(packet: bytes, entropy: bytes) -> bool:
     """Whether this packet answers the initiation that was made with `entropy`: with a response, or with the cookie of a
     busy host."""
-    index = entropy[32:ENTROPY]
+    index = entropy[32:ENTROPY_BYTES]
     if packet.startswith(RESPONSE):
         return len(packet) == RESPONSE_BYTES and packet[8:12] == index
     return packet.startswith(COOKIE) and len(packet) == COOKIE_BYTES and packet[4:8] == index

@@ -24,8 +24,8 @@ from msgspec import Struct
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import KEY_BYTES, Entropy, Secret, possession, x25519_public
 from smeg.errors import RemoteError
-from smeg.paths.evidence.path_size import MIN_MTU
-from smeg.relaying.table import LEAST_DATA_BYTES
+from smeg.paths.evidence.path_mtu import MIN_MTU
+from smeg.relaying.table import MIN_DATA_BYTES
 
 MAGIC = b"\xcasmg"
 """The first octets of each packet. WireGuard drops packets that begin with them."""
@@ -34,7 +34,7 @@ _ANSWER = b"!"
 _NONCE_BYTES = 8
 _SIGNATURE_BYTES = 16
 _SENDER_AT = len(_ASK) + _NONCE_BYTES
-_PADDING = bytes(MIN_MTU + LEAST_DATA_BYTES - len(MAGIC) - _SENDER_AT - KEY_BYTES - _SIGNATURE_BYTES)
+_PADDING = bytes(MIN_MTU + MIN_DATA_BYTES - len(MAGIC) - _SENDER_AT - KEY_BYTES - _SIGNATURE_BYTES)
 FIRST_INTERVAL = 0.25
 """Seconds between two probes at first."""
 INTERVAL_SHARE = 1 / 8

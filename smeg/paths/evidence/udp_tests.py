@@ -28,7 +28,7 @@ from smeg.documents.keys import Entropy, NodeKey, Secret
 from smeg.errors import RemoteError
 from smeg.model.timeouts import TimeoutMargin
 from smeg.model.tunnels.interface import PeerStats, WgPeer
-from smeg.paths.evidence.initiation import ENTROPY, answered, initiation
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered, initiation
 from smeg.paths.view import View
 
 MEMBERS_TESTED = 3
@@ -155,7 +155,7 @@ class UdpTests:
         for key, retry in self._retries.items():
             if retry.answered_at is None and now >= retry.next_at:
                 retry.next_at = now + retry.interval
-                if view.state_of(key).agreement.is_udp_too_narrow:
+                if view.state_of(key).agreement.is_udp_mtu_low:
                     # Small packets are known to pass, and a test packet would draw the other end from TCP for a moment.
                     retry.answered_at = now
                 else:
@@ -174,7 +174,7 @@ class UdpTests:
             tested += [each.key for each in members_of_silent if len(each.direct_endpoints) > 1][:MEMBERS_TESTED]
         members = {key: view.members[key].certified.wireguard for key in tested if key in view.members}
         self._nonces = {key: nonce for key, nonce in self._nonces.items() if key in view.members}
-        self._nonces |= {key: self._entropy(ENTROPY) for key in members}
+        self._nonces |= {key: self._entropy(ENTROPY_BYTES) for key in members}
         packets = {}
         for key, wireguard in members.items():
             # A member with a key of small order gets no packet, and so does not answer.

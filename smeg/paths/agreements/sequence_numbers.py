@@ -12,14 +12,14 @@ from smeg.documents.keys import NodeKey
 from smeg.rate_limits import TokenBuckets
 
 PER_SECOND = 1000
-OVERTAKEN_BY = 2 * PER_SECOND
+REORDER_WINDOW = 2 * PER_SECOND
 """By so much a number may be lower than the highest one, because a later message has overtaken it."""
 MAX_NUMBER = 2**63
 MAX_CORRECTED = 1024
 """The most members whose corrections are limited to one a second."""
 
 
-class RequestNumbers:
+class SequenceNumbers:
     """`wall` gives seconds since 1970."""
 
     def __init__(self, wall: Callable[[], int]) -> None:
@@ -45,14 +45,14 @@ class RequestNumbers:
         self._last_to[addressee] = max(self._last_to[addressee] + 1, self._last)
         return self._last_to[addressee]
 
-    def go_on_from(self, addressee: NodeKey, number: int) -> None:
+    def continue_from(self, addressee: NodeKey, number: int) -> None:
         """This member has seen that number from this node."""
         self._last_to[addressee] = max(self._last_to.get(addressee, 0), min(number, MAX_NUMBER))
 
-    def correction(self, author: NodeKey, number: int, now: float) -> int | None:
+    def note_number(self, author: NodeKey, number: int, now: float) -> int | None:
         """Note the number of a message. Returns the number from which its author has to go on, if it is behind."""
         highest = self._highest[author] = max(self._highest.get(author, 0), number)
-        return highest if number < highest - OVERTAKEN_BY and self._corrections.take(author, now) else None
+        return highest if number < highest - REORDER_WINDOW and self._corrections.take(author, now) else None
 
     def take_if_new(self, author: NodeKey, number: int) -> bool:
         """Whether a request about a path is later than all that this node has obeyed."""

@@ -25,10 +25,10 @@ def device_routes(view: View, peers: Mapping[bytes, WgPeer]) -> list[Route]:
     return [Route(prefix, NodeKey(key)) for key in devices for prefix in peers[key].allowed_ips]
 
 
-def ipv4_sizes(
+def ipv4_route_mtus(
     view: View, sizes: Mapping[NodeKey, int], devices: Iterable[Route] = ()
 ) -> tuple[tuple[IPv4Network, int], ...]:
-    """The MTU by IPv4 destination, sorted. The arguments are those of `route_sizes`."""
+    """The MTU by IPv4 destination, sorted. The arguments are those of `ipv6_route_mtus`."""
     if not sizes:
         return ()
     members = (Route(view.ipv4_addresses[key], key) for key in sizes if key in view.ipv4_addresses)
@@ -37,7 +37,7 @@ def ipv4_sizes(
     return tuple(sorted((network, mtu) for network, mtu in mtus.items() if isinstance(network, IPv4Network)))
 
 
-def route_sizes(
+def ipv6_route_mtus(
     view: View, device: InterfaceState, sizes: Mapping[NodeKey, int], devices: Iterable[Route] = ()
 ) -> dict[tuple[Table, IPv6Network], int]:
     """The MTU by IPv6 route. `device` is what the interface looks like. `sizes` has the path MTU of each member, in

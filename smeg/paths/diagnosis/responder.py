@@ -24,7 +24,7 @@ MEMBER_RATE, MEMBER_BURST = 0.5, 3
 """The tests that one member may announce per second, and at once."""
 TOTAL_RATE, TOTAL_BURST = 4.0, 32
 """The same for all members together."""
-MAX_ASKERS = 1024
+MAX_INITIATORS = 1024
 
 
 class _Watch(Struct, frozen=True):
@@ -35,15 +35,15 @@ class _Watch(Struct, frozen=True):
     until: float
 
 
-class Answering:
+class Responder:
     """Askers are named by their certified WireGuard keys. `wall` gives seconds since 1970."""
 
     def __init__(self, entropy: Entropy, wall: Callable[[], int]) -> None:
         self._entropy = entropy
         self._wall = wall
         self._watches: dict[bytes, _Watch] = {}
-        self._tests = TokenBuckets(MEMBER_RATE, MEMBER_BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_ASKERS)
-        self._removals = TokenBuckets(1 / FORGET_INTERVAL, 1, None, MAX_ASKERS)
+        self._tests = TokenBuckets(MEMBER_RATE, MEMBER_BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_INITIATORS)
+        self._removals = TokenBuckets(1 / FORGET_INTERVAL, 1, None, MAX_INITIATORS)
 
     def awaited_indexes(self, now: float) -> frozenset[bytes]:
         self._watches = {key: watch for key, watch in self._watches.items() if now < watch.until}

@@ -30,7 +30,7 @@ RAISE_INTERVAL = 600.0
 """Seconds until larger packets are tried again (PMTU_RAISE_TIMER)."""
 
 
-class PathSize:
+class PathMtuSearch:
     """The search for one member. Times are monotonic seconds."""
 
     def __init__(self, mtu: int) -> None:

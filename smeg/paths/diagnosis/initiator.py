@@ -14,7 +14,7 @@ from msgspec import Struct
 from smeg.documents.keys import Entropy, NodeKey
 from smeg.model.tunnels.path_state import Diagnosis
 from smeg.paths.diagnosis.steps import INDEX_BYTES, Announcement, Question, Report, Step, Watching
-from smeg.paths.evidence.initiation import ENTROPY, answered
+from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered
 from smeg.rate_limits import TokenBucket
 
 FIRST_TEST_AFTER = 3.0
@@ -66,7 +66,7 @@ class HandshakeTest(Struct):
         return self.entropy[-INDEX_BYTES:]
 
 
-class Due(Struct):
+class DueActions(Struct):
     """What the caller has to do now."""
 
     steps: list[tuple[NodeKey, Step]]
@@ -75,7 +75,7 @@ class Due(Struct):
     ended: list[HandshakeTest]
 
 
-class Asking:
+class Initiator:
     """`own`: the public key of the interface. `margin` gives the additional seconds for a member on a slow link."""
 
     def __init__(self, own: bytes, entropy: Entropy, margin: Callable[[NodeKey], float]) -> None:
@@ -84,7 +84,7 @@ class Asking:
         self._margin = margin
         self._troubles: dict[NodeKey, _Trouble] = {}
         self._tests: dict[NodeKey, HandshakeTest] = {}
-        self._allowance = TokenBucket(TEST_RATE, TEST_BURST)
+        self._rate_limit = TokenBucket(TEST_RATE, TEST_BURST)
         self._paused_until = -inf
         self.diagnoses: Mapping[NodeKey, Diagnosis] = {}
 
@@ -130,9 +130,9 @@ class Asking:
         for test in self._tests.values():
             test.was_answered |= answered(packet, test.entropy)
 
-    def due(self, in_use: Container[NodeKey], now: float) -> Due:
+    def due(self, in_use: Container[NodeKey], now: float) -> DueActions:
         """Tunnels `in_use` are tested first."""
-        due = Due([], [], [])
+        due = DueActions([], [], [])
         for key, test in list(self._tests.items()):
             if now < test.next_at:
                 continue
@@ -151,12 +151,14 @@ class Asking:
     def _begin_tests(self, in_use: Container[NodeKey], now: float) -> Iterator[tuple[NodeKey, Step]]:
         waiting = [key for key, trouble in self._troubles.items() if key not in self._tests and now >= trouble.test_at]
         for key in sorted(waiting, key=lambda key: (key not in in_use, self._troubles[key].tested_at)):
-            if not self._allowance.take(now):
+            if not self._rate_limit.take(now):
                 self._paused_until = now + TEST_BURST / TEST_RATE / 4
                 return
             trouble = self._troubles[key]
             trouble.tested_at, trouble.pause = now, min(max(FIRST_PAUSE, 2 * trouble.pause), LONGEST_PAUSE)
-            test = self._tests[key] = HandshakeTest(key, self._entropy(ENTROPY), trouble.since, self._timeout(key, now))
+            test = self._tests[key] = HandshakeTest(
+                key, self._entropy(ENTROPY_BYTES), trouble.since, self._timeout(key, now)
+            )
             yield key, Announcement(test.index, self._own)
 
     def _timeout(self, member: NodeKey, now: float) -> float:

@@ -12,7 +12,7 @@ from smeg.documents.certificates import FormerKey
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.interface.desired_state import desired_state
-from smeg.interface.route_sizes import device_routes, ipv4_sizes, route_sizes
+from smeg.interface.route_mtus import device_routes, ipv4_route_mtus, ipv6_route_mtus
 from smeg.model.addressing import ipv4
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.static_clients import NEVER, StaticClient
@@ -55,7 +55,7 @@ def test_each_route_to_or_through_a_member_has_the_size_that_gets_through_to_it(
             taken = max((each for each in there if route.prefix.subnet_of(each)), key=lambda each: each.prefixlen)
             size = sizes[route.via]
             expected[table, taken] = min(size, expected.get((table, taken), size))
-    assert route_sizes(view, device, sizes) == expected
+    assert ipv6_route_mtus(view, device, sizes) == expected
 
 
 @QUICK
@@ -113,8 +113,8 @@ def test_ipv4_destinations_and_devices_get_the_mtu_of_the_tunnel_that_leads_ther
     device = desired_state(WITH_IPV4, no_endpoints)
     devices = device_routes(WITH_IPV4, device.peers)
     expected = {IPv4Network(each): size for key, size in sizes.items() for each in IPV4_THROUGH[key]}
-    assert dict(ipv4_sizes(WITH_IPV4, sizes, devices)) == expected
-    ipv6 = route_sizes(WITH_IPV4, device, sizes, devices)
+    assert dict(ipv4_route_mtus(WITH_IPV4, sizes, devices)) == expected
+    ipv6 = ipv6_route_mtus(WITH_IPV4, device, sizes, devices)
     assert ipv6.get((Table.MAIN, address_of(OWN_PHONE))) == sizes.get(OWN_PHONE)
     assert ipv6.get((Table.MAIN, address_of(FAR_PHONE))) == sizes.get(PEER)
 
@@ -135,7 +135,7 @@ def test_the_mtu_also_applies_while_both_ends_have_a_former_key() -> None:
     view = replace(view_of(OWN), members=members.change(rekeyed), rekeyed=frozenset(formers))
     former = address_of(formers[OWNER].wireguard)
     assert next_hops_to([former[0]], view) == {OWNER}
-    assert route_sizes(view, desired_state(view, no_endpoints), {OWNER: 1300}) == {
+    assert ipv6_route_mtus(view, desired_state(view, no_endpoints), {OWNER: 1300}) == {
         (table, prefix): 1300
         for table in (Table.MAIN, Table.OWN)
         for prefix in (former, host_prefix(members[OWNER].address))

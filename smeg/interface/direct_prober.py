@@ -14,7 +14,7 @@ from smeg.relaying.shared_port import SharedPort
 from smeg.schedule import Schedule
 
 
-class DirectSeeker:
+class DirectProber:
     def __init__(
         self, probes: PathProbes, interface: Interface, planner: InterfacePlanner, port: SharedPort, udp: UdpTests
     ) -> None:
