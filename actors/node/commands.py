@@ -82,10 +82,10 @@ def carry_out(task: Task) -> list[Message]:
     task = replace(task, request=replace(task.request, arguments=checked(command, task.request.arguments)))
     if command in FUNCTIONS:
         return FUNCTIONS[command](task, task.request.arguments)
-    if command.by == "host":
+    if command.actor == "host":
         return task.reloading.switch(task.request, task.now)
-    if command.by in _ACTORS_OF_MESH:
-        return task.to_mesh(_ACTORS_OF_MESH[command.by])
+    if command.actor in _ACTORS_OF_MESH:
+        return task.to_mesh(_ACTORS_OF_MESH[command.actor])
     raise LocalError("unknown-command", f"only the control socket answers {command.name}")
 
 

@@ -192,11 +192,11 @@ def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
 
 def must_wait_for_snapshots(dashboard: Dashboard, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command should wait for snapshots that are about to arrive. Raises `LocalError`."""
-    if "interface" in command.needs and any(view.awaits_snapshots for view in dashboard.matching(mesh)):
+    if "interface" in command.requires and any(view.awaits_snapshots for view in dashboard.matching(mesh)):
         return True
     return lacks_members(dashboard, command, mesh)
 
 
 def lacks_members(dashboard: Dashboard, command: Command[Any, Any], mesh: str) -> bool:
     """Whether a command needs members that are still being loaded. Raises `LocalError`."""
-    return "members" in command.needs and any(view.is_loading for view in dashboard.matching(mesh))
+    return "members" in command.requires and any(view.is_loading for view in dashboard.matching(mesh))

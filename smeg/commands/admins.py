@@ -30,7 +30,7 @@ class AdminList(TypedDict):
 ADMIN_LIST = Command(
     "admin-list", InMesh, AdminList,
     "The admins of a mesh, and whether this node has the root key, which appoints admins.",
-    by="mesh", http=Http("GET /meshes/{mesh}/admins", "list_admins"),
+    actor="mesh", http=Http("GET /meshes/{mesh}/admins", "list_admins"),
 )  # fmt: skip
 
 
@@ -49,7 +49,7 @@ class AddedAdmin(Changed):
 ADMIN_ADD = Command(
     "admin-add", MemberArguments, AddedAdmin,
     "Make a member an admin, who can invite and evict. Needs the root key on this node.",
-    by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/admins", "add_admin", 201),
+    actor="mesh", effect="changes", requires=("documents",), http=Http("POST /meshes/{mesh}/admins", "add_admin", 201),
 )  # fmt: skip
 
 
@@ -72,7 +72,8 @@ class RemovedAdmin(Changed):
 
 ADMIN_REMOVE = Command(
     "admin-remove", RemoveAdminRequest, RemovedAdmin, "Revoke the permissions of an admin. The node stays a member.",
-    by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/admins/{node}", "remove_admin"),
+    actor="mesh", effect="changes", requires=("documents",),
+    http=Http("DELETE /meshes/{mesh}/admins/{node}", "remove_admin"),
 )  # fmt: skip
 
 
@@ -87,15 +88,15 @@ class RootKeyMoved(Changed):
 
 
 ROOT_USE = Command(
-    "root-use", UseRootRequest, RootKeyMoved, "Save the root key on this node.", by="mesh", effect="changes"
+    "root-use", UseRootRequest, RootKeyMoved, "Save the root key on this node.", actor="mesh", effect="changes"
 )
 ROOT_FORGET = Command(
     "root-forget", InMesh, RootKeyMoved,
     "Delete the root key from this node. It must have been exported before, with `smeg-cli root export`.",
-    by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/root-key", "forget_root"),
+    actor="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/root-key", "forget_root"),
 )  # fmt: skip
 ROOT_EXPORTED = Command(
-    "root-exported", InMesh, Changed, "Record that the root key has been exported.", by="node", effect="changes"
+    "root-exported", InMesh, Changed, "Record that the root key has been exported.", actor="node", effect="changes"
 )
 
 
@@ -127,7 +128,7 @@ class NodePermissions(NodeName, MemberPermissions, Changed):
 
 GRANT = Command(
     "grant", GrantRequest, NodePermissions, "Grant permissions or tags to a member, or with `revoke` remove them.",
-    by="mesh", effect="changes", needs=("documents",),
+    actor="mesh", effect="changes", requires=("documents",),
 )  # fmt: skip
 
 
@@ -166,5 +167,5 @@ HISTORY = Command(
     "history", HistoryRequest, History,
     "The audit log: the admissions, changes, evictions, new admins and settings of a mesh, each with its time and "
     "its signer.",
-    by="membership", http=Http("GET /meshes/{mesh}/history"),
+    actor="membership", http=Http("GET /meshes/{mesh}/history"),
 )  # fmt: skip

@@ -27,13 +27,15 @@ _TOPICS = (node, meshes, members, details, invitations, admins, profile, devices
 COMMANDS: tuple[Command[Any, Any], ...] = tuple(
     each for topic in _TOPICS for each in vars(topic).values() if isinstance(each, Command)
 )
-VIEWING = frozenset(each.name for each in COMMANDS if each.who == "viewers")
+VIEWING = frozenset(each.name for each in COMMANDS if each.access == "viewers")
 """The names of the commands for users with read-only access."""
 
 
 def find(name: str, arguments: Mapping[str, object]) -> Command[Any, Any]:
     """The command of a request. Raises `LocalError` (`unknown-command`)."""
-    named = [each for each in COMMANDS if each.name == name and (not each.given or arguments.keys() & each.given)]
+    named = [
+        each for each in COMMANDS if each.name == name and (not each.selected_by or arguments.keys() & each.selected_by)
+    ]
     if not named:
         raise LocalError("unknown-command", f"smeg-node does not know the command {name!r}")
-    return max(named, key=lambda each: len(each.given))
+    return max(named, key=lambda each: len(each.selected_by))

@@ -50,12 +50,12 @@ class Command(Generic[A, R]):
         answer: type[R],
         summary: str,
         *,
-        by: By,
+        actor: By,
         effect: Effect = "shows",
-        who: Literal["operators", "viewers"] = "operators",
-        needs: tuple[Prerequisite, ...] = (),
+        access: Literal["operators", "viewers"] = "operators",
+        requires: tuple[Prerequisite, ...] = (),
         timeout_seconds: float = 0.0,
-        given: tuple[str, ...] = (),
+        selected_by: tuple[str, ...] = (),
         http: Http | None = None,
         complete: Callable[[R], None] = lambda answer: None,
     ) -> None:
@@ -67,12 +67,12 @@ class Command(Generic[A, R]):
         self.arguments = arguments
         self.answer = answer
         self.summary = summary
-        self.by = by
+        self.actor = actor
         self.effect = effect
-        self.who = who
-        self.needs = needs
+        self.access = access
+        self.requires = requires
         self.timeout_seconds = timeout_seconds
-        self.given = given
+        self.selected_by = selected_by
         self.http = http
         self.complete = complete
 

@@ -31,5 +31,5 @@ class Details(TypedDict):
 
 SHOW = Command(
     "show", ShowRequest, Details, "All that this node knows about a member, a device or a DNS record.",
-    by="control", who="viewers", needs=("members",), http=Http("GET /show"),
+    actor="control", access="viewers", requires=("members",), http=Http("GET /show"),
 )  # fmt: skip

@@ -49,7 +49,7 @@ class AddedDevice(Changed):
 
 
 ADD_STATIC = Command(
-    "add-static", AddStaticRequest, AddedDevice, "Let a device connect to this node.", by="mesh", effect="makes"
+    "add-static", AddStaticRequest, AddedDevice, "Let a device connect to this node.", actor="mesh", effect="makes"
 )
 
 
@@ -101,7 +101,7 @@ class AddDeviceRequest(DeviceOptions):
 
 ADD_DEVICE = Command(
     "add-device", AddDeviceRequest, AddedDevice, "Let a device connect to this node, with names and an IPv4 address.",
-    by="mesh", effect="makes", needs=("documents",),
+    actor="mesh", effect="makes", requires=("documents",),
 )  # fmt: skip
 
 
@@ -113,7 +113,7 @@ class RenewDeviceRequest(AddDeviceRequest):
 
 RENEW_DEVICE = Command(
     "renew-device", RenewDeviceRequest, AddedDevice, "Replace the key and the file of a device of this node.",
-    by="mesh", effect="makes", needs=("documents",),
+    actor="mesh", effect="makes", requires=("documents",),
 )  # fmt: skip
 
 
@@ -135,7 +135,9 @@ class PeerHost(TypedDict):
     """Whether the key `publicEndpoint` has a port."""
 
 
-DEVICE_HOST = Command("device-host", InMesh, PeerHost, "The facts about this host that a file depends on.", by="node")
+DEVICE_HOST = Command(
+    "device-host", InMesh, PeerHost, "The facts about this host that a file depends on.", actor="node"
+)
 
 
 class PrepareDeviceRequest(InMesh):
@@ -165,8 +167,9 @@ class PreparedDevice(TypedDict):
 
 
 PREPARE_DEVICE = Command(
-    "prepare-device", PrepareDeviceRequest, PreparedDevice, "What this node knows for a device's next file.", by="mesh"
-)
+    "prepare-device", PrepareDeviceRequest, PreparedDevice, "What this node knows for a device's next file.",
+    actor="mesh",
+)  # fmt: skip
 
 
 class DeleteDeviceRequest(DeviceArguments):
@@ -180,7 +183,7 @@ class DeletedDevice(Changed):
 
 DELETE_STATIC = Command(
     "delete-static", DeleteDeviceRequest, DeletedDevice, "Remove a device that this node has added.",
-    by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/devices/{name}", "delete_device"),
+    actor="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/devices/{name}", "delete_device"),
 )  # fmt: skip
 
 
@@ -191,12 +194,13 @@ class SwitchedDevice(Changed):
 
 
 DISABLE_DEVICE = Command(
-    "disable-device", DeviceArguments, SwitchedDevice, "Suspend a device of this node. It keeps its name and its addresses.",
-    by="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/devices/{name}/disabled"),
+    "disable-device", DeviceArguments, SwitchedDevice,
+    "Suspend a device of this node. It keeps its name and its addresses.",
+    actor="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/devices/{name}/disabled"),
 )  # fmt: skip
 ENABLE_DEVICE = Command(
     "enable-device", DeviceArguments, SwitchedDevice, "Let a disabled device connect again, with the file that it has.",
-    by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/devices/{name}/disabled"),
+    actor="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/devices/{name}/disabled"),
 )  # fmt: skip
 
 
@@ -231,7 +235,7 @@ class FileTemplate(TypedDict):
 
 DEVICE_TEMPLATE = Command(
     "device-template", InMesh, FileTemplate, "The parts of a new file that are the same for all devices of this node.",
-    by="control", who="viewers", needs=("members", "interface"),
+    actor="control", access="viewers", requires=("members", "interface"),
 )  # fmt: skip
 
 
@@ -242,5 +246,5 @@ class DeviceList(TypedDict):
 
 LIST_DEVICES = Command(
     "list-devices", InMesh, DeviceList, "The devices without a daemon of all peers, and which of them need a new file.",
-    by="control", who="viewers", needs=("members",), http=Http("GET /meshes/{mesh}/devices"),
+    actor="control", access="viewers", requires=("members",), http=Http("GET /meshes/{mesh}/devices"),
 )  # fmt: skip

@@ -58,7 +58,7 @@ class ExitList(TypedDict):
 
 EXITS = Command(
     "exits", NoArguments, ExitList, "The members that offer to be an exit node, and what this node is set to do.",
-    by="control", who="viewers", needs=("members",), http=Http("GET /exits"),
+    actor="control", access="viewers", requires=("members",), http=Http("GET /exits"),
 )  # fmt: skip
 
 
@@ -79,13 +79,13 @@ class UseExitRequest(ExitOptions):
 
 EXIT_USE = Command(
     "exit", UseExitRequest, Changed, "Send the internet traffic of this host through an exit node, or directly.",
-    by="host", effect="changes",
+    actor="host", effect="changes",
 )  # fmt: skip
 
 PauseExitRequest = TypedDict("Pausing", {"use": Literal[False], "for": Pause})
 EXIT_PAUSE = Command(
     "exit", PauseExitRequest, Changed, "Pause the use of the exit node, so that traffic leaves directly.",
-    by="host", effect="makes", given=("for",),
+    actor="host", effect="makes", selected_by=("for",),
 )  # fmt: skip
 
 
@@ -95,7 +95,7 @@ class AdvertiseExitRequest(TypedDict):
 
 EXIT_OFFER = Command(
     "exit", AdvertiseExitRequest, Changed, "Be an exit node for the other members, or stop being one.",
-    by="host", effect="changes", given=("offer",), timeout_seconds=OFFER_SECONDS,
+    actor="host", effect="changes", selected_by=("offer",), timeout_seconds=OFFER_SECONDS,
 )  # fmt: skip
 
 
@@ -109,4 +109,4 @@ class ExitTest(TypedDict):
     """True if the problem will not go away by waiting."""
 
 
-EXIT_CHECK = Command("exit-check", NoArguments, ExitTest, "Test whether the exit node in use works.", by="control")
+EXIT_CHECK = Command("exit-check", NoArguments, ExitTest, "Test whether the exit node in use works.", actor="control")

@@ -44,8 +44,9 @@ class NewToken(Changed):
 
 
 INVITE = Command(
-    "invite", InviteRequest, NewToken, "Create a token with which others can join. Needs the mesh's admin key on this node.",
-    by="mesh", effect="makes",
+    "invite", InviteRequest, NewToken,
+    "Create a token with which others can join. Needs the mesh's admin key on this node.",
+    actor="mesh", effect="makes",
 )  # fmt: skip
 
 TokenState = Literal["valid", "expired", "cancelled", "used up"]
@@ -72,7 +73,7 @@ class Tokens(TypedDict):
 
 
 LIST_TOKENS = Command(
-    "list-tokens", InMesh, Tokens, "The tokens that this node has created, and all used tokens.", by="mesh"
+    "list-tokens", InMesh, Tokens, "The tokens that this node has created, and all used tokens.", actor="mesh"
 )
 
 
@@ -89,5 +90,5 @@ class CancelledToken(Changed):
 
 CANCEL_TOKEN = Command(
     "cancel-token", CancelTokenRequest, CancelledToken, "Cancel a token. Nodes that have joined with it stay.",
-    by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/tokens/{token}"),
+    actor="mesh", effect="changes", requires=("documents",), http=Http("DELETE /meshes/{mesh}/tokens/{token}"),
 )  # fmt: skip

@@ -217,7 +217,8 @@ def _add_empty_tags(answer: MemberList) -> None:
 
 MEMBERS = Command(
     "members", MembersRequest, MemberList, "The members of a mesh, and their states as this node sees them.",
-    by="control", who="viewers", needs=("members",), http=Http("GET /meshes/{mesh}/members"), complete=_add_empty_tags,
+    actor="control", access="viewers", requires=("members",), http=Http("GET /meshes/{mesh}/members"),
+    complete=_add_empty_tags,
 )  # fmt: skip
 
 
@@ -233,8 +234,9 @@ class Identified(TypedDict):
 
 
 IDENTIFY = Command(
-    "identify", IdentifyRequest, Identified, "Whether a text means another node only as a prefix of its id.", by="mesh"
-)
+    "identify", IdentifyRequest, Identified, "Whether a text means another node only as a prefix of its id.",
+    actor="mesh",
+)  # fmt: skip
 
 
 class EvictRequest(InMesh):
@@ -268,8 +270,9 @@ class Evicted(Changed):
 
 
 EVICT = Command(
-    "evict", EvictRequest, Evicted, "Remove a member permanently, on all members. Needs the mesh's admin key on this node.",
-    by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/evictions", status=201),
+    "evict", EvictRequest, Evicted,
+    "Remove a member permanently, on all members. Needs the mesh's admin key on this node.",
+    actor="mesh", effect="changes", requires=("documents",), http=Http("POST /meshes/{mesh}/evictions", status=201),
 )  # fmt: skip
 
 
@@ -295,7 +298,7 @@ class Forgotten(Changed):
 FORGET = Command(
     "forget", ForgetRequest, Forgotten,
     "Remove offline members, without revoking their tokens. Needs the mesh's admin key on this node.",
-    by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/forgotten"),
+    actor="mesh", effect="changes", requires=("documents",), http=Http("POST /meshes/{mesh}/forgotten"),
 )  # fmt: skip
 
 
@@ -316,7 +319,7 @@ class EvictionProgress(TypedDict):
 EVICTED = Command(
     "evicted", EvictionProgressRequest, EvictionProgress,
     "The members that have removed their tunnel to an evicted node. Poll this until `waiting` is empty.",
-    by="paths", http=Http("GET /meshes/{mesh}/evictions"),
+    actor="paths", http=Http("GET /meshes/{mesh}/evictions"),
 )  # fmt: skip
 
 
@@ -344,5 +347,5 @@ class Rotated(Changed):
 ROTATE_KEY = Command(
     "rotate-key", RotateKeyRequest, Rotated,
     "Replace this node's WireGuard key and address, as soon as an admin has signed the new key.",
-    by="mesh", effect="makes", http=Http("POST /meshes/{mesh}/keys", status=202),
+    actor="mesh", effect="makes", http=Http("POST /meshes/{mesh}/keys", status=202),
 )  # fmt: skip

@@ -44,7 +44,7 @@ class MeshList(TypedDict):
 
 LIST_MESHES = Command(
     "list-meshes", NoArguments, MeshList, "The meshes of this node.",
-    by="control", who="viewers", needs=("interface",), http=Http("GET /meshes"),
+    actor="control", access="viewers", requires=("interface",), http=Http("GET /meshes"),
 )  # fmt: skip
 
 
@@ -72,7 +72,7 @@ class JoinedMesh(Changed):
 
 NEW_MESH = Command(
     "new-mesh", NewMeshRequest, JoinedMesh, "Create a mesh. This node becomes its first member and has its admin key.",
-    by="node", effect="makes",
+    actor="node", effect="makes",
 )  # fmt: skip
 
 
@@ -83,8 +83,9 @@ class JoinMeshRequest(TypedDict):
 
 
 JOIN_MESH = Command(
-    "join-mesh", JoinMeshRequest, JoinedMesh, "Join a mesh. Answers when this node is a member, or with the reason why not.",
-    by="node", effect="changes", timeout_seconds=60.0,
+    "join-mesh", JoinMeshRequest, JoinedMesh,
+    "Join a mesh. Answers when this node is a member, or with the reason why not.",
+    actor="node", effect="changes", timeout_seconds=60.0,
 )  # fmt: skip
 
 
@@ -97,7 +98,7 @@ class LeftMesh(Changed):
 LEAVE_MESH = Command(
     "leave-mesh", InMesh, LeftMesh,
     "Leave a mesh, and remove its interface and keys from this node. Root and admin keys stay on disk.",
-    by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}"),
+    actor="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}"),
 )  # fmt: skip
 
 
@@ -114,7 +115,7 @@ ACCEPT_LOSS = Command(
     "accept-loss", InMesh, AcceptedLoss,
     "Continue without the documents that this node's database has lost. This node then refuses all older tokens, and "
     "evicted machines can return.",
-    by="membership", effect="changes", http=Http("POST /meshes/{mesh}/accept-loss"),
+    actor="membership", effect="changes", http=Http("POST /meshes/{mesh}/accept-loss"),
 )  # fmt: skip
 
 
@@ -131,7 +132,7 @@ PARTING = Command(
     "parting", LossesRequest, Losses,
     "Whether a mesh would lose its last admin, its root key or a change of permissions if a member is evicted or "
     "leaves.",
-    by="mesh",
+    actor="mesh",
 )  # fmt: skip
 
 
@@ -150,7 +151,7 @@ class Convergence(TypedDict):
 
 CONVERGE = Command(
     "converge", InMesh, Convergence, "Whether the other members have everything that this node knows of a mesh.",
-    by="control", who="viewers", needs=("members",),
+    actor="control", access="viewers", requires=("members",),
 )  # fmt: skip
 
 
@@ -171,5 +172,6 @@ class PortTests(TypedDict):
 
 
 TEST_PORTS = Command(
-    "test-ports", InMesh, PortTests, "Have other members send packets to this node, and say which arrived.", by="mesh"
-)
+    "test-ports", InMesh, PortTests, "Have other members send packets to this node, and say which arrived.",
+    actor="mesh",
+)  # fmt: skip

@@ -52,7 +52,7 @@ class NameList(TypedDict):
 
 LIST_NAMES = Command(
     "list-names", InMesh, NameList, "The DNS records, and whether this host uses them.",
-    by="control", who="viewers", needs=("members",), http=Http("GET /meshes/{mesh}/names"),
+    actor="control", access="viewers", requires=("members",), http=Http("GET /meshes/{mesh}/names"),
 )  # fmt: skip
 
 
@@ -100,17 +100,17 @@ class ChangedName(Changed):
 ADD_NAME = Command(
     "add-name", AddRecordRequest, ChangedName,
     "Add a DNS record for a member, or an address in a shared subnet. Needs the mesh's admin key on this node.",
-    by="mesh", effect="changes", needs=("documents",), http=Http("PUT /meshes/{mesh}/names/{name}"),
+    actor="mesh", effect="changes", requires=("documents",), http=Http("PUT /meshes/{mesh}/names/{name}"),
 )  # fmt: skip
 FORWARD_DOMAIN = Command(
     "forward-domain", ForwardDomainRequest, ChangedName,
     "Forward a domain to a DNS server in the mesh (split DNS). Needs the mesh's admin key on this node.",
-    by="mesh", effect="changes", needs=("documents",), http=Http("PUT /meshes/{mesh}/forwarded-domains/{domain}"),
+    actor="mesh", effect="changes", requires=("documents",), http=Http("PUT /meshes/{mesh}/forwarded-domains/{domain}"),
 )  # fmt: skip
 REMOVE_NAME = Command(
     "remove-name", RecordArguments, ChangedName,
     "Remove a DNS record or a split DNS domain. Needs the mesh's admin key on this node.",
-    by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/names/{name}"),
+    actor="mesh", effect="changes", requires=("documents",), http=Http("DELETE /meshes/{mesh}/names/{name}"),
 )  # fmt: skip
 
 
@@ -125,10 +125,10 @@ class ChangedDomain(Changed):
 ACCEPT_DOMAIN = Command(
     "accept-domain", AcceptDomainRequest, ChangedDomain,
     "Accept a mesh's DNS records in a domain on this host. For the system's service, only `sudo smeg-cli` can do this.",
-    by="node", effect="changes", http=Http("PUT /meshes/{mesh}/accepted-domains/{domain}"),
+    actor="node", effect="changes", http=Http("PUT /meshes/{mesh}/accepted-domains/{domain}"),
 )  # fmt: skip
 DECLINE_DOMAIN = Command(
     "decline-domain", DomainArguments, ChangedDomain,
     "Stop accepting a domain on this host. For the system's service, only `sudo smeg-cli` can do this.",
-    by="node", effect="changes", http=Http("DELETE /accepted-domains/{domain}"),
+    actor="node", effect="changes", http=Http("DELETE /accepted-domains/{domain}"),
 )  # fmt: skip

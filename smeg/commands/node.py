@@ -89,7 +89,7 @@ class Status(TypedDict):
 
 STATUS = Command(
     "status", InAnyMesh, Status, "The state of the daemon. It is healthy if there are no problems.",
-    by="control", who="viewers", http=Http("GET /status"),
+    actor="control", access="viewers", http=Http("GET /status"),
 )  # fmt: skip
 
 
@@ -99,7 +99,7 @@ class MetricsText(TypedDict):
 
 METRICS = Command(
     "metrics", NoArguments, MetricsText, "The metrics of the daemon, in the text format of Prometheus.",
-    by="control", who="viewers",
+    actor="control", access="viewers",
 )  # fmt: skip
 
 
@@ -135,8 +135,9 @@ class Events(TypedDict):
 
 
 EVENTS = Command(
-    "events", EventsRequest, Events, "The last events, or those since an earlier answer.", by="control", who="viewers"
-)
+    "events", EventsRequest, Events, "The last events, or those since an earlier answer.",
+    actor="control", access="viewers",
+)  # fmt: skip
 
 
 class Reloaded(TypedDict):
@@ -148,7 +149,7 @@ class Reloaded(TypedDict):
 
 RELOAD = Command(
     "reload", NoArguments, Reloaded, "Have the daemon read its configuration file again, without dropping a tunnel.",
-    by="node", effect="changes", http=Http("POST /reload"),
+    actor="node", effect="changes", http=Http("POST /reload"),
 )  # fmt: skip
 
 
@@ -166,7 +167,7 @@ class Renamed(Changed):
 RENAME = Command(
     "rename", RenameRequest, Renamed,
     "Give this node another name in all its meshes. The name applies until `name` in the configuration is changed.",
-    by="host", effect="changes", needs=("members",), http=Http("PUT /name"),
+    actor="host", effect="changes", requires=("members",), http=Http("PUT /name"),
 )  # fmt: skip
 
 
@@ -179,7 +180,7 @@ class Archive(Changed):
 
 BACKUP = Command(
     "backup", NoArguments, Archive, "Write the state folder into an archive.",
-    by="node", effect="makes", timeout_seconds=60.0,
+    actor="node", effect="makes", timeout_seconds=60.0,
 )  # fmt: skip
 
 
@@ -189,5 +190,5 @@ class BackupWrittenRequest(TypedDict):
 
 BACKUP_WRITTEN = Command(
     "backup-written", BackupWrittenRequest, Changed, "Record that the keys of these meshes are in a backup.",
-    by="node", effect="changes",
+    actor="node", effect="changes",
 )  # fmt: skip

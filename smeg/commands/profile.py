@@ -27,7 +27,7 @@ class ChangedAlias(ChangedProfile):
 PUT_ALIAS = Command(
     "put-alias", AliasRequest, ChangedAlias,
     "Give this node a second name. An alias that another member has is rejected.",
-    by="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/alias"),
+    actor="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/alias"),
 )  # fmt: skip
 
 
@@ -38,7 +38,7 @@ class DescriptionRequest(InMesh):
 
 PUT_DESCRIPTION = Command(
     "put-description", DescriptionRequest, ChangedProfile, "Describe this node to the members.",
-    by="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/description"),
+    actor="mesh", effect="changes", http=Http("PUT /meshes/{mesh}/description"),
 )  # fmt: skip
 
 
@@ -58,7 +58,7 @@ class SetServiceRequest(InMesh):
 SET_SERVICE = Command(
     "set-service", SetServiceRequest, ChangedProfile,
     "Announce a service of this node. An earlier announcement of it is replaced.",
-    by="mesh", effect="changes",
+    actor="mesh", effect="changes",
 )  # fmt: skip
 
 
@@ -70,5 +70,5 @@ class DeleteServiceRequest(InMesh):
 
 DELETE_SERVICE = Command(
     "delete-service", DeleteServiceRequest, ChangedProfile, "Withdraw a service of this node.",
-    by="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/services/{name}"),
+    actor="mesh", effect="changes", http=Http("DELETE /meshes/{mesh}/services/{name}"),
 )  # fmt: skip

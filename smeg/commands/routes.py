@@ -39,7 +39,7 @@ class RouteList(TypedDict):
 ROUTES = Command(
     "routes", InAnyMesh, RouteList,
     "The routes that members advertise, which of them are used and why; and what this node advertises.",
-    by="control", who="viewers", needs=("members",), http=Http("GET /routes"),
+    actor="control", access="viewers", requires=("members",), http=Http("GET /routes"),
 )  # fmt: skip
 
 
@@ -81,7 +81,7 @@ class InterfacePlan(TypedDict):
 PLAN = Command(
     "plan", PlanRequest, InterfacePlan,
     "The configuration of a mesh's interface, and what would change: now, or if some nodes were gone.",
-    by="control", who="viewers", needs=("members", "interface"), http=Http("GET /meshes/{mesh}/plan"),
+    actor="control", access="viewers", requires=("members", "interface"), http=Http("GET /meshes/{mesh}/plan"),
 )  # fmt: skip
 
 
@@ -121,5 +121,5 @@ class Trace(DnsName, PathFields):
 
 WHY = Command(
     "why", TraceRequest, Trace, "The hops of a packet to a destination, and the reason for each hop.",
-    by="control", who="viewers", needs=("members",), http=Http("GET /why"),
+    actor="control", access="viewers", requires=("members",), http=Http("GET /why"),
 )  # fmt: skip

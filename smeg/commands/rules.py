@@ -57,7 +57,7 @@ class RulesInForce(TypedDict):
 
 RULES = Command(
     "rules", InMesh, RulesInForce, "The access rules (ACL) of a mesh, and which members enforce them.",
-    by="control", who="viewers", needs=("members",), http=Http("GET /meshes/{mesh}/rules"),
+    actor="control", access="viewers", requires=("members",), http=Http("GET /meshes/{mesh}/rules"),
 )  # fmt: skip
 
 
@@ -102,7 +102,7 @@ class CheckedRules(TypedDict):
 RULES_CHECK = Command(
     "rules-check", CheckRulesRequest, CheckedRules,
     "Validate new rules, and preview the access that members would gain or lose by them. Nothing is changed.",
-    by="control", who="viewers", needs=("members",),
+    actor="control", access="viewers", requires=("members",),
 )  # fmt: skip
 
 
@@ -134,19 +134,20 @@ class AppliedRules(Changed):
 
 RULES_APPLY = Command(
     "rules-apply", ApplyRulesRequest, AppliedRules, "Apply new rules. Needs the mesh's admin key on this node.",
-    by="mesh", effect="changes", needs=("members", "documents"),
+    actor="mesh", effect="changes", requires=("members", "documents"),
 )  # fmt: skip
 RULES_CONFIRM = Command(
     "rules-confirm", InMesh, AppliedRules, "Keep the rules that are on trial.",
-    by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/rules/confirm", "confirm_rules"),
+    actor="mesh", effect="changes", requires=("documents",),
+    http=Http("POST /meshes/{mesh}/rules/confirm", "confirm_rules"),
 )  # fmt: skip
 RULES_UNDO = Command(
     "rules-undo", InMesh, AppliedRules, "Roll back the rules that are on trial now.",
-    by="mesh", effect="changes", needs=("documents",), http=Http("POST /meshes/{mesh}/rules/undo", "undo_rules"),
+    actor="mesh", effect="changes", requires=("documents",), http=Http("POST /meshes/{mesh}/rules/undo", "undo_rules"),
 )  # fmt: skip
 RULES_REMOVE = Command(
     "rules-remove", InMesh, AppliedRules, "Remove all rules, which allows all traffic.",
-    by="mesh", effect="changes", needs=("documents",), http=Http("DELETE /meshes/{mesh}/rules", "remove_rules"),
+    actor="mesh", effect="changes", requires=("documents",), http=Http("DELETE /meshes/{mesh}/rules", "remove_rules"),
 )  # fmt: skip
 
 
@@ -182,5 +183,5 @@ class Allowed(AccessVerdict):
 
 ALLOWED = Command(
     "why", Connection, Allowed, "Whether the rules let one member reach another, and which rule does.",
-    by="control", who="viewers", needs=("members",), given=("source", "port"),
+    actor="control", access="viewers", requires=("members",), selected_by=("source", "port"),
 )  # fmt: skip

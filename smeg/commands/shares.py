@@ -56,7 +56,7 @@ class ShareList(TypedDict):
 
 SHARES = Command(
     "shares", SharesRequest, ShareList, "The subnets that members share.",
-    by="control", who="viewers", needs=("members",),
+    actor="control", access="viewers", requires=("members",),
 )  # fmt: skip
 
 
@@ -74,11 +74,11 @@ class ShareRequest(SubnetArguments):
 
 SHARE = Command(
     "share", ShareRequest, Changed, "Make this host a subnet router for a network.",
-    by="host", effect="changes", timeout_seconds=OFFER_SECONDS,
+    actor="host", effect="changes", timeout_seconds=OFFER_SECONDS,
 )  # fmt: skip
 UNSHARE = Command(
     "unshare", SubnetArguments, Changed, "Stop sharing a subnet.",
-    by="host", effect="changes", timeout_seconds=OFFER_SECONDS,
+    actor="host", effect="changes", timeout_seconds=OFFER_SECONDS,
 )  # fmt: skip
 
 
@@ -88,7 +88,7 @@ class Ipv4Request(TypedDict):
 
 IPV4 = Command(
     "ipv4", Ipv4Request, Changed, "Ask the members of all meshes to have IPv4 addresses, or stop that.",
-    by="host", effect="changes",
+    actor="host", effect="changes",
 )  # fmt: skip
 
 
@@ -102,6 +102,7 @@ class SignedIpv4Network(Changed):
 
 
 SET_IPV4 = Command(
-    "set-ipv4", SetIpv4Request, SignedIpv4Network, "Sign the IPv4 network of a mesh. Needs the mesh's admin key on this node.",
-    by="mesh", effect="changes", needs=("documents",),
+    "set-ipv4", SetIpv4Request, SignedIpv4Network,
+    "Sign the IPv4 network of a mesh. Needs the mesh's admin key on this node.",
+    actor="mesh", effect="changes", requires=("documents",),
 )  # fmt: skip

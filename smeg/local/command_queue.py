@@ -70,7 +70,7 @@ class CommandQueue:
         if not lifecycle.active:
             raise LocalError("mesh-not-ready", f"{committer.stored.name} is {lifecycle.state.value}", "try again soon")
         command = find(request.command, request.arguments)
-        if "documents" in command.needs and self._context.directory.is_catching_up:
+        if "documents" in command.requires and self._context.directory.is_catching_up:
             message = f"this node is still receiving the documents of {committer.stored.name}"
             raise LocalError("mesh-not-ready", message, "try again in a few seconds")
         node = self._behaviours

@@ -21,7 +21,7 @@ from smeg.commands.meshes import JOIN_MESH
 from smeg.errors import LocalError
 
 each_command = pytest.mark.parametrize(
-    "command", COMMANDS, ids=[" ".join((each.name, *each.given)) for each in COMMANDS]
+    "command", COMMANDS, ids=[" ".join((each.name, *each.selected_by)) for each in COMMANDS]
 )
 BY_THE_ACTOR_ITSELF = {"metrics", "exit-check", "history", "evicted", "accept-loss"}
 
@@ -30,15 +30,15 @@ BY_THE_ACTOR_ITSELF = {"metrics", "exit-check", "history", "evicted", "accept-lo
 def test_the_actor_that_answers_has_a_function_for_it(command: Command[Any, Any]) -> None:
     functions = {"control": QUERIES, "node": commands.FUNCTIONS, "host": SWITCHES}
     # tests/local/test_carrying_out.py looks for the functions of the Mesh actor.
-    assert command.name in BY_THE_ACTOR_ITSELF or command.by == "mesh" or command in functions[command.by]
-    assert find(command.name, dict.fromkeys(command.given)) is command
+    assert command.name in BY_THE_ACTOR_ITSELF or command.actor == "mesh" or command in functions[command.actor]
+    assert find(command.name, dict.fromkeys(command.selected_by)) is command
 
 
 @each_command
 def test_a_command_that_changes_something_says_so_and_is_not_for_viewers(command: Command[Any, Any]) -> None:
     changed = fields_of(command.answer).get("changed")
     assert (changed is not None and changed.is_required) == (command.effect != "shows")
-    assert command.who == "operators" or (command.effect, command.by) == ("shows", "control")
+    assert command.access == "operators" or (command.effect, command.actor) == ("shows", "control")
 
 
 def all_fields(hint: Any) -> Iterator[tuple[str, Field]]:

@@ -49,7 +49,7 @@ def test_a_deep_value_in_any_argument_of_any_command_is_refused(tmp_path: Path) 
             for command in COMMANDS:
                 for name in fields_of(command.arguments):
                     for deep in DEEP:
-                        arguments = dict.fromkeys((*command.given, name), orjson.Fragment(deep))
+                        arguments = dict.fromkeys((*command.selected_by, name), orjson.Fragment(deep))
                         answer = send(command.name, orjson.dumps(arguments))
                         assert isinstance(answer, Problem), (command.name, name)
                         assert answer.code == "bad-argument", (command.name, name)

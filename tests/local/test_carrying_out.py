@@ -22,7 +22,7 @@ def node() -> Behaviours:
 
 def test_every_command_has_a_function(node: Behaviours) -> None:
     for command in COMMANDS:
-        if command.by == "mesh" and command is not TEST_PORTS:
+        if command.actor == "mesh" and command is not TEST_PORTS:
             assert callable(function_for(command, node.context, node.with_commands))
 
 

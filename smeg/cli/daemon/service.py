@@ -16,10 +16,10 @@ from smeg.cli.program import shared_options
 class _ServiceCommands(OnDemand):
     table: ClassVar = {
         "Commands": (
-            Listed("allow", "service_start", "Give USER read-only access to the meshes without sudo."),
-            Listed("install", "service_start", "Start smeg-node now and at every boot."),
-            Listed("remove", "service_removal", "Stop smeg-node and smeg-api, and do not start them at boot."),
-            Listed("restart", "service_start", "Restart smeg-node, for example after an upgrade."),
+            Listed("allow", "daemon.service_start", "Give USER read-only access to the meshes without sudo."),
+            Listed("install", "daemon.service_start", "Start smeg-node now and at every boot."),
+            Listed("remove", "daemon.service_removal", "Stop smeg-node and smeg-api, and do not start them at boot."),
+            Listed("restart", "daemon.service_start", "Restart smeg-node, for example after an upgrade."),
         )
     }
 
