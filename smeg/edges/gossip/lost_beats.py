@@ -22,7 +22,7 @@ MIN_PING_DELAY = 1.25 * BEAT_EVERY
 class LostBeats:
     """The loss detector for one receiver."""
 
-    __slots__ = ("_patience", "_pinged_at", "_pings", "_sent_at", "_series_ends_at")
+    __slots__ = ("_ping_delay", "_pinged_at", "_pings", "_sent_at", "_series_ends_at")
 
     def __init__(self) -> None:
         self._ping_delay = MIN_PING_DELAY
