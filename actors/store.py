@@ -2,8 +2,8 @@
 
 - This node's own documents (`SaveOwn`) and the keys of a mesh (`SaveMesh`) are written immediately, because the sender
   waits for `Saved` or `SaveFailed`.
-- Documents from the Membership actor (`Learned`) are collected until the inbox is empty, and then written in one
-  transaction for each mesh. If the disk fails, they stay in memory, and the write is retried. A mesh's manifest
+- Documents from the Membership actor (`DocumentsLearned`) are collected until the inbox is empty, and then written in
+  one transaction for each mesh. If the disk fails, they stay in memory, and the write is retried. A mesh's manifest
   (`SaveManifest`) is written after them, so that it lists nothing that was never saved.
 
 If a mesh cannot be saved, loaded or forgotten, the Node actor gets `DiskFailed`. `smeg/edges/disk/store.py` does the
@@ -85,7 +85,7 @@ class _PendingWrite(Struct):
     """The documents to add afterwards, by hash."""
     manifest: Manifest | None = None
 
-    def merge(self, learned: m.Learned) -> None:
+    def merge(self, learned: m.DocumentsLearned) -> None:
         self.obsolete.update(learned.obsolete)
         for digest in learned.obsolete:
             self.added.pop(digest, None)
@@ -120,7 +120,7 @@ class StoreActor(Actor):
                 return [*answer, *self._report_keys_only_here()]
             case m.SaveOwn(mesh_id, documents, ticket):
                 return self._save(mesh_id, ticket, lambda: self.disk.replace_documents(mesh_id, (), documents))
-            case m.Learned():
+            case m.DocumentsLearned():
                 self._pending.setdefault(message.mesh, _PendingWrite()).merge(message)
                 if self._write_at is None:
                     self._write_at = now

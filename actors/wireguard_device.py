@@ -98,7 +98,7 @@ class WireGuardDeviceActor(Actor):
         self._stopping = False
 
     def begin(self, now: float) -> Iterable[Message]:
-        self._underlay.listen(lambda: self.address.tell(m.Resolved()))
+        self._underlay.listen(lambda: self.address.tell(m.HostnameResolved()))
         if self._directory is not None and not self._directory.slots:
             # With an empty directory, this actor was started only to remove an interface that a failed one has left.
             return self._controller.open(now)

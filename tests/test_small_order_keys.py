@@ -64,7 +64,7 @@ def test_a_joiner_asks_the_next_contact_or_names_the_key(key: bytes) -> None:
         return Joining(replace(TOKEN, contacts=contacts, via=()), KEYS, grant(), Verifier(), 0.0, WALL)
 
     joining = joiner(unusable, GONE)
-    sent = [each for _ in range(2) for each in joining.poll(Schedule(0.0)) if isinstance(each, m.SendStranger)]
+    sent = [each for _ in range(2) for each in joining.poll(Schedule(0.0)) if isinstance(each, m.SendNonMember)]
     assert [each.to for each in sent] == [GONE.curve]
 
     joining = joiner(unusable)

@@ -111,7 +111,7 @@ class Line:
         self.boards = {key: AddressBook() for key in cores}
         self.by_curve = {x25519_public(node.curve): key for key, (node, _) in cores.items()}
         self.delivered: Counter[PayloadKind] = Counter()
-        self.waiting: list[tuple[NodeKey, bytes, m.SendMember | m.SendStranger]] = []
+        self.waiting: list[tuple[NodeKey, bytes, m.SendMember | m.SendNonMember]] = []
         self.now = 0.0
         for key, (node, membership) in cores.items():
             self.sent(key, membership.begin(0.0))
@@ -125,7 +125,7 @@ class Line:
             elif isinstance(message, m.Spread):
                 said = (message.mesh, message.channel)
                 self.sent(source, [m.SendMember(*said, to, message.payload) for to in message.to])
-            elif isinstance(message, (m.SendMember, m.SendStranger)):
+            elif isinstance(message, (m.SendMember, m.SendNonMember)):
                 try:
                     target = self.boards[source].target_of(message).curve
                 except RemoteError:
@@ -299,7 +299,7 @@ def test_a_refused_joiner_is_told_why_and_an_admitted_one_gets_its_whole_chain()
             MESH.id, Channel.JOIN, None, x25519_public(keys.curve), pack(PayloadKind.JOIN_REQUEST, items)
         )
         (answer,) = membership.handle(received, 1.0)
-        assert isinstance(answer, m.SendStranger)
+        assert isinstance(answer, m.SendNonMember)
         assert (answer.channel, answer.to) == (Channel.WELCOME, x25519_public(keys.curve))
         found, said = unpack(answer.payload)
         assert found is kind

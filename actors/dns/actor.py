@@ -119,7 +119,7 @@ class DnsActor(Actor):
                 self._outside.forget_network()
                 if self._check is not None:
                     self._check.restart(now)
-            case m.Resolved():
+            case m.HostnameResolved():
                 # The host's resolver has answered for a short name.
                 self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
         return []

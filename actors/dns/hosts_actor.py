@@ -72,7 +72,7 @@ class HostsActor(Actor):
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         self._zone.update(message)
-        changed = self._zone.version != self._written_version or isinstance(message, m.Resolved)
+        changed = self._zone.version != self._written_version or isinstance(message, m.HostnameResolved)
         if changed and self._zone.started:
             self._write_at = min(self._write_at, max(now + WRITE_DELAY, self._earliest_write))
         return []

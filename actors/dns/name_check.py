@@ -45,7 +45,7 @@ class _Lookup(Struct):
 
 class NameCheck:
     def __init__(self, actor: Actor, is_ready: Callable[[], bool] = lambda: True) -> None:
-        """`actor` gets `Resolved` when a lookup has ended. No lookup starts unless `is_ready`."""
+        """`actor` gets `HostnameResolved` when a lookup has ended. No lookup starts unless `is_ready`."""
         self._address = actor.address
         self._is_ready = is_ready
         self._checks = ResolverChecks()
@@ -108,7 +108,7 @@ class NameCheck:
 
         def look_up() -> None:
             lookup.answer.put(addresses_of(name))
-            self._address.tell(m.Resolved())
+            self._address.tell(m.HostnameResolved())
 
         Thread(target=look_up, name="name check", daemon=True).start()
 

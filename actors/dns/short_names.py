@@ -25,13 +25,13 @@ class ShortNameKeeper:
         is_metered: bool,
         serves_dns: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`actor` gets `Resolved` when the resolver has answered. `path` is the file with the meanings.
+        """`actor` gets `HostnameResolved` when the resolver has answered. `path` is the file with the meanings.
         `serves_dns` says whether other machines may get the short names from this host."""
         self._source = actor.kind.value
         self._zone = zone
         self._path = path
         self._serves_dns = serves_dns
-        self._resolver = ShortNames(lambda: actor.address.tell(m.Resolved()), is_metered=is_metered)
+        self._resolver = ShortNames(lambda: actor.address.tell(m.HostnameResolved()), is_metered=is_metered)
         self._saved: dict[str, str] = {}
         try:
             self._saved = read_bindings(path)

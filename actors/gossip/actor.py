@@ -141,7 +141,7 @@ class GossipActor(Actor):
         transport.answer_key_queries(self._address_book.meshes)
         transport.dial_only(self._address_book.may_dial)
         self._outbox = Outbox(transport, self._address_book, self._resolver, self._beats)
-        self._resolver.listen(lambda: self.address.tell(m.Resolved()))
+        self._resolver.listen(lambda: self.address.tell(m.HostnameResolved()))
         self._watch()
         self._count_at = now + COUNT_EVERY
         return [m.GossipReady(transport.port, self._addresses.local)]
@@ -156,7 +156,7 @@ class GossipActor(Actor):
             case m.Readable(descriptors) if descriptors == {self._beats.descriptor}:
                 out += self._beats.read(self.transport, now)
                 self._only_datagrams &= self._beats.paused_until is None
-            case m.Spread() | m.SendMember() | m.SendStranger():
+            case m.Spread() | m.SendMember() | m.SendNonMember():
                 self._queue.put(message)
             case _:
                 self._only_datagrams = False
@@ -169,13 +169,13 @@ class GossipActor(Actor):
                 self._count_at = min(self._count_at, self._counted_at + COUNT_EVERY)
                 self._addresses.check_kernel(now)
                 self._tunnels.forward_packets(now)
-            case m.SendToHolders():
+            case m.SendToKeyHolders():
                 self.outbox.send_to_holders(message, now)
             case m.CatchUp():
                 self._catch_ups.ask(message)
-            case m.Watched():
+            case m.MonitoredMembers():
                 self.transport.end_backing_off(self._watched.set_monitored(message), now)
-            case m.HearingChanged():
+            case m.IsolationChanged():
                 return self._search.hearing_changed(message, now)
             case m.Dial():
                 self._address_book.dialled(message)
@@ -211,7 +211,7 @@ class GossipActor(Actor):
                 self._tunnels.set_port(message.mesh, message.listen_port)
             case m.PathsChanged():
                 self._tunnels.set_members(message.mesh, message.by_tcp, now, message.served_by_tcp)
-            case m.Resolved():
+            case m.HostnameResolved():
                 self.outbox.name_resolved(now)
         return []
 

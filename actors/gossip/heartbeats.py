@@ -59,11 +59,11 @@ class Beats:
             self._datagrams.pinged(message.curve, now)
         return False
 
-    def read(self, transport: Transport, now: float) -> list[m.BeatsReceived]:
+    def read(self, transport: Transport, now: float) -> list[m.HeartbeatsReceived]:
         """The heartbeats in all datagrams that have arrived. Empty during a pause."""
         return [] if self.paused_until is not None and now < self.paused_until else self.read_now(transport, now)
 
-    def read_now(self, transport: Transport, now: float) -> list[m.BeatsReceived]:
+    def read_now(self, transport: Transport, now: float) -> list[m.HeartbeatsReceived]:
         """Like `read`, but also during a pause."""
         datagrams = self._datagrams.receive()
         meshes = {mesh_hash(mesh): mesh for mesh in self._address_book.meshes()} if datagrams else {}
@@ -85,7 +85,7 @@ class Beats:
         self.paused_until = now + PAUSE_SECONDS if pauses else None
         if pauses != was_paused:
             self._datagrams.set_polling_enabled(not pauses)
-        return [m.BeatsReceived(mesh, beat, tuple(keys), at) for (mesh, beat, at), keys in senders.items()]
+        return [m.HeartbeatsReceived(mesh, beat, tuple(keys), at) for (mesh, beat, at), keys in senders.items()]
 
     def send(
         self, target: ConnectionTarget, message: m.Spread, transport: Transport, resolve: Resolve, now: float

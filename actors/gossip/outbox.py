@@ -23,7 +23,7 @@ MAX_HELD_BYTES = 512 * 1024
 """The limit for each receiver."""
 MAX_HELD_RECEIVERS = 1024
 
-Outgoing = m.SendMember | m.SendStranger
+Outgoing = m.SendMember | m.SendNonMember
 
 
 class HeldMessages:
@@ -91,13 +91,13 @@ class Outbox:
             self.transport.spread(connected, message.mesh, message.channel.value, message.payload)
         return datagrams == len(message.to)
 
-    def send_to_holders(self, message: m.SendToHolders, now: float) -> None:
+    def send_to_holders(self, message: m.SendToKeyHolders, now: float) -> None:
         self._address_book.greeted(message)
         target, channel = ConnectionTarget(message.curve, message.endpoints), m.Channel.TWINS
         if self._is_ready(target):
             self.transport.send_to_holders(target.curve, message.mesh, channel.value, message.payload)
         else:
-            self._hold(target, m.SendStranger(message.mesh, channel, target.curve, message.payload), now)
+            self._hold(target, m.SendNonMember(message.mesh, channel, target.curve, message.payload), now)
 
     def send_packets(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> bool:
         """Send WireGuard packets over the gossip connection. They are never held back. Returns whether they were

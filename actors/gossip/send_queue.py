@@ -128,7 +128,7 @@ class SendQueue:
         need = need_of(message)
         is_replaceable = need is Necessity.SIGN_OF_LIFE or (isinstance(message, m.Spread) and message.is_replaceable)
         place = (message.mesh, message.payload[:1]) if is_replaceable else number
-        if isinstance(message, m.SendStranger):
+        if isinstance(message, m.SendNonMember):
             self._for_strangers.add(_Entry(message, need, number, place, (message.to,)))
             if message.to in self._for_strangers:
                 self._strangers.setdefault(message.to, number)

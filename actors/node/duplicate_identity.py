@@ -41,7 +41,7 @@ class GivingWay:
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
-            case m.WitnessesChosen():
+            case m.DuplicateCheckContacts():
                 self._twins.set_reflectors(message)
             case m.LinkRestored(mesh):
                 self._twins.link_restored(mesh)

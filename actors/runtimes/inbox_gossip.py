@@ -82,7 +82,7 @@ class WaitingGossip:
             if not newest:
                 self.release(message)
                 dropped.add(at)
-            elif isinstance(message, m.BeatsReceived):
+            elif isinstance(message, m.HeartbeatsReceived):
                 messages[at] = replace(message, senders=tuple(filter(newest.__contains__, message.senders)))
                 self._bytes += _size(messages[at]) - _size(message)
         return dropped
@@ -100,13 +100,15 @@ def _is_join(message: Gossip) -> bool:
 
 
 def _size(message: Gossip) -> int:
-    return len(message.payload) + MESSAGE_BYTES * (len(message.senders) if isinstance(message, m.BeatsReceived) else 1)
+    return len(message.payload) + MESSAGE_BYTES * (
+        len(message.senders) if isinstance(message, m.HeartbeatsReceived) else 1
+    )
 
 
 def _members(message: Gossip) -> tuple[bytes | None, ...]:
     """The senders of a message that was received, or the receivers of a message that is to be sent."""
     match message:
-        case m.BeatsReceived():
+        case m.HeartbeatsReceived():
             return message.senders
         case m.Received():
             return (message.sender,)

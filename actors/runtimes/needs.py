@@ -10,8 +10,8 @@ from enum import IntEnum
 from smeg import messages as m
 from smeg.wire import PayloadKind
 
-Outgoing = m.SendMember | m.SendStranger | m.Spread
-Gossip = Outgoing | m.Received | m.BeatsReceived
+Outgoing = m.SendMember | m.SendNonMember | m.Spread
+Gossip = Outgoing | m.Received | m.HeartbeatsReceived
 
 _SIGNS_OF_LIFE = frozenset(kind.value for kind in (PayloadKind.BEAT, PayloadKind.PING, PayloadKind.PONG))
 _HISTORIES = frozenset(kind.value for kind in (PayloadKind.REFRESH, PayloadKind.LONG_DEAD))
@@ -30,7 +30,7 @@ class Necessity(IntEnum):
 
 
 def need_of(message: Gossip) -> Necessity:
-    if isinstance(message, m.BeatsReceived):
+    if isinstance(message, m.HeartbeatsReceived):
         return Necessity.SIGN_OF_LIFE
     kind, is_for_one_member = message.payload[:1], isinstance(message, m.SendMember)
     match message.channel:
@@ -42,7 +42,7 @@ def need_of(message: Gossip) -> Necessity:
             return Necessity.EVICTION if _REMOVE in message.payload else Necessity.NEWS
         case m.Channel.MEMBERSHIP if kind not in _STATE:
             return Necessity.REPAIR
-        case m.Channel.JOIN if not isinstance(message, m.SendStranger):
+        case m.Channel.JOIN if not isinstance(message, m.SendNonMember):
             # A member introduces itself again, in case the other member has lost its record.
             return Necessity.REPAIR
     return Necessity.NEWS

@@ -37,7 +37,7 @@ def of_message(message: Message) -> float:
     match message:
         case m.Received():
             return HAND_OVER + JUDGING
-        case m.BeatsReceived():
+        case m.HeartbeatsReceived():
             return HAND_OVER + JUDGING * len(message.senders)
         case m.MembersChanged() | m.LivenessChanged():
             return HAND_OVER + CHANGE

@@ -92,7 +92,7 @@ class SimulatedGossip(Actor):
         """By mesh and member: the station at which the member is reached, and whether the station can be dialled."""
         self._senders: dict[str, dict[bytes, NodeKey]] = {}
         """By mesh: the members from which the switchboard has accepted messages, by their CURVE keys."""
-        self._watched: dict[str, m.Watched] = {}
+        self._watched: dict[str, m.MonitoredMembers] = {}
         self._by_tcp: dict[str, dict[NodeKey, str]] = {}
         """By mesh: the members to which WireGuard is to send over a gossip connection, and the names of their hosts."""
         self._watched_stations: set[Station] = set()
@@ -115,11 +115,11 @@ class SimulatedGossip(Actor):
                 self._send(message.mesh, message.channel, message.to, message.payload)
             case m.CatchUp(mesh, asked_at):
                 return [m.CaughtUp(mesh, asked_at, {})]
-            case m.SendStranger():
+            case m.SendNonMember():
                 target = self._network.find(message.to, (), self._station)
                 if target is not None:
                     self._transmit(target, message.mesh, message.channel, message.payload)
-            case m.SendToHolders():
+            case m.SendToKeyHolders():
                 self._address_book.greeted(message)
                 for holder in self._network.holders(message.curve, message.endpoints, self._station):
                     self._transmit(holder, message.mesh, m.Channel.TWINS, message.payload)
@@ -144,7 +144,7 @@ class SimulatedGossip(Actor):
                     return [m.LinkFailed(message.mesh, message.curve, e, "refused") for e in message.endpoints]
             case m.MembersFoundAt():
                 self._address_book.found_at(message)
-            case m.Watched():
+            case m.MonitoredMembers():
                 self._watched[message.mesh] = message
                 self._watch()
             case m.InterfaceReady():

@@ -107,7 +107,7 @@ class QueueingGossip(SimulatedGossip):
         match message:
             case m.Readable():
                 self._is_readable_waiting = False
-            case m.Spread() | m.SendMember() | m.SendStranger():
+            case m.Spread() | m.SendMember() | m.SendNonMember():
                 self._queue.put(message)
             case m.CatchUp():
                 self._catch_ups.ask(message)
@@ -157,7 +157,7 @@ class QueueingGossip(SimulatedGossip):
         for beat in self._accept(datagrams):
             if beat.sender is not None:
                 senders.setdefault((beat.mesh, beat.payload), []).append(beat.sender)
-        return [m.BeatsReceived(mesh, payload, tuple(keys)) for (mesh, payload), keys in senders.items()]
+        return [m.HeartbeatsReceived(mesh, payload, tuple(keys)) for (mesh, payload), keys in senders.items()]
 
     def _accept(self, arrivals: list[Arrival]) -> Iterator[m.Received]:
         for arrival in arrivals:

@@ -90,7 +90,7 @@ class InterfaceController:
                 for key, tunnel in self._interface.read_stats().items():
                     if has_session(tunnel):
                         self._monitor.handle(m.RestartTunnel(self._mesh, key), now)
-            case m.Resolved():
+            case m.HostnameResolved():
                 self._planner.choose_endpoints_again(self._interface.planned, now)
             case m.Readable(descriptors):
                 # If neither the port nor a change of the host has woken the actor, a packet on the interface has.

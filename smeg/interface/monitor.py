@@ -165,7 +165,7 @@ class TunnelMonitor:
                 # A host that was restarted has lost its session. An unanswered ping shows that.
                 self._meter.ping_host(message.member, now)
                 self.poll_soon(now)
-            case m.PeerMissed():
+            case m.PeerHeartbeatMissed():
                 # If the NAT has forgotten this client, these packets open the tunnels again. They start no handshakes.
                 stats = self._interface.read_stats()
                 self.handshakes.send_keepalives([key for key in stats if has_session(stats[key])], now)

@@ -114,7 +114,7 @@ class Heartbeat(Scheduled):
         match message:
             case m.Received() if message.sender is not None:
                 return self._receive_from((message.sender,), message.payload, message.arrived_at or now, now)
-            case m.BeatsReceived():
+            case m.HeartbeatsReceived():
                 return self._receive_from(message.senders, message.payload, message.arrived_at or now, now)
             case m.CaughtUp() if self._lag_monitor.caught_up(message, now):
                 return self._evaluate(message, now)
@@ -287,7 +287,7 @@ class Heartbeat(Scheduled):
         new_neighbours = [key for key in self._recipients.neighbours if key not in neighbours] if neighbours else []
         return [
             *self._dissemination.send_recent(new_neighbours, now),
-            *([m.Watched(self._recipients.mesh, self._detector.connections)] if self._has_heartbeats else []),
+            *([m.MonitoredMembers(self._recipients.mesh, self._detector.connections)] if self._has_heartbeats else []),
             *self._report_liveness(silent_peers, now),
             *detection_times,
         ]

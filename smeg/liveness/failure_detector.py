@@ -196,7 +196,7 @@ class FailureDetector:
         control_targets = self._probes.control_targets(silent, now) if self._recipients.is_peer else []
         out = self._recipients.send_all([*control_targets, *silent], pack(PayloadKind.PING, []))
         if not self._recipients.is_peer and any(self._probes.monitored[key].pings == 1 for key in silent):
-            out.append(m.PeerMissed(self._recipients.mesh))
+            out.append(m.PeerHeartbeatMissed(self._recipients.mesh))
         for key in silent:
             if not members.rings.is_peer(key):
                 if self._budget.try_spend(Cost.HOST_PROBE, now, is_essential=False):

@@ -84,7 +84,7 @@ class MonitoredLinks:
 
     # Watched members.
 
-    def set_monitored(self, message: m.Watched) -> set[bytes]:
+    def set_monitored(self, message: m.MonitoredMembers) -> set[bytes]:
         """All watched members of one mesh. The last message counts, whatever its version: a restarted actor counts from
         one again. Returns the CURVE keys of the members that are no longer watched, mostly because they were pruned."""
         before = self._monitored.get(message.mesh, frozenset())

@@ -71,7 +71,7 @@ class LivenessReports:
         if are_silent and schedule.now < ends_at:
             schedule.wake_at(ends_at)
         before, self._hears_nobody = self._hears_nobody, hears_nobody
-        return [m.HearingChanged(self._mesh, hears_nobody)] if hears_nobody != before else []
+        return [m.IsolationChanged(self._mesh, hears_nobody)] if hears_nobody != before else []
 
     def report_peer_lag(self, peers: Iterable[WatchedMember]) -> list[Message]:
         """Report the longest lag of a peer when its whole seconds change."""

@@ -72,7 +72,7 @@ class BootstrapSearch:
             proof = sign(token.seed, token_proof_message(self._curve, curve))
             request = pack(PayloadKind.CREDENTIAL_REQUEST, [token.admin.document.raw, token.invite.document.raw, proof])
             out.append(m.Dial(token.mesh, curve, (self._candidates[curve].endpoint,), is_trusted=False))
-            out.append(m.SendStranger(token.mesh, m.Channel.JOIN, curve, request))
+            out.append(m.SendNonMember(token.mesh, m.Channel.JOIN, curve, request))
         return out
 
     def key_queried(self, message: m.KeyQueried) -> Contact | None:

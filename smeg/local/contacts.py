@@ -78,7 +78,7 @@ def introduce(stored: StoredMesh, own: Record, contacts: Iterable[Contact]) -> l
     out: list[Message] = []
     for contact in contacts:
         out.append(m.Dial(stored.id, contact.curve, contact.dial_endpoints))
-        out.append(m.SendStranger(stored.id, m.Channel.JOIN, contact.curve, payload))
+        out.append(m.SendNonMember(stored.id, m.Channel.JOIN, contact.curve, payload))
     return out
 
 

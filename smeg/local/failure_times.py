@@ -76,7 +76,7 @@ class FailureTimes(Behaviour):
         if directory.dead_since is self._announced:
             return []
         self._announced = directory.dead_since
-        return [m.DeathsDated(self._context.mesh, directory.dead_since, frozenset(self._witnessed))]
+        return [m.DeadSinceChanged(self._context.mesh, directory.dead_since, frozenset(self._witnessed))]
 
     def _save(self, now: float) -> None:
         directory, committer = self._directory, self._context.committer

@@ -279,7 +279,7 @@ class Joining:
         items = [token.admin.document.raw, token.invite.document.raw, certificate, proof]
         return [
             m.Dial(token.mesh, contact.curve, contact.dial_endpoints),
-            m.SendStranger(token.mesh, m.Channel.JOIN, contact.curve, pack(PayloadKind.JOIN_REQUEST, items)),
+            m.SendNonMember(token.mesh, m.Channel.JOIN, contact.curve, pack(PayloadKind.JOIN_REQUEST, items)),
         ]
 
     def _is_waiting_for(self, curve: bytes) -> bool:

@@ -85,7 +85,7 @@ class AddressBook:
             self._untrusted.add(key)
         self._dialled[key] = message.endpoints
 
-    def greeted(self, message: m.SendToHolders) -> None:
+    def greeted(self, message: m.SendToKeyHolders) -> None:
         """A daemon that has given way to its twin knows no members, but has to hear the answers to its calls."""
         if message.mesh not in self._members:
             self._witnesses.setdefault(message.mesh, set()).add(message.curve)
@@ -188,9 +188,9 @@ class AddressBook:
             endpoints = tuple(each for each in endpoints if self.is_near(each.host))
         return ConnectionTarget(member.certified.curve, endpoints)
 
-    def target_of(self, message: m.SendMember | m.SendStranger) -> ConnectionTarget:
+    def target_of(self, message: m.SendMember | m.SendNonMember) -> ConnectionTarget:
         """How to reach the receiver of a message. Raises `RemoteError` (`unknown-member`)."""
-        if isinstance(message, m.SendStranger):
+        if isinstance(message, m.SendNonMember):
             return ConnectionTarget(message.to, self._dialled.get((message.mesh, message.to), ()))
         return self.member(message.mesh, message.to)
 

@@ -2,8 +2,8 @@
 
 1. A document arrives by gossip (`Received`), or this node has signed and saved it (`Publish`).
 2. `document_store.py` verifies and stores it, and `roster.py` works out who is a member now.
-3. If the document is new, it goes to the Store actor (`Learned`), and to the neighbours on the rings (`rumours.py`). An
-   eviction also goes directly to the evicted node.
+3. If the document is new, it goes to the Store actor (`DocumentsLearned`), and to the neighbours on the rings
+   (`rumours.py`). An eviction also goes directly to the evicted node.
 4. When the inbox is empty, `announcements.py` sends the other actors a snapshot of all that has changed. After an
    eviction, `MembersChanged` lacks the member: the WireGuard device actor then removes its tunnel, and the Gossip actor
    treats it as a stranger. The other actors get `FactsChanged`, which contains that message. On the evicted node
@@ -152,7 +152,7 @@ class Membership(Scheduled):
                 self._clocks.host_woke(now)
             case m.DocumentsLost():
                 self._recovery.save_again()
-                return [m.Learned(self._mesh, tuple(self.store.documents()))]
+                return [m.DocumentsLearned(self._mesh, tuple(self.store.documents()))]
             case m.HistoryAsked():
                 return [m.HistoryKnown(self._mesh, history.listed_ids(history.entries(self.store)))]
             case m.Request(ticket, ACCEPT_LOSS.name):
@@ -179,7 +179,7 @@ class Membership(Scheduled):
         self._double_counters.act(self.store.replica.records, schedule)
         if certificates := self.store.chain.pop_new():
             # These come from requests to join. `_react` sends all other documents to the Store actor.
-            out.append(m.Learned(self._mesh, tuple(certificates)))
+            out.append(m.DocumentsLearned(self._mesh, tuple(certificates)))
         out += self._recovery.update()
         self._announced.has_ended = self._gc_driver.has_ended
         # If heartbeats showed news that the clients have yet to get, all clients would begin repairs. But a command
@@ -289,7 +289,7 @@ class Membership(Scheduled):
                 out += notice_of_eviction(self.store, statement)
         documents = (*changes.certificates, *(each.raw for each in (*statements, *changes.annexes)))
         if documents or changes.obsolete:
-            out.append(m.Learned(self._mesh, documents, tuple(changes.obsolete)))
+            out.append(m.DocumentsLearned(self._mesh, documents, tuple(changes.obsolete)))
         return out
 
     def _spread(self, changes: StoreChanges, sender: NodeKey | None, now: float, is_own: bool = False) -> list[Message]:
@@ -395,4 +395,4 @@ class Membership(Scheduled):
 
     def _send_to_curve(self, curve: bytes, channel: m.Channel, payloads: Iterable[bytes]) -> list[Message]:
         """Send to the holder of a CURVE key, whether it is a member or not."""
-        return [m.SendStranger(self._mesh, channel, curve, payload) for payload in payloads]
+        return [m.SendNonMember(self._mesh, channel, curve, payload) for payload in payloads]

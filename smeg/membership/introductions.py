@@ -57,13 +57,13 @@ def proof_of_removal(store: DocumentStore, records: Iterable[Record], curve: byt
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
 
 
-def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.SendStranger]:
+def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.SendNonMember]:
     """Sends an eviction to the evicted node, over a connection that still exists. Rumours only go to members."""
     certified = store.roster.certified(eviction.node)
     if certified is None:
         return []
     payload = pack(PayloadKind.DOCUMENTS, store.chain.with_issuers(eviction))
-    return [m.SendStranger(store.mesh, m.Channel.MEMBERSHIP, certified.curve, payload)]
+    return [m.SendNonMember(store.mesh, m.Channel.MEMBERSHIP, certified.curve, payload)]
 
 
 def proof_of_end(store: DocumentStore) -> list[bytes]:

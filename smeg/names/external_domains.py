@@ -28,7 +28,7 @@ class ExternalDomains:
     def update(self, message: Message) -> bool:
         """Take a snapshot. Returns whether the given names or the accepted domains have changed."""
         match message:
-            case m.NamesAccepted(domains):
+            case m.DomainsAccepted(domains):
                 self.accepted = domains
                 return True
             case m.FactsChanged(mesh, facts):

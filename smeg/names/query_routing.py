@@ -78,7 +78,7 @@ class Device(Struct, frozen=True):
     names: VisibleNames
     hidden: HiddenMeshes
     peer_id: str
-    host: m.HostForDevices
+    host: m.DeviceServices
     has_exit: bool
     """Whether the device sends all its traffic to this host."""
     has_device_dns: bool = False

@@ -86,7 +86,7 @@ def fail(*broken: Actor) -> None:
     """Make these actors fail at their next message, and send them one at once."""
     for actor in broken:
         vars(actor)["handle"] = raising
-        actor.address.tell(m.Resolved())
+        actor.address.tell(m.HostnameResolved())
 
 
 def is_working(host: Host, mesh: str) -> bool:

@@ -175,7 +175,7 @@ def test_a_client_that_misses_a_peer_sends_a_keepalive_only_over_tunnels_with_a_
     stats = {open_one: PeerStats(None, 5.0, 0, 0), ended: PeerStats(None, 500.0, 0, 0)}
     bench.device.handshakes = lambda: stats
     bench.forget()
-    bench.on_message(m.PeerMissed(HOME.id))
+    bench.on_message(m.PeerHeartbeatMissed(HOME.id))
     bench.run(0.1)
     assert {peer.public_key for peer in bench.device.set} == {open_one}
 

@@ -43,7 +43,7 @@ def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
         assert not select([beats.descriptor], [], [], 0)[0]
         assert beats.read(transport, 0.0) == []
         assert beats.paused_until == PAUSE_SECONDS
-        assert beats.read(transport, beats.paused_until) == [m.BeatsReceived(MESH.id, BEAT, (CLIENT,))]
+        assert beats.read(transport, beats.paused_until) == [m.HeartbeatsReceived(MESH.id, BEAT, (CLIENT,))]
         send(101)
         assert len(beats.read_now(transport, 1.5 * PAUSE_SECONDS)) == 1
         assert beats.read(transport, 1.0) == []

@@ -78,7 +78,7 @@ def test_the_crowd_and_strangers_have_their_share_however_much_else_waits(queue)
     queue.put(m.Spread(MESH, HEARTBEAT, CLIENTS[:100], beat(1)))
     for client in CLIENTS[100:]:
         queue.put(m.SendMember(MESH, HEARTBEAT, client, b"!"))
-        queue.put(m.SendStranger(MESH, m.Channel.WELCOME, client, b"Y"))
+        queue.put(m.SendNonMember(MESH, m.Channel.WELCOME, client, b"Y"))
     for _ in range(5):
         payloads = [payload for _, payload in copies(queue.take(SLICE))]
         assert payloads.count(beat(1)) == payloads.count(b"Y") == SLICE // send_queue.SMALLEST_SHARE
@@ -104,8 +104,8 @@ def test_a_full_queue_drops_repairs_and_histories_first_and_then_news(monkeypatc
 
 def test_answers_to_strangers_take_no_room_from_members_and_none_from_an_eviction(queue) -> None:
     for number in range(send_queue.MAX_MESSAGES_TO_STRANGERS + 5):
-        queue.put(m.SendStranger(MESH, m.Channel.WELCOME, b"%d" % number, b"Y"))
-    queue.put(m.SendStranger(MESH, MEMBERSHIP, b"evicted", EVICTION))
+        queue.put(m.SendNonMember(MESH, m.Channel.WELCOME, b"%d" % number, b"Y"))
+    queue.put(m.SendNonMember(MESH, MEMBERSHIP, b"evicted", EVICTION))
     queue.put(m.SendMember(MESH, MEMBERSHIP, PEER, b"R"))
     assert queue.dropped == 6
     assert {(b"evicted", EVICTION), (PEER, b"R")} < set(drained(queue))

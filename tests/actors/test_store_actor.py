@@ -23,9 +23,9 @@ def started() -> tuple[StoreActor, MemoryDisk]:
 
 def test_a_document_that_is_replaced_before_it_is_written_stays_off_the_disk() -> None:
     actor, disk = started()
-    actor.handle(m.Learned(ID, (b"first", b"needed again")), 0.0)
-    actor.handle(m.Learned(ID, (b"second",), (document_hash(b"first"), document_hash(b"needed again"))), 0.0)
-    actor.handle(m.Learned(ID, (b"needed again",)), 0.0)
+    actor.handle(m.DocumentsLearned(ID, (b"first", b"needed again")), 0.0)
+    actor.handle(m.DocumentsLearned(ID, (b"second",), (document_hash(b"first"), document_hash(b"needed again"))), 0.0)
+    actor.handle(m.DocumentsLearned(ID, (b"needed again",)), 0.0)
     actor.settle(0.0)
     assert disk.load_mesh(ID).documents == (b"second", b"needed again")
 
@@ -33,10 +33,10 @@ def test_a_document_that_is_replaced_before_it_is_written_stays_off_the_disk() -
 def test_a_failed_write_is_reported_and_retried() -> None:
     actor, disk = started()
     disk.is_full = True
-    actor.handle(m.Learned(ID, (b"first",)), 0.0)
+    actor.handle(m.DocumentsLearned(ID, (b"first",)), 0.0)
     assert [type(message) for message in actor.settle(0.0)] == [m.DiskFailed]
     disk.is_full = False
-    actor.handle(m.Learned(ID, (b"second",)), 1.0)
+    actor.handle(m.DocumentsLearned(ID, (b"second",)), 1.0)
     actor.settle(1.0)
     assert disk.load_mesh(ID).documents == ()
     assert actor.next_deadline() == RETRY_INTERVAL
@@ -48,7 +48,7 @@ def test_a_failed_write_is_reported_and_retried() -> None:
 def test_the_actor_sleeps_when_the_mesh_of_a_failed_write_is_gone() -> None:
     actor, disk = started()
     disk.is_full = True
-    actor.handle(m.Learned(ID, (b"document",)), 0.0)
+    actor.handle(m.DocumentsLearned(ID, (b"document",)), 0.0)
     actor.settle(0.0)
     actor.handle(m.ForgetMesh(ID), 1.0)
     assert list(actor.settle(RETRY_INTERVAL)) == []
@@ -90,6 +90,6 @@ def test_own_documents_are_on_disk_when_the_actor_says_so() -> None:
 
 def test_documents_that_still_wait_are_written_when_the_actor_ends() -> None:
     actor, disk = started()
-    actor.handle(m.Learned(ID, (b"last",)), 0.0)
+    actor.handle(m.DocumentsLearned(ID, (b"last",)), 0.0)
     actor.close()
     assert disk.load_mesh(ID).documents == (b"last",)

@@ -141,7 +141,7 @@ def test_a_held_request_to_join_ends_with_its_mesh_but_a_farewell_is_still_sent(
     observer, curve = processes.observer({PEER: at(port)}), x25519_public(PEER.curve)
     observer.stop_clock()
     observer.handle(m.Dial("other", curve, at(port)))
-    observer.handle(m.SendStranger("other", channel, curve, b"held"))
+    observer.handle(m.SendNonMember("other", channel, curve, b"held"))
     observer.handle(m.MeshStopped("other"))
 
     processes.daemon(PEER, free_port(), calls=observer.port)

@@ -88,7 +88,7 @@ class Observer:
         self.clock = lambda: now
 
     def watch(self, *nodes: Node) -> None:
-        self.handle(m.Watched(nodes[0].mesh, tuple(node.key for node in nodes)))
+        self.handle(m.MonitoredMembers(nodes[0].mesh, tuple(node.key for node in nodes)))
 
     def write_to(self, *nodes: Node) -> None:
         self.handle(m.Spread(HOME.id, m.Channel.HEARTBEAT, tuple(node.key for node in nodes), b"beat"))

@@ -56,7 +56,7 @@ def test_no_firewall_is_blamed_for_the_silent_tunnel_of_a_peer_whose_daemon_is_d
 
 def test_a_peer_that_hears_nobody_calls_no_member_alive() -> None:
     fed = troubled("unreachable")
-    fed.feed(m.HearingChanged(HOME.id, True))
+    fed.feed(m.IsolationChanged(HOME.id, True))
     assert codes(fed, 200) == {"alone"}
 
 
@@ -78,7 +78,7 @@ def test_the_time_before_an_interruption_does_not_count(code, interruption) -> N
     fed.feed(
         *{
             "this host has slept": [m.SleptOrMoved(has_slept=True, has_moved=False)],
-            "this host was offline": [m.HearingChanged(HOME.id, each) for each in (True, False)],
+            "this host was offline": [m.IsolationChanged(HOME.id, each) for each in (True, False)],
             "the member was away": [
                 m.LivenessChanged(HOME.id, None, frozenset(), each) for each in (away, frozenset())
             ],

@@ -32,7 +32,7 @@ def silent_mesh(*endpoints, **own):
     dashboard = Dashboard(OWN.key, "own", 0.0, RoutePolicy(), 25)
     dashboard.update(m.MeshAnnounced(HOME.id, "home", "active"))
     dashboard.update(m.MembersChanged(HOME.id, store.members))
-    dashboard.update(m.HearingChanged(HOME.id, True))
+    dashboard.update(m.IsolationChanged(HOME.id, True))
     return dashboard
 
 
@@ -116,7 +116,7 @@ def test_a_missing_default_route_says_what_was_dialled():
 def test_the_log_has_each_new_result_once_and_the_end():
     dashboard = silent_mesh(PUBLIC, client="tcp+udp")
     silent, refused = dialled({PUBLIC: DialResult.NO_ANSWER}), dialled({PUBLIC: DialResult.REFUSED})
-    messages = (silent, dialled({}), silent, refused, m.HearingChanged(HOME.id, False), dialled({}))
+    messages = (silent, dialled({}), silent, refused, m.IsolationChanged(HOME.id, False), dialled({}))
     events = [event for message in messages for event in dashboard.update(message)]
     assert [(event.kind, event.text.partition("(")[2]) for event in events] == [
         ("problem", "no answer)"), ("problem", "refused)"), ("solved", "refused)"),

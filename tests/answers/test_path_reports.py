@@ -173,7 +173,7 @@ def test_a_client_without_a_living_peer_is_unhealthy_and_reaches_nobody() -> Non
     fed = FedDashboard(OWN, neighbour)
     assert fed.dashboard.status(None, NOW)["healthy"]
     fed.change(frozenset(node.key for node in peers))
-    fed.feed(m.HearingChanged(HOME.id, True))
+    fed.feed(m.IsolationChanged(HOME.id, True))
     (problem,) = fed.dashboard.status(None, NOW)["problems"]
     assert problem["message"] == "no peer of home answers: b, c, d"
     answer = fed.why(neighbour.label)
@@ -184,7 +184,7 @@ def test_a_client_without_a_living_peer_is_unhealthy_and_reaches_nobody() -> Non
 def test_a_mesh_of_only_clients_is_a_problem() -> None:
     fed = FedDashboard(OWN, *OTHERS)
     fed.change(frozenset(node.key for node in OTHERS))
-    fed.feed(m.HearingChanged(HOME.id, True))
+    fed.feed(m.IsolationChanged(HOME.id, True))
     (problem,) = fed.dashboard.status(None, NOW)["problems"]
     assert problem["code"] == "only-clients"
 

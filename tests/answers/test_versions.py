@@ -56,7 +56,7 @@ def test_members_has_the_version_and_status_notes_an_older_one(
 
 def test_a_dead_member_has_a_date_and_needs_no_upgrade() -> None:
     view = view_with(OwnRecord("other", version="1.0.0"))
-    view.update(m.DeathsDated(MESH.id, {OTHER.key: WALL - 60}), OWN.key)
+    view.update(m.DeadSinceChanged(MESH.id, {OTHER.key: WALL - 60}), OWN.key)
     assert column(view, "dead_since") == {"own": None, "other": None}
     view.update(m.LivenessChanged(MESH.id, None, frozenset({OTHER.key})), OWN.key)
     assert column(view, "dead_since") == {"own": None, "other": WALL - 60}

@@ -9,7 +9,7 @@ import pytest
 
 from scenarios.simulated.simulation import Host, World
 from smeg.core import Message
-from smeg.messages import FactsChanged, InterfaceApplied, Learned, MembersChanged, Received, Request, Tick
+from smeg.messages import DocumentsLearned, FactsChanged, InterfaceApplied, MembersChanged, Received, Request, Tick
 from smeg.wire import PayloadKind
 from tests.budgets.judging import check
 from tests.helpers.variations import long_cases
@@ -116,7 +116,7 @@ def deliveries_for_joins(count: int, gap: float) -> dict[str, int]:
     counts = Counter()
 
     def record(host: str, actor: str, message: Message) -> None:
-        if host in roles and isinstance(message, MembersChanged | InterfaceApplied | Learned | FactsChanged):
+        if host in roles and isinstance(message, MembersChanged | InterfaceApplied | DocumentsLearned | FactsChanged):
             counts[roles[host]] += 1
 
     world.runtime.recorder = record

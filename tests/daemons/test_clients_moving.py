@@ -60,11 +60,11 @@ def test_a_client_wakes_its_tunnels_once_and_soon_when_the_heartbeats_of_its_pee
     world.run(20.0)
     handled.clear()
     world.run(10.0)
-    assert m.PeerMissed not in handled
+    assert m.PeerHeartbeatMissed not in handled
     peer.stall(10.0)
-    assert world.run(1.3, lambda: m.PeerMissed in handled)
+    assert world.run(1.3, lambda: m.PeerHeartbeatMissed in handled)
     world.run(5.0)
-    assert handled.count(m.PeerMissed) == 1
+    assert handled.count(m.PeerHeartbeatMissed) == 1
 
 
 def test_a_client_cannot_make_a_mesh() -> None:

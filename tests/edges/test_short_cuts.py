@@ -105,5 +105,5 @@ def test_an_observer_dials_again_when_it_gives_up_a_member_and_not_before(stack:
     member.messages.clear()
     observer.watch(PEER)
     assert observer.reaches(PEER)
-    observer.handle(m.Watched(HOME.id, ()))
+    observer.handle(m.MonitoredMembers(HOME.id, ()))
     assert observer.until(is_heard)

@@ -370,7 +370,7 @@ class Bench:
                     self.thought_dead.setdefault((key, subject), self.now)
             elif isinstance(message, m.CatchUp):
                 self._at(self.now, key, m.CaughtUp(MESH.id, message.asked_at, {}))
-            elif isinstance(message, m.Watched):
+            elif isinstance(message, m.MonitoredMembers):
                 self._watched[key] = message.members
             elif isinstance(message, m.HostProbeNeeded) and message.member in self.hosts:
                 self._at(self.now + 0.2, key, m.HostProbeAnswered(MESH.id, message.member))

@@ -59,7 +59,7 @@ def repairs(*differing: bytes) -> list[float]:
     digests every half second."""
     node = OneCore(SECOND, detection=FAST)
     node.deliver(m.DigestChanged(MESH.id, OWN_ROOT))
-    watched = next(message for message in node.emitted if isinstance(message, m.Watched)).members
+    watched = next(message for message in node.emitted if isinstance(message, m.MonitoredMembers)).members
     began = []
     for root in differing:
         node.emitted.clear()

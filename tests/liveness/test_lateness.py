@@ -58,7 +58,7 @@ class Peer(OneCore):
             self.ever_pruned |= self.liveness.pruned
 
     def hear(self, senders, payload: bytes = beat()) -> None:
-        self.deliver(m.BeatsReceived(MESH.id, payload, tuple(senders)))
+        self.deliver(m.HeartbeatsReceived(MESH.id, payload, tuple(senders)))
 
     def run(self, seconds: float, beating=None, answering=None, delay: float = 0.0) -> None:
         """`beating` send heartbeats, and `answering` answer pings. The Gossip actor takes `delay` for everything,

@@ -33,7 +33,7 @@ def core(*endpoints: Endpoint, node: Node = PEER) -> MonitoredLinks:
     made = AddressBook()
     made.members_changed(members(HOME, {node: endpoints}))
     watching = MonitoredLinks(made, random.Random(1))
-    watching.set_monitored(m.Watched(HOME.id, (node.key,)))
+    watching.set_monitored(m.MonitoredMembers(HOME.id, (node.key,)))
     return watching
 
 
@@ -121,8 +121,8 @@ def test_evidence_goes_to_every_mesh_that_watches_the_key() -> None:
     address_book.members_changed(members(HOME, {PEER: (A,)}))
     address_book.members_changed(m.MembersChanged(work.id, Members.of({key: same})))
     made = MonitoredLinks(address_book, random.Random(1))
-    made.set_monitored(m.Watched(HOME.id, (PEER.key,)))
-    made.set_monitored(m.Watched(work.id, (key,)))
+    made.set_monitored(m.MonitoredMembers(HOME.id, (PEER.key,)))
+    made.set_monitored(m.MonitoredMembers(work.id, (key,)))
     made.connected(KEY, A)
     made.disconnected(KEY, 10.0)
     assert set(outcomes(made, (A, Outcome.REFUSED))) == {REFUSED, m.LinkRefused(work.id, key)}
@@ -137,7 +137,7 @@ def test_a_restored_connection_is_reported_once() -> None:
     reports += made.connected(KEY, B)
     assert reports == [m.LinkRestored(HOME.id, PEER.key)]
     made.disconnected(KEY, 11.0)
-    made.set_monitored(m.Watched(HOME.id, ()))
+    made.set_monitored(m.MonitoredMembers(HOME.id, ()))
     assert made.connected(KEY, A) == []
 
 
@@ -205,7 +205,7 @@ def test_a_failed_handshake_is_retried_quickly_a_few_times() -> None:
 
 def test_a_member_that_is_no_longer_watched_is_not_dialled() -> None:
     ends: list[Callable[[MonitoredLinks], None]] = [
-        lambda made: made.set_monitored(m.Watched(HOME.id, ())),
+        lambda made: made.set_monitored(m.MonitoredMembers(HOME.id, ())),
         lambda made: made.mesh_stopped(HOME.id),
     ]
     for end in ends:

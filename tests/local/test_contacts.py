@@ -50,7 +50,7 @@ def asked(introduction: Introduction, contacts: tuple[Contact, ...], attempts: i
         at = next_at(introduction)
         assert at is not None
         out = introduction.poll(mesh, RECORD, Schedule(at))
-        found.append([message.to for message in out if isinstance(message, m.SendStranger)])
+        found.append([message.to for message in out if isinstance(message, m.SendNonMember)])
         assert [message.curve for message in out if isinstance(message, m.Dial)] == found[-1]
         assert next_at(introduction) == at + INTRODUCTION_INTERVAL
     return found

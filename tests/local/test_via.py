@@ -33,7 +33,7 @@ def found(curve: bytes, token: Token = TOKEN) -> Joining:
 
 def sent_to(joining: Joining, curve: bytes, now: float) -> list[tuple[PayloadKind, list[bytes]]]:
     out = joining.poll(Schedule(now))
-    return [unpack(each.payload) for each in out if isinstance(each, m.SendStranger) and each.to == curve]
+    return [unpack(each.payload) for each in out if isinstance(each, m.SendNonMember) and each.to == curve]
 
 
 def tell(joining: Joining, curve: bytes, payload: bytes) -> None:

@@ -150,13 +150,13 @@ class Fleet:
         while self.queue:
             peer, message = self.queue.popleft()
             match message:
-                case m.Learned(_, documents, obsolete):
+                case m.DocumentsLearned(_, documents, obsolete):
                     for digest in obsolete:
                         peer.disk.pop(digest, None)
                     peer.disk |= {document_hash(raw): raw for raw in documents}
                 case m.RecordUpkeep(tally=tally) if tally is not None:
                     peer.sign_if_changed(tally=tally)
-                case m.SendMember() | m.SendStranger():
+                case m.SendMember() | m.SendNonMember():
                     self._send(peer, [message.to], message.channel, message.payload)
                 case m.Spread():
                     self._send(peer, message.to, message.channel, message.payload)

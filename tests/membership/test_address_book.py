@@ -137,7 +137,7 @@ def test_a_key_leads_to_its_holders_and_to_where_they_are_dialled_mesh_by_mesh()
 
 def test_a_stranger_is_reached_where_it_was_dialled_or_over_its_own_connection() -> None:
     made = board()
-    to_stranger = m.SendStranger(HOME.id, Channel.WELCOME, STRANGER, b"")
+    to_stranger = m.SendNonMember(HOME.id, Channel.WELCOME, STRANGER, b"")
     assert made.target_of(to_stranger).endpoints == ()
     made.dialled(m.Dial(HOME.id, STRANGER, ENDPOINTS))
     assert made.target_of(to_stranger).endpoints == ENDPOINTS
@@ -166,6 +166,6 @@ def test_a_mesh_that_stopped_leaves_nothing_behind() -> None:
 
 def test_a_daemon_without_members_hears_greetings_only_from_the_witnesses_that_it_has_called() -> None:
     made = AddressBook()
-    made.greeted(m.SendToHolders(HOME.id, curve(FOUNDER), ENDPOINTS, b"call"))
+    made.greeted(m.SendToKeyHolders(HOME.id, curve(FOUNDER), ENDPOINTS, b"call"))
     assert {each for each in Channel if passes(made, curve(FOUNDER), HOME.id, each)} == {Channel.JOIN, Channel.TWINS}
     assert not passes(made, STRANGER, HOME.id, Channel.TWINS)

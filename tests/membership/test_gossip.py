@@ -62,11 +62,11 @@ class Gossip:
                     self._send(node, [sent.to], sent)
                 case m.Spread():
                     self._send(node, sent.to, sent)
-                case m.SendStranger():
+                case m.SendNonMember():
                     to = [other.key for other in self.cores if x25519_public(other.curve) == sent.to]
                     self._send(node, to, sent)
 
-    def _send(self, sender: Node, to: Iterable[NodeKey], sent: m.SendMember | m.Spread | m.SendStranger) -> None:
+    def _send(self, sender: Node, to: Iterable[NodeKey], sent: m.SendMember | m.Spread | m.SendNonMember) -> None:
         self.sent += len(tuple(to))
         for node in self.cores:
             if node.key in to and node not in self.deaf:

@@ -48,13 +48,13 @@ def test_the_initial_state_is_stored_but_not_spread() -> None:
     newest = TALKER.record(2, OwnRecord("newest"))
     out = made.handle(received(TALKER, pack(PayloadKind.FULL_STATE, [newest.raw])), 1.0)
     out += [*made.settle(1.0), *made.settle(1.0 + RUMOUR_WINDOW)]
-    assert [message.documents for message in out if isinstance(message, m.Learned)] == [(newest.raw,)]
+    assert [message.documents for message in out if isinstance(message, m.DocumentsLearned)] == [(newest.raw,)]
     assert not [message for message in out if isinstance(message, m.Spread)]
 
 
 def test_an_introduction_with_an_empty_digest_is_answered_with_the_whole_state() -> None:
     out = core().handle(introduction_of(OTHERS[0]), 1.0)
-    payloads = [unpack(message.payload) for message in out if isinstance(message, m.SendStranger)]
+    payloads = [unpack(message.payload) for message in out if isinstance(message, m.SendNonMember)]
     assert {kind for kind, _ in payloads} == {PayloadKind.STATE_PART}
     documents = [raw for _, items in payloads for raw in items]
     for node in (OWN, TALKER):
@@ -120,7 +120,7 @@ def test_an_eviction_goes_to_the_evicted_node_and_its_member_is_announced_as_gon
     made, evicted = core(), OTHERS[0]
     eviction = MESH.evict(evicted)
     out = made.handle(received(TALKER, pack(PayloadKind.DOCUMENTS, [eviction.raw])), 1.0)
-    (notice,) = [message for message in out if isinstance(message, m.SendStranger)]
+    (notice,) = [message for message in out if isinstance(message, m.SendNonMember)]
     assert notice.to == x25519_public(evicted.curve)
     assert unpack(notice.payload) == (PayloadKind.DOCUMENTS, [MESH.admin.raw, eviction.raw])
     (announced,) = settled(made, m.MembersChanged)
@@ -128,14 +128,14 @@ def test_an_eviction_goes_to_the_evicted_node_and_its_member_is_announced_as_gon
     assert announced.gone == ((evicted.key, "evict"),)
 
 
-def learned(made: Membership, *documents: Document) -> list[m.Learned]:
+def learned(made: Membership, *documents: Document) -> list[m.DocumentsLearned]:
     out = made.handle(received(TALKER, pack(PayloadKind.DOCUMENTS, [document.raw for document in documents])), 1.0)
-    return [message for message in out if isinstance(message, m.Learned)]
+    return [message for message in out if isinstance(message, m.DocumentsLearned)]
 
 
 def test_a_document_that_its_own_message_replaces_is_not_saved() -> None:
     first, second = OTHERS[0].leave(2), OTHERS[0].leave(3)
-    assert learned(core(), first, second) == [m.Learned(MESH.id, (second.raw,), (first.hash,))]
+    assert learned(core(), first, second) == [m.DocumentsLearned(MESH.id, (second.raw,), (first.hash,))]
 
 
 def test_a_countersignature_is_saved_before_the_admitted_node_has_a_record() -> None:
@@ -147,7 +147,7 @@ def test_a_countersignature_is_saved_before_the_admitted_node_has_a_record() -> 
     proof = possession(joiner.wireguard, x25519_public(OWN.curve), certificate)
     request = pack(PayloadKind.JOIN_REQUEST, [invite.document.raw, certificate, proof])
     made.handle(m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(joiner.curve), request), 1.0)
-    assert settled(made, m.Learned) == [m.Learned(MESH.id, tuple(joiner.certificates[-3:]))]
+    assert settled(made, m.DocumentsLearned) == [m.DocumentsLearned(MESH.id, tuple(joiner.certificates[-3:]))]
 
 
 def test_an_own_document_goes_to_the_neighbour_whose_news_it_is_sent_with() -> None:
@@ -215,8 +215,8 @@ def test_a_snapshot_of_annexes_shares_what_did_not_change() -> None:
 def test_new_annexes_are_saved_and_replaced_or_voided_ones_are_deleted() -> None:
     made = core()
     first, second, third = TALKER.annex("a", 2), TALKER.annex("a", 3), TALKER.annex("b", 4)
-    assert learned(made, first, third) == [m.Learned(MESH.id, (first.raw, third.raw))]
-    assert learned(made, second) == [m.Learned(MESH.id, (second.raw,), (first.hash,))]
+    assert learned(made, first, third) == [m.DocumentsLearned(MESH.id, (first.raw, third.raw))]
+    assert learned(made, second) == [m.DocumentsLearned(MESH.id, (second.raw,), (first.hash,))]
     (last,) = learned(made, TALKER.record(5, OwnRecord("talker", floor=5)))
     assert {second.hash, third.hash} < set(last.obsolete)
 

@@ -189,7 +189,7 @@ def test_a_node_that_introduces_itself_in_a_burst_is_known_at_once():
 def test_only_an_unknown_member_gets_all_documents_because_its_digest_differs():
     made = peer_with_clients()
     assert not made.handle(introduction(client(0), client(0).key), 2.0)
-    answers = of_type(m.SendStranger, made.handle(introduction(client(20), None), 2.0))
+    answers = of_type(m.SendNonMember, made.handle(introduction(client(20), None), 2.0))
     assert PEER.record().raw in [raw for answer in answers for raw in unpack(answer.payload)[1]]
 
 

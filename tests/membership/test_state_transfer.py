@@ -150,7 +150,7 @@ def test_a_lost_payload_is_noticed_and_waited_for_only_so_long() -> None:
 def test_a_peer_that_lacks_documents_lets_nobody_in() -> None:
     newcomer = Newcomer()
     newcomer.receive(pack(PayloadKind.JOIN_REQUEST, []), channel=m.Channel.JOIN)
-    (answer,) = (unpack(each.payload) for each in newcomer.out if isinstance(each, m.SendStranger))
+    (answer,) = (unpack(each.payload) for each in newcomer.out if isinstance(each, m.SendNonMember))
     assert (answer[0], answer[1][0]) == (PayloadKind.REFUSED, b"no-authority")
 
 

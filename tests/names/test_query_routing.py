@@ -24,8 +24,8 @@ GIVEN = [
 ]
 ACCEPTED = ("office.lan", "corp.local", "flat.local", "example.org")
 SERVER = ("192.0.2.53", 53)
-DIRECT, BLOCKED = m.HostForDevices(HOME.id, is_direct=True), m.HostForDevices(HOME.id)
-THROUGH_EXIT = m.HostForDevices(HOME.id, "smeg-home")
+DIRECT, BLOCKED = m.DeviceServices(HOME.id, is_direct=True), m.DeviceServices(HOME.id)
+THROUGH_EXIT = m.DeviceServices(HOME.id, "smeg-home")
 
 
 def answerer(asker: Requester, name: str, kind: str = "A", flags: int = dns.flags.RD) -> str:
@@ -35,7 +35,7 @@ def answerer(asker: Requester, name: str, kind: str = "A", flags: int = dns.flag
     return type(choice).__name__
 
 
-def device(host: m.HostForDevices = DIRECT, has_exit: bool = False, has_device_dns=False) -> Device:
+def device(host: m.DeviceServices = DIRECT, has_exit: bool = False, has_device_dns=False) -> Device:
     names = NamesForDevices(APEX)
     for message in snapshots(*GIVEN, accepted=ACCEPTED):
         names.update(message)
@@ -98,7 +98,7 @@ def test_who_answers_a_container_whose_host_has_only_the_short_name_web(name: st
 
 def test_nobody_is_asked_while_the_mesh_is_loading() -> None:
     zone = Zone(())
-    zone.update(m.NamesAccepted({"office.lan": HOME.id}))
+    zone.update(m.DomainsAccepted({"office.lan": HOME.id}))
     assert answerer(ThisHost(zone), "nas.office.lan") == "SERVFAIL"
 
 

@@ -58,7 +58,7 @@ def test_a_client_that_hears_nobody_queues_no_requests_at_its_relay() -> None:
     def messages(*hears_nobody: bool) -> int:
         mesh = Mesh()
         for each in hears_nobody:
-            mesh.send(CLIENT.key, m.HearingChanged(MESH.id, each))
+            mesh.send(CLIENT.key, m.IsolationChanged(MESH.id, each))
         mesh.send(CLIENT.key, m.TunnelsPolled(MESH.id, {}, silent_through_relay=frozenset({OTHERS[0]})))
         mesh.run(30.0)
         return mesh.messages

@@ -45,7 +45,7 @@ def sleepy(monkeypatch: pytest.MonkeyPatch) -> None:
     right = WireGuardDeviceActor.handle
 
     def handle(self: WireGuardDeviceActor, message: Any, now: float) -> Any:
-        return () if isinstance(message, m.LinkRestored | m.PeerMissed) else right(self, message, now)
+        return () if isinstance(message, m.LinkRestored | m.PeerHeartbeatMissed) else right(self, message, now)
 
     monkeypatch.setattr(WireGuardDeviceActor, "handle", handle)
 

@@ -76,7 +76,7 @@ class MeshView(Struct):
     dead_since: Mapping[NodeKey, int] = field(default_factory=dict)
     """Since when each pruned member is dead, in seconds since 1970."""
     witnessed_deaths: frozenset[bytes] = frozenset()
-    """See `DeathsDated.witnessed`."""
+    """See `DeadSinceChanged.witnessed`."""
     snapshot: m.FactsChanged | None = None
     """The message that has brought the facts and `members`."""
     admitted: m.OwnCertificates | None = None
@@ -126,7 +126,7 @@ class MeshView(Struct):
                 self.has_contact, self.last_contact = True, message
             case m.PeersDialled():
                 self.dialled = message.endpoints
-            case m.HearingChanged():
+            case m.IsolationChanged():
                 self.hears_nobody = message.hears_nobody
             case m.OverloadChanged():
                 self.is_overloaded = message.is_overloaded
@@ -145,7 +145,7 @@ class MeshView(Struct):
                 self.address = str(own.address) if own is not None else self.address
             case m.LivenessChanged():
                 self.liveness = message
-            case m.DeathsDated():
+            case m.DeadSinceChanged():
                 self.dead_since, self.witnessed_deaths = message.since, message.witnessed
             case m.FactsChanged():
                 self.snapshot = message

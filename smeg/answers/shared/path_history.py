@@ -74,7 +74,7 @@ class PathHistory:
                 self._interrupted_at = now
                 self.wireguard.clear()
                 self.gossip.clear()
-            case m.HearingChanged():
+            case m.IsolationChanged():
                 if self._hears_nobody and not message.hears_nobody:
                     self._interrupted_at = now
                 self._hears_nobody = message.hears_nobody

@@ -46,9 +46,9 @@ class OwnRelay:
             case m.PathsChanged():
                 self._agreed = direct_peers(message.hops, self._members)
                 self._unfit = message.unfit
-            case m.TunnelsSeen():
+            case m.TunnelsPolled():
                 self._silent = frozenset(message.silent)
-            case m.PeersLate():
+            case m.PeerLagChanged():
                 self._stall_of_peers = message.seconds
 
     def update_record(self, own: OwnRecordWriter, schedule: Schedule) -> None:

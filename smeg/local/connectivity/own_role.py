@@ -40,7 +40,7 @@ class OwnRole(Behaviour):
         self._dial_backs = DialBackResponder(context.mesh)
         self._udp_reach = m.UdpReach.NONE
         self._latest_interface: m.InterfaceReady | None = None
-        self._port_mapping: m.PortsOpened | None = None
+        self._port_mapping: m.PortsMapped | None = None
         """None until the attempt to open ports on the router is over."""
         self._nat_address: str | None = None
         """The address of a NAT that forwards this host's ports."""
@@ -68,14 +68,14 @@ class OwnRole(Behaviour):
             case m.SelfConfigured():
                 self._settings = message.settings
                 self._reachability.endpoints_changed(now)
-            case m.PortsOpened():
+            case m.PortsMapped():
                 self._port_mapping = message
                 self._reachability.endpoints_changed(now)
-            case m.TunnelsSeen():
+            case m.TunnelsPolled():
                 self._udp_reach = message.udp_reach
             case m.LinkRestored():
                 self._reachability.link_restored(now)
-            case m.MembersChanged() | m.LivenessChanged() | m.LinesMeasured():
+            case m.MembersChanged() | m.LivenessChanged() | m.RttsMeasured():
                 self._reachability.update(message, now)
 
     # The decision.

@@ -202,9 +202,9 @@ class Reachability:
         self._hysteresis.accepted = outcome
         self.nat_address = nat_address
 
-    def update(self, message: m.MembersChanged | m.LivenessChanged | m.LinesMeasured, now: float) -> None:
+    def update(self, message: m.MembersChanged | m.LivenessChanged | m.RttsMeasured, now: float) -> None:
         match message:
-            case m.LinesMeasured():
+            case m.RttsMeasured():
                 self._round_trip = message.least
             case m.MembersChanged():
                 self._testers.members = message.members

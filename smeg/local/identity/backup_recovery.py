@@ -65,7 +65,7 @@ class BackupRecovery:
                 self._replicated_record = own.record if own is not None else None
             case m.FactsChanged():
                 self._replicated_annexes = message.facts.annexes.get(self._node, {})
-            case m.TwinWasRestored():
+            case m.DuplicateWasRestored():
                 self._twin_restored_at = message.restored
         has_news = self._publisher.paused and before != (self._replicated_record, self._replicated_annexes)
         if has_news and self._lifecycle.is_member:

@@ -62,7 +62,7 @@ MAX_PAUSED_DUPLICATES = 1024
 class _Calls(Struct):
     """The calls in one mesh."""
 
-    witnesses: m.WitnessesChosen
+    witnesses: m.DuplicateCheckContacts
     last_at: float = -SHORTEST_WAIT
     wait: float = SHORTEST_WAIT
     missing_echoes: int = ECHOES
@@ -109,7 +109,7 @@ class DuplicateDetector:
         self.pause: Pause | None = None
         """None while this daemon is at work."""
 
-    def set_reflectors(self, witnesses: m.WitnessesChosen) -> None:
+    def set_reflectors(self, witnesses: m.DuplicateCheckContacts) -> None:
         calls = self._calls.setdefault(witnesses.mesh, _Calls(witnesses))
         # A daemon that has given way keeps the witnesses through which it has found its twin.
         calls.witnesses = witnesses if self.pause is None else replace(calls.witnesses, counter=witnesses.counter)
@@ -131,7 +131,7 @@ class DuplicateDetector:
         kind, items = unpack(message.payload)
         (sealed,) = expect(items, MESSAGE_BYTES)
         if kind is PayloadKind.TO_MIRROR and message.sender is not None:
-            return [m.SendToHolders(message.mesh, message.curve, (), pack(PayloadKind.MIRRORED, [sealed]))]
+            return [m.SendToKeyHolders(message.mesh, message.curve, (), pack(PayloadKind.MIRRORED, [sealed]))]
         if kind is not PayloadKind.MIRRORED or message.mesh not in self._calls:
             return []
         calls, greeting = self._calls[message.mesh], unseal(sealed, message.mesh, self._identity)
@@ -158,7 +158,7 @@ class DuplicateDetector:
             calls.begin_again()
         elif (mesh, call.daemon) not in self._waiting_twins:
             self._waiting_twins.append((mesh, call.daemon))
-            out.append(m.TwinGaveWay(mesh, call.counter))
+            out.append(m.DuplicatePaused(mesh, call.counter))
         return out
 
     def _note_answer(self, calls: _Calls, answer: IdentityMessage, now: float) -> list[Message]:
@@ -166,7 +166,7 @@ class DuplicateDetector:
         if challenge is None or now - challenge.sent_at > NONCE_LIFETIME or answer.restored < own.restored:
             return []
         if answer.restored > own.restored:
-            return [m.TwinWasRestored(own.mesh, answer.restored)]
+            return [m.DuplicateWasRestored(own.mesh, answer.restored)]
         calls.twin_counter = max(calls.twin_counter, answer.counter)
         if self.pause is not None:
             self.pause.answered_at = max(self.pause.answered_at, challenge.sent_at)
@@ -194,7 +194,7 @@ class DuplicateDetector:
         out: list[Message] = []
         for mesh, calls in self._calls.items():
             if mesh in self._used_counters:
-                out.append(m.TwinGaveWay(mesh, self._used_counters.pop(mesh)))
+                out.append(m.DuplicatePaused(mesh, self._used_counters.pop(mesh)))
             if calls.witnesses.contacts and schedule.is_due(self._next_call_at(calls)):
                 out += self._call(calls, now)
         return out
@@ -218,4 +218,4 @@ class DuplicateDetector:
         # A connection with this node's own key leads straight to the twin.
         kind = PayloadKind.MIRRORED if witness.curve == self._curve else PayloadKind.TO_MIRROR
         payload = pack(kind, [seal(greeting, mesh, self._identity)])
-        return m.SendToHolders(mesh, witness.curve, witness.endpoints, payload)
+        return m.SendToKeyHolders(mesh, witness.curve, witness.endpoints, payload)

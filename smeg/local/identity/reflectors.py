@@ -36,10 +36,10 @@ class ReflectorChoice(Behaviour):
         self._elsewhere_until: float | None = None
 
     def update(self, message: Message, now: float) -> None:
-        if isinstance(message, m.Watched | m.MembersChanged):
+        if isinstance(message, m.MonitoredMembers | m.MembersChanged):
             self._witnesses = None
         match message:
-            case m.Watched():
+            case m.MonitoredMembers():
                 self._watched = message.members
             case m.MembersChanged() if (own := message.members.get(self._context.directory.own)) is not None:
                 if own.record.hash != self._foreign_hash and self._is_written_elsewhere(own):
@@ -63,7 +63,7 @@ class ReflectorChoice(Behaviour):
         if self._witnesses is None:
             self._witnesses = self._members()
         contacts = (*self._witnesses, *self._own_contact())
-        return [m.WitnessesChosen(stored.id, contacts, stored.restored, self._context.publisher.record.counter)]
+        return [m.DuplicateCheckContacts(stored.id, contacts, stored.restored, self._context.publisher.record.counter)]
 
     def _members(self) -> list[Contact]:
         """Peers come first, because a daemon that has given way can still dial them."""

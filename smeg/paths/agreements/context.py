@@ -95,7 +95,7 @@ class PathContext:
                 self.small_packets_only = frozenset(key for key, path in message.paths.items() if path.size < MIN_MTU)
             case m.HostsReached():
                 self.has_dialled_only_localhost = message.hosts == {LOCALHOST}
-            case m.HearingChanged():
+            case m.IsolationChanged():
                 self._hears_nobody = message.hears_nobody
             case m.TcpTunnels():
                 self.tcp = message

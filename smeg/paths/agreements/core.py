@@ -102,7 +102,7 @@ class Paths(Scheduled):
                 return doubts
             case m.RttsMeasured() | m.PeerLagChanged() | m.TunnelsPolled() | m.TcpTunnels() | m.PathsMeasured():
                 self._context.update(message)
-            case m.HostsReached() | m.HearingChanged():
+            case m.HostsReached() | m.IsolationChanged():
                 self._context.update(message)
             case m.PeerStatsRead():
                 self._context.update(message)

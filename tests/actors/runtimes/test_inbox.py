@@ -99,11 +99,11 @@ def test_a_state_stays_if_another_message_follows_it(between: Message) -> None:
 def test_a_full_inbox_keeps_the_newest_state_of_each_mesh_and_sender() -> None:
     inbox = WaitingMessages()
     for _ in range(MAX_INBOX_MESSAGES):
-        inbox.put(m.Resolved())
+        inbox.put(m.HostnameResolved())
     for number in range(100):
         problems = (Problem("code", str(number)),)
         newest = [m.ProblemsChanged(mesh, source, problems) for mesh in "ab" for source in ("mesh", "device")]
-        for message in (*newest, m.Resolved()):
+        for message in (*newest, m.HostnameResolved()):
             inbox.put(message)
     inbox.put(m.MeshStopped("a"))
     assert inbox.dropped == 100
@@ -117,23 +117,27 @@ def received(sender: bytes | None, channel: m.Channel, payload: bytes) -> m.Rece
 def test_a_flood_of_gossip_leaves_the_newest_heartbeats_evictions_and_the_daemons_own_messages() -> None:
     inbox, repair, news = WaitingMessages(), b"R".ljust(60_000), RUMOUR.ljust(60_000)
     eviction, pong = received(CLIENTS[0], MEMBERSHIP, EVICTION), received(CLIENTS[0], HEARTBEAT, b"!")
-    for message in (m.BeatsReceived(MESH, beat(1), CLIENTS), pong, pong, received(CLIENTS[0], MEMBERSHIP, repair)):
+    for message in (m.HeartbeatsReceived(MESH, beat(1), CLIENTS), pong, pong, received(CLIENTS[0], MEMBERSHIP, repair)):
         inbox.put(message)
     for _ in range(2 * MAX_BYTES // len(news)):
         inbox.put(received(CLIENTS[0], MEMBERSHIP, news))
-    last = [eviction, received(CLIENTS[0], HEARTBEAT, beat(2)), m.Resolved(), m.Reply(1)]
+    last = [eviction, received(CLIENTS[0], HEARTBEAT, beat(2)), m.HostnameResolved(), m.Reply(1)]
     for message in (*last, *[received(CLIENTS[0], MEMBERSHIP, news)] * 200):
         inbox.put(message)
     got = drained(inbox)
     kept_news = [each for each in got if getattr(each, "payload", b"") == news]
     assert MAX_BYTES / 2 < len(kept_news) * len(news) < MAX_BYTES
-    assert [each for each in got if each not in kept_news] == [m.BeatsReceived(MESH, beat(1), CLIENTS[1:]), pong, *last]
+    assert [each for each in got if each not in kept_news] == [
+        m.HeartbeatsReceived(MESH, beat(1), CLIENTS[1:]),
+        pong,
+        *last,
+    ]
 
 
 def test_batches_of_heartbeats_do_not_pile_up() -> None:
     inbox = WaitingMessages()
     for epoch in range(300):
-        inbox.put(m.BeatsReceived(MESH, beat(epoch), CLIENTS))
+        inbox.put(m.HeartbeatsReceived(MESH, beat(epoch), CLIENTS))
     got = drained(inbox)
     assert len(got) * len(CLIENTS) < 21_000
     assert got[-1].payload == beat(299)
@@ -150,6 +154,6 @@ def test_joins_have_a_small_share_which_other_gossip_does_not_take() -> None:
 
 def test_a_full_inbox_keeps_the_answer_to_a_command() -> None:
     inbox = WaitingMessages()
-    for message in (*[m.Resolved()] * MAX_INBOX_MESSAGES, m.Reply(1)):
+    for message in (*[m.HostnameResolved()] * MAX_INBOX_MESSAGES, m.Reply(1)):
         inbox.put(message)
     assert inbox.dropped == 0

@@ -83,7 +83,7 @@ def test_no_problem_is_left_over_after_a_restart(kind: ActorKind, mesh: str) -> 
     host = world.hosts[1]
     actor = actor_of(host, kind, mesh)
     vars(actor)["problems_by_mesh"] = lambda: dict.fromkeys(type(actor).problems_by_mesh(actor), (BROKEN,))
-    actor.address.tell(m.Resolved())
+    actor.address.tell(m.HostnameResolved())
     assert world.run(1.0, lambda: codes(host) == {"broken"})
     fail(actor)
     assert world.run(1.0, lambda: "actor-down" in codes(host))
@@ -95,7 +95,7 @@ def test_a_new_control_actor_learns_the_problems_and_none_is_left_over_after_a_m
     host = world.hosts[1]
     actor, mesh = actor_of(host, ActorKind.MESH, "two"), host.dashboard.find("two").id
     vars(actor)["problems"] = lambda: [BROKEN]
-    actor.address.tell(m.Resolved())
+    actor.address.tell(m.HostnameResolved())
     assert world.run(1.0, lambda: codes(host) == {"broken"})
     host.dashboard.update(m.ProblemsChanged(mesh, "mesh", ()))
     fail(actor_of(host, ActorKind.CONTROL))

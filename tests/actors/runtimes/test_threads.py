@@ -75,14 +75,14 @@ def test_a_timer_fires_at_about_its_time_and_once(start: Start) -> None:
     fired: list[float] = []
 
     def does(message: Message, now: float) -> Iterable[Message]:
-        probe.deadline = now + 0.15 if isinstance(message, m.Resolved) else None
+        probe.deadline = now + 0.15 if isinstance(message, m.HostnameResolved) else None
         if isinstance(message, m.Tick):
             fired.append(now)
         return []
 
     probe.does = does
     began = time.monotonic()
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
     assert probe.wait(lambda: bool(fired))
     assert fired[0] - began >= 0.149
     address.tell(m.ForgetMesh("last"))
@@ -95,16 +95,16 @@ def test_messages_do_not_keep_a_timer_from_firing(start: Start) -> None:
     end = threading.Event()
 
     def does(message: Message, now: float) -> Iterable[Message]:
-        if probe.count(m.Resolved) == 10:
+        if probe.count(m.HostnameResolved) == 10:
             probe.deadline = now + 0.1
         if isinstance(message, m.Tick):
             end.set()
         elif not end.is_set():
-            address.tell(m.Resolved())
+            address.tell(m.HostnameResolved())
         return []
 
     probe.does = does
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
     assert end.wait(TIMEOUT)
 
 
@@ -112,8 +112,8 @@ def test_a_deadline_that_stays_in_the_past_does_not_starve_the_messages(start: S
     probe, address = start()
     probe.deadline = 0.0
     for _ in range(200):
-        address.tell(m.Resolved())
-    assert probe.wait(lambda: probe.count(m.Resolved) == 200)
+        address.tell(m.HostnameResolved())
+    assert probe.wait(lambda: probe.count(m.HostnameResolved) == 200)
     assert probe.wait(lambda: probe.count(m.Tick) > 0)
 
 
@@ -121,7 +121,7 @@ def test_a_deadline_that_stays_in_the_past_does_not_starve_the_descriptors(start
     probe, address = start()
     probe.deadline = 0.0
     probe.does = watching(probe, pipe[0])
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
     os.write(pipe[1], b"x")
     assert probe.wait(lambda: probe.count(m.Readable) == 1)
 
@@ -130,8 +130,8 @@ def test_many_messages_and_a_deadline_in_the_past_do_not_pile_up_ticks(start: St
     probe, address = start()
     probe.deadline = 0.0
     for _ in range(500):
-        address.tell(m.Resolved())
-    assert probe.wait(lambda: probe.count(m.Resolved) == 500)
+        address.tell(m.HostnameResolved())
+    assert probe.wait(lambda: probe.count(m.HostnameResolved) == 500)
     assert probe.wait(lambda: probe.count(m.Tick) > 0)
     probe.deadline = None
     address.tell(m.ForgetMesh("last"))
@@ -155,7 +155,7 @@ def test_a_deadline_that_is_cancelled_sends_no_tick(start: Start) -> None:
     was_too_late = time.monotonic() >= deadline
     other.deadline = deadline + 0.05
     other.does = lambda message, now: vars(other).update(deadline=None) or [] if isinstance(message, m.Tick) else []
-    beside.tell(m.Resolved())
+    beside.tell(m.HostnameResolved())
     assert other.wait(lambda: other.count(m.Tick) == 1)
     assert probe.count(m.Tick) == 0 or was_too_late
 
@@ -180,8 +180,8 @@ def test_a_watched_descriptor_becomes_readable_beside_messages_and_timers(start:
     assert probe.wait(lambda: probe.count(m.Tick) == 1)
     for number in range(100):
         os.write(writes, b"%d" % (number % 10))
-        address.tell(m.Resolved())
-    assert probe.wait(lambda: probe.count(m.Readable) == 100 and probe.count(m.Resolved) == 100)
+        address.tell(m.HostnameResolved())
+    assert probe.wait(lambda: probe.count(m.Readable) == 100 and probe.count(m.HostnameResolved) == 100)
     assert read == [b"%d" % (number % 10) for number in range(100)]
     assert {message for message in probe.got if isinstance(message, m.Readable)} == {m.Readable(frozenset({reads}))}
     assert len(probe.threads) == 1, "one thread alone touches the sockets"
@@ -208,8 +208,8 @@ def test_a_descriptor_that_is_always_readable_does_not_starve_the_messages(start
     probe.does = does
     address.tell(m.ForgetMesh(""))
     for _ in range(50):
-        address.tell(m.Resolved())
-    assert probe.wait(lambda: probe.count(m.Resolved) == 50)
+        address.tell(m.HostnameResolved())
+    assert probe.wait(lambda: probe.count(m.HostnameResolved) == 50)
     assert probe.wait(lambda: probe.count(m.Readable) > 1)
 
 
@@ -231,7 +231,7 @@ def test_a_descriptor_that_was_closed_and_opened_again_is_watched_again(start: S
         return []
 
     probe.does = replace
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
     assert probe.wait(lambda: bool(probe.got))
     for number in range(2, 20):
         os.write(pipes[-1][1], b"x")
@@ -271,7 +271,7 @@ def test_a_full_inbox_drops_counts_and_still_accepts_states_and_a_stop(start: St
     probe.does = does
     address.tell(m.ForgetMesh("first"))
     assert held.wait(TIMEOUT)
-    message = m.Resolved()
+    message = m.HostnameResolved()
     for _ in range(MAX_INBOX_MESSAGES + 30):
         address.tell(message)
     for why in ("older", "newer"):
@@ -280,7 +280,7 @@ def test_a_full_inbox_drops_counts_and_still_accepts_states_and_a_stop(start: St
     address.tell(m.Stop())
     hold.set()
     assert probe.closed.wait(TIMEOUT)
-    assert probe.count(m.Resolved) == MAX_INBOX_MESSAGES
+    assert probe.count(m.HostnameResolved) == MAX_INBOX_MESSAGES
     assert probe.got[MAX_INBOX_MESSAGES + 1 :] == [m.RoleReason("mesh", "newer")]
 
 
@@ -294,7 +294,7 @@ def test_a_failing_actor_is_closed_logged_and_reported_to_its_supervisor(
         raise LocalError("broken", "it broke", "mend it")
 
     probe.does = fail
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
     assert above.wait(lambda: bool(above.got))
     (failed,) = above.got
     assert isinstance(failed, m.ActorFailed)
@@ -302,15 +302,15 @@ def test_a_failing_actor_is_closed_logged_and_reported_to_its_supervisor(
     assert probe.closed.is_set()
     assert not address.alive
     assert [vars(record)["fields"]["actor"] for record in caplog.records] == [probe.name]
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
 
 
 def test_when_one_fails_the_others_go_on(start: Start) -> None:
     (failing, fails), (other, goes_on) = start(), start()
     failing.does = lambda message, now: [][0]
-    fails.tell(m.Resolved())
+    fails.tell(m.HostnameResolved())
     assert failing.closed.wait(TIMEOUT)
-    goes_on.tell(m.Resolved())
+    goes_on.tell(m.HostnameResolved())
     assert other.wait(lambda: bool(other.got))
     assert not fails.alive
 
@@ -319,11 +319,11 @@ def test_an_actor_reports_its_end_after_it_has_closed(start: Start) -> None:
     above, supervisor = start()
     probe, address = start(supervisor=supervisor, actor_id=3)
     above.does = lambda message, now: [] if probe.closed.is_set() else [][0]
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
     address.tell(m.Stop())
     assert above.wait(lambda: bool(above.got))
     assert above.got == [m.ActorStopped(probe.name, 3)]
-    assert probe.got == [m.Resolved()], "what came before the end is handled first"
+    assert probe.got == [m.HostnameResolved()], "what came before the end is handled first"
 
 
 def heartbeat_and_gossip(start: Start, copies: int = 1) -> tuple[Probe, Probe]:
@@ -337,7 +337,7 @@ def until_helped(heartbeat: Probe, gossip: Probe) -> None:
     """Only the first messages may find the thread of Gossip still awake."""
     for number in range(len(gossip.got) + 1, 100):
         gossip.threads.clear()
-        heartbeat.address.tell(m.Resolved())
+        heartbeat.address.tell(m.HostnameResolved())
         assert gossip.wait(partial(has, gossip, number))
         if gossip.threads == heartbeat.threads:
             return
@@ -353,7 +353,7 @@ def test_a_heartbeat_is_sent_on_the_thread_of_its_actor_and_the_timer_of_gossip_
         return []
 
     gossip.does = does
-    heartbeat.address.tell(m.Resolved())
+    heartbeat.address.tell(m.HostnameResolved())
     assert gossip.wait(lambda: gossip.count(m.Tick) == 1)
 
 
@@ -362,7 +362,7 @@ def test_gossip_handles_a_burst_on_its_own_thread(start: Start) -> None:
     hold = threading.Event()
     gossip.does = lambda message, now: [] if hold.wait(TIMEOUT) else [][0]
     for number in (1, 2):
-        heartbeat.address.tell(m.Resolved())
+        heartbeat.address.tell(m.HostnameResolved())
         assert heartbeat.wait(partial(has, heartbeat, number))
     hold.set()
     assert gossip.wait(partial(has, gossip, 2 * MAX_HELPED_MESSAGES + 2))
@@ -397,7 +397,7 @@ def test_if_gossip_fails_on_the_thread_of_a_helper_only_gossip_ends(start: Start
     until_helped(heartbeat, gossip)
     (thread,) = (each for each in set(threading.enumerate()) - before if each.ident not in heartbeat.threads)
     gossip.does = lambda message, now: [][0]
-    heartbeat.address.tell(m.Resolved())
+    heartbeat.address.tell(m.HostnameResolved())
     thread.join(TIMEOUT)
     assert not thread.is_alive()
     heartbeat.address.tell(m.ForgetMesh(""))

@@ -60,14 +60,14 @@ def test_a_message_that_waited_when_its_host_was_stopped_is_handled_afterwards_a
     running, elsewhere = started(other)
     runtime.run(1.0)
     for target in (address, elsewhere):
-        target.tell(m.Resolved())
+        target.tell(m.HostnameResolved())
     host.stop()
     runtime.run(2.0)
-    assert (probe.got, running.got) == ([], [m.Resolved()])
+    assert (probe.got, running.got) == ([], [m.HostnameResolved()])
     host.resume()
     host.resume()
     runtime.run(3.0)
-    assert (probe.got, running.got) == ([m.Resolved()], [m.Resolved()])
+    assert (probe.got, running.got) == ([m.HostnameResolved()], [m.HostnameResolved()])
 
 
 def test_a_host_that_crashes_while_it_stands_still_can_start_again() -> None:
@@ -75,13 +75,13 @@ def test_a_host_that_crashes_while_it_stands_still_can_start_again() -> None:
     host = runtime.host("a")
     probe, address = started(host)
     host.stop()
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
     host.crash()
     again, address = started(host)
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
     host.resume()
     runtime.run(1.0)
-    assert (probe.got, again.got) == ([], [m.Resolved()])
+    assert (probe.got, again.got) == ([], [m.HostnameResolved()])
 
 
 # Clocks.

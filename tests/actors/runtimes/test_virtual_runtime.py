@@ -86,7 +86,7 @@ def test_messages_of_several_senders_come_in_an_order_that_follows_from_the_seed
 
         for number in range(8):
             _, address = started(host, does=note(f"probe{number}"), mesh=f"mesh{number}")
-            address.tell(m.Resolved())
+            address.tell(m.HostnameResolved())
         runtime.run(1.0)
         return came
 
@@ -147,7 +147,7 @@ def test_a_failing_actor_fails_the_run_and_its_name_time_and_seed_are_told() -> 
     runtime = VirtualRuntime(77)
     host = runtime.host("host9")
     probe, address = started(host, does=lambda message, now: [][0], mesh="abc")
-    runtime.at(3.25, lambda: address.tell(m.Resolved()))
+    runtime.at(3.25, lambda: address.tell(m.HostnameResolved()))
     with pytest.raises(RuntimeError, match=r"routing-table@abc on host9 failed at 3\.250 s, seed 77") as failed:
         runtime.run(10.0)
     assert isinstance(failed.value.__cause__, IndexError)
@@ -160,11 +160,11 @@ def test_a_run_about_failures_goes_on() -> None:
     host = runtime.host("host9")
     _, bad = started(host, does=lambda message, now: [][0])
     good, address = started(host)
-    bad.tell(m.Resolved())
-    address.tell(m.Resolved())
+    bad.tell(m.HostnameResolved())
+    address.tell(m.HostnameResolved())
     runtime.run(1.0)
     assert not bad.alive
-    assert good.got == [m.Resolved()]
+    assert good.got == [m.HostnameResolved()]
 
 
 def test_a_deadline_that_stays_in_the_past_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -203,7 +203,7 @@ def test_a_deadline_that_moves_later_rings_at_the_later_time_too() -> None:
     probe.deadline = 1.0
     runtime.run(0.5)
     probe.deadline = 4.0
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
     probe.does = disarm(probe, 4.0)
     runtime.run(10.0)
     assert probe.at[-1] == 4.0
@@ -219,16 +219,16 @@ def test_an_actor_that_fails_is_closed_and_handles_no_more_and_its_supervisor_he
     supervisor, above = started(host)
 
     def fail(message: Message, now: float) -> Iterable[Message]:
-        if isinstance(message, m.Resolved):
+        if isinstance(message, m.HostnameResolved):
             raise ValueError("of purpose")
         return []
 
     probe, address = started(host, does=fail, mesh="abc")
     probe.supervisor = above
-    for message in (m.ForgetMesh("first"), m.Resolved(), m.ForgetMesh("never")):
+    for message in (m.ForgetMesh("first"), m.HostnameResolved(), m.ForgetMesh("never")):
         address.tell(message)
     runtime.run(1.0)
-    assert probe.got == [m.ForgetMesh("first"), m.Resolved()]
+    assert probe.got == [m.ForgetMesh("first"), m.HostnameResolved()]
     assert (probe.closed, address.alive, address.waiting) == (1, False, 0)
     (failed,) = supervisor.got
     assert isinstance(failed, m.ActorFailed)
@@ -253,15 +253,15 @@ def test_an_actor_that_fails_while_it_lets_go_still_says_that_it_has_ended() -> 
 def test_messages_to_the_dead_are_harmless() -> None:
     runtime = VirtualRuntime(1)
     probe, address = started(runtime.host("a"))
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
     address.tell(m.Stop())
     runtime.run(1.0)
     assert not address.alive
-    assert (probe.got, probe.closed) == ([m.Resolved()], 1)
-    address.tell(m.Resolved())
+    assert (probe.got, probe.closed) == ([m.HostnameResolved()], 1)
+    address.tell(m.HostnameResolved())
     address.tell(m.Stop())
     runtime.run(2.0)
-    assert (probe.got, probe.closed) == ([m.Resolved()], 1)
+    assert (probe.got, probe.closed) == ([m.HostnameResolved()], 1)
 
 
 def test_a_full_inbox_drops_and_counts_but_never_the_order_to_end() -> None:
@@ -269,7 +269,7 @@ def test_a_full_inbox_drops_and_counts_but_never_the_order_to_end() -> None:
     runtime.tracing = False
     probe, address = started(runtime.host("a"))
     for _ in range(MAX_INBOX_MESSAGES + 50):
-        address.tell(m.Resolved())
+        address.tell(m.HostnameResolved())
     # One place in the inbox is taken by the directory, which came first.
     assert address.dropped == 51
     address.tell(m.Stop())
@@ -287,16 +287,16 @@ def test_a_crash_runs_no_hook_and_drops_the_waiting_messages() -> None:
     survivor.does = disarm(survivor)
     probe.deadline = 5.0
     runtime.run(1.0)
-    address.tell(m.Resolved())
-    runtime.at(3.0, lambda: address.tell(m.Resolved()))
+    address.tell(m.HostnameResolved())
+    runtime.at(3.0, lambda: address.tell(m.HostnameResolved()))
     host.crash()
     runtime.run(10.0)
     assert (probe.got, probe.closed, address.alive) == ([], 0, False)
     assert survivor.at == [7.0]
     again, address = started(host)
-    address.tell(m.Resolved())
+    address.tell(m.HostnameResolved())
     runtime.run(11.0)
-    assert again.got == [m.Resolved()]
+    assert again.got == [m.HostnameResolved()]
 
 
 def test_a_message_that_comes_before_the_directory_waits_for_it() -> None:

@@ -31,13 +31,13 @@ KEYS = new_keys()
 
 def daemon(started_at: float, keys: Keys = KEYS) -> DuplicateDetector:
     twins = DuplicateDetector(keys, Random(started_at), started_at)
-    twins.set_reflectors(m.WitnessesChosen(MESH, (WITNESS,), 0, 0))
+    twins.set_reflectors(m.DuplicateCheckContacts(MESH, (WITNESS,), 0, 0))
     return twins
 
 
 def mirrored(sent: list[Message]) -> m.Received:
     greeting = sent[0]
-    assert isinstance(greeting, m.SendToHolders)
+    assert isinstance(greeting, m.SendToKeyHolders)
     payload = pack(PayloadKind.MIRRORED, unpack(greeting.payload)[1])
     return m.Received(MESH, m.Channel.TWINS, None, WITNESS.curve, payload)
 
@@ -85,18 +85,18 @@ def test_a_greeting_that_another_node_has_sealed_is_refused() -> None:
 
 def test_only_the_greetings_of_members_are_mirrored() -> None:
     (call,) = act_until_settled(daemon(0.0).act, 1.0)[0]
-    assert isinstance(call, m.SendToHolders)
+    assert isinstance(call, m.SendToKeyHolders)
     witness, curve = daemon(0.0, new_keys()), os.urandom(32)
     for sender, receivers in ((None, []), (NodeKey(os.urandom(32)), [curve])):
         sent = witness.receive(m.Received(MESH, m.Channel.TWINS, sender, curve, call.payload), 1.0)
-        assert [each.curve for each in sent if isinstance(each, m.SendToHolders)] == receivers
+        assert [each.curve for each in sent if isinstance(each, m.SendToKeyHolders)] == receivers
 
 
 def test_a_daemon_that_returns_goes_beyond_all_counters_of_its_twin() -> None:
     earlier, later = daemon(0.0), daemon(100.0)
-    earlier.set_reflectors(m.WitnessesChosen(MESH, (WITNESS,), 0, 7))
+    earlier.set_reflectors(m.DuplicateCheckContacts(MESH, (WITNESS,), 0, 7))
     later.receive(answer(earlier, later, 100.0), 100.1)
     act_until_settled(later.act, 200.0)
-    later.set_reflectors(m.WitnessesChosen(MESH, (), 0, 0))
+    later.set_reflectors(m.DuplicateCheckContacts(MESH, (), 0, 0))
     assert act_until_settled(later.act, 201.0)[0] == [m.DuplicatePaused(MESH, 7 + TWIN_MARGIN)]
     assert act_until_settled(later.act, 202.0)[0] == []
