@@ -65,7 +65,7 @@ class ActorEnvironment(Struct, frozen=True):
     underlay: Callable[[], Underlay]
     verifier: Callable[[], Verifier] = Verifier
     """Makes a verifier for each actor that verifies documents. In the simulator, all nodes share one."""
-    store: Callable[[str], DocumentStore] = new_document_store
+    document_store: Callable[[str], DocumentStore] = new_document_store
     """Makes the first ledger of a mesh from the mesh id. In the simulator, it has what all nodes of the mesh know."""
     device: type[WireGuardDeviceActor] = WireGuardDeviceActor
     optional: Mapping[ActorKind, OptionalActor] = field(default_factory=dict)

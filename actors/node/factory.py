@@ -123,7 +123,7 @@ class ActorFactory:
 
     def _membership(self, stored: StoredMesh, origin: Origin) -> Membership:
         runtime, keys = self._runtime, self._keys
-        store = self.environment.store(stored.id)
+        store = self.environment.document_store(stored.id)
         random = runtime.random(f"membership@{stored.id}")
         interval = self.config.repair_interval
         curve = x25519_public(keys.curve)

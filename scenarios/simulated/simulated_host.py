@@ -111,7 +111,7 @@ class SimulatedHost(Host):
             optional[ActorKind.PROBER] = OptionalActor(self._prober)
         if self.has_rules:
             optional[ActorKind.RULES] = OptionalActor(self._rules)
-        environment = replace(super()._environment(settings), store=self._ledger, optional=optional)
+        environment = replace(super()._environment(settings), document_store=self._ledger, optional=optional)
         return environment if self._underlay is None else replace(environment, underlay=self._underlay)
 
     def attach(self, wireguard: WireGuard) -> None:

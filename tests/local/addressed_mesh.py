@@ -37,7 +37,7 @@ class WatchedHost(Host):
         environment = super()._environment(settings)
         if self.has_documents:
             return environment
-        return replace(environment, store=lambda mesh: DocumentStore(mesh, self.world.verifier))
+        return replace(environment, document_store=lambda mesh: DocumentStore(mesh, self.world.verifier))
 
     def on_message(self, message: Message) -> None:
         super().on_message(message)

@@ -203,10 +203,10 @@ def test_a_tally_counts_only_if_its_time_has_come_and_a_trusted_peer_has_signed_
     node = fleet.mesh.founder("signer", given=grant(Role.CLIENT if signer == "client" else Role.PEER))
     (job,) = finished_jobs(fleet, 1)
     fleet.run(DAY + HOUR)
-    tally = peer.store.past.count(fleet.wall + (HOUR if signer == "ahead" else -1)).pack()
+    tally = peer.store.gc.count(fleet.wall + (HOUR if signer == "ahead" else -1)).pack()
     evictions = [fleet.mesh.evict(node).raw] if signer == "evicted" else []
     peer.receive([*node.certificates, node.record(1, OwnRecord("signer", tally=tally)).raw, *evictions])
-    assert node.key in peer.store.past.published
+    assert node.key in peer.store.gc.published
     assert peer.knows(job)
 
 
@@ -214,7 +214,7 @@ def test_a_false_count_puts_nobody_into_quarantine() -> None:
     fleet = Fleet(1, peers=2, uses=5)
     honest, liar = fleet.peers
     job = fleet.start_job(honest)
-    counts = honest.store.past.count(fleet.wall + 1).counts
+    counts = honest.store.gc.count(fleet.wall + 1).counts
     liar.sign_if_changed(
         tally=Tally(fleet.wall, {key: count._replace(uses=99) for key, count in counts.items()}).pack()
     )
@@ -321,16 +321,16 @@ def test_the_order_in_which_old_and_new_documents_arrive_does_not_matter(seed: i
             fleet.end_job(job, leaves=random.random() < 0.5)
         fleet.run(12 * HOUR)
         snapshots.append(peer.store.documents())
-    assert peer.store.past.horizon.before
+    assert peer.store.gc.horizon.before
     for _ in range(5):
         store = DocumentStore(fleet.mesh.id, VERIFIER)
         # The second pass stands for a repair, which brings what could not be verified at first.
         for number, documents in enumerate(random.sample(snapshots, len(snapshots)) * 2):
             store.accept_documents(random.sample(documents, len(documents)), fleet.wall, 100.0 * number)
-            if store.past.choose_horizon(fleet.wall):
+            if store.gc.choose_horizon(fleet.wall):
                 store.drop_past(peer.node.key, fleet.wall)
         assert store.replica == peer.store.replica
-        assert uses_by_invite(store.chain.credentials.values(), store.past.tallies).total() == len(fleet.jobs)
+        assert uses_by_invite(store.chain.credentials.values(), store.gc.tallies).total() == len(fleet.jobs)
 
 
 @pytest.mark.long
