@@ -61,7 +61,7 @@ class OwnAddresses:
 
     def ask_another(self) -> bool:
         """Whether to dial one more member, because the dialled ones do not agree on the address of this host."""
-        return self.discovery.ask_another(self._address_book.curves, self.local)
+        return self.discovery.try_extra_dial(self._address_book.curves, self.local)
 
     def close(self) -> None:
         self._watch.close()

@@ -34,7 +34,7 @@ class NamedMesh:
         before, self.facts = self.facts, facts
         self.index.given = self.given.labels
         changed = self.index.set_members(facts.members)
-        changed |= self.index.static_clients.take(facts.devices)
+        changed |= self.index.devices.take(facts.devices)
         old, new = ((each.network, each.shown_numbers, each.sites) for each in (before, facts))
         return changed or old != new
 

@@ -100,7 +100,9 @@ class ZoneMeshes:
             index, mesh_label = mesh.index, self._mesh_label(mesh)
             for label in index.labels():
                 found.append((label, mesh_label, *self.apex))
-                services = {service.name_and_protocol for key in index.called(label) for service in index.services(key)}
+                services = {
+                    service.name_and_protocol for key in index.members_named(label) for service in index.services(key)
+                }
                 found += [(f"_{name}", f"_{protocol}", *found[-1]) for name, protocol in sorted(services)]
             for address in index.devices:
                 found += [(*index.device_labels(address), mesh_label, *self.apex), reverse_name(address)]

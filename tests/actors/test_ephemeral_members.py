@@ -66,7 +66,7 @@ def test_jobs_of_one_token_share_an_alias_which_leads_to_a_living_job() -> None:
         index, view, status = MeshNames(), second.dashboard.find("ci"), second.dashboard.status(None, 0.0)
         index.set_members(view.table)
         index.set_pruned(view.pruned)
-        return *index.called("graphs"), status["healthy"], "alias-shared" in str(status["notes"])
+        return *index.members_named("graphs"), status["healthy"], "alias-shared" in str(status["notes"])
 
     assert seen() == (first.key, True, True)
     first.crash()

@@ -13,4 +13,4 @@ def led_to(seen_by: Host, name: str) -> set[str]:
     names.set_members(view.table)
     names.set_pruned(view.pruned)
     hosts = {host.key: host.name for host in seen_by.world.hosts}
-    return {hosts[key] for key in names.called(name)}
+    return {hosts[key] for key in names.members_named(name)}

@@ -32,7 +32,7 @@ def leads_to(everybody: Members, *dead: int) -> list[int]:
     names = MeshNames()
     names.set_members(everybody)
     names.set_pruned(frozenset(NODES[one].key for one in dead))
-    return sorted([node.key for node in NODES].index(key) for key in names.called("web"))
+    return sorted([node.key for node in NODES].index(key) for key in names.members_named("web"))
 
 
 def test_the_first_keeps_the_name_until_it_is_dead_and_has_it_again_when_it_is_back() -> None:

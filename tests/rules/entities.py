@@ -23,7 +23,7 @@ def member(name: str, number: int, *tags: str) -> Entity:
 
 ADA, BO, CY = (member(name, number) for number, name in enumerate(("ada", "bo", "cy"), 1))
 WEB = member("web", 4, "server")
-PHONE = Entity(Kind.PHONE, "phone-key", "phone", (ip_network("fd53::5"),), frozenset([key("web")]), "phone.web")
+PHONE = Entity(Kind.DEVICE, "phone-key", "phone", (ip_network("fd53::5"),), frozenset([key("web")]), "phone.web")
 SHARED = Entity(Kind.NETWORK, str(OFFICE), str(OFFICE), (OFFICE, RANGE), frozenset([key("web")]), site="office")
 EXIT = replace(INTERNET_ENTITY, via=frozenset([key("web")]))
 ENTITIES = (ADA, BO, CY, WEB, PHONE, SHARED, EXIT)

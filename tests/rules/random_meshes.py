@@ -43,7 +43,7 @@ def random_mesh(random: Random) -> list[Entity]:
         )
     for number in range(1, random.randint(1, 3)):
         addresses = ip_network(f"fd53::a{number}"), ip_network(f"10.78.0.{number}")
-        phone = Entity(Kind.PHONE, f"key{number}", f"phone{number}", addresses, frozenset([key(random.choice(names))]))
+        phone = Entity(Kind.DEVICE, f"key{number}", f"phone{number}", addresses, frozenset([key(random.choice(names))]))
         tags = frozenset(random.sample(["red", "blue"], random.randint(0, 1)))
         found.append(replace(phone, tags=tags, is_translated=random.random() < 0.5))
     shares = [
@@ -119,7 +119,7 @@ def is_packet(one: Machine, other: Machine, entities: Sequence[Entity]) -> bool:
     is_local = source is not None and source.kind is not Kind.NETWORK and source.via == to.via
     if to.is_translated and other.address.version == 4:
         return is_local
-    return to.kind is not Kind.INTERNET or source is None or (source.kind is not Kind.PHONE and not is_local)
+    return to.kind is not Kind.INTERNET or source is None or (source.kind is not Kind.DEVICE and not is_local)
 
 
 class Kernels:

@@ -50,7 +50,7 @@ def test_a_node_lets_in_what_a_simple_model_allows(rules):
 @QUICK
 @given(RULES, RULES)
 def test_every_change_of_access_is_reported(before, after):
-    hosts = [entity for entity in ENTITIES if entity.kind in (Kind.MEMBER, Kind.PHONE)]
+    hosts = [entity for entity in ENTITIES if entity.kind in (Kind.MEMBER, Kind.DEVICE)]
     pairs = [(source, to) for source, to in product(hosts, ENTITIES) if source is not to]
     changes = any(
         allows(before, *pair, *packet) != allows(after, *pair, *packet) for pair, packet in product(pairs, PACKETS)

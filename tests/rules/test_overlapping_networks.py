@@ -141,9 +141,9 @@ def test_the_preview_lists_what_changes_in_the_tables(seed: int, monkeypatch: py
     assert [each.gains for each in changes] == sorted(each.gains for each in changes)
     lost, gained = (listed_pairs(changes, gains, entities) for gains in (False, True))
     old, new = Kernels(before, entities), Kernels(after, entities)
-    hosts = [each for each in machines(entities) if each.entity and each.entity.kind in (Kind.MEMBER, Kind.PHONE)]
+    hosts = [each for each in machines(entities) if each.entity and each.entity.kind in (Kind.MEMBER, Kind.DEVICE)]
     for one, other in product(hosts, repeat=2):
-        if is_packet(one, other, entities) and (one.entity.kind is Kind.PHONE or one.entity.via != other.entity.via):
+        if is_packet(one, other, entities) and (one.entity.kind is Kind.DEVICE or one.entity.via != other.entity.via):
             was, now = old.pass_on(one, other, SSH), new.pass_on(one, other, SSH)
             pair = one.entity.name, other.entity.name
             assert (pair in lost, pair in gained) == (was > now, was < now), (one, other)

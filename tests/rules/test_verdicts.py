@@ -39,7 +39,7 @@ def why(signed: SignedRules, source: str, to: str, port: str = "", entities: Seq
 
 def spelt(random: Random, machine: Machine) -> str:
     """An address, or the name of its owner."""
-    is_host = machine.entity is not None and machine.entity.kind in (Kind.MEMBER, Kind.PHONE)
+    is_host = machine.entity is not None and machine.entity.kind in (Kind.MEMBER, Kind.DEVICE)
     return machine.entity.name.upper() if is_host and random.random() < 0.5 else str(machine.address[0])
 
 

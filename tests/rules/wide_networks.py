@@ -20,7 +20,7 @@ def subnet(site: str, router: str, *texts: str) -> Entity:
     return Entity(Kind.NETWORK, texts[0], texts[0], networks, via, site=site, both_ways=True)
 
 
-PHONE = Entity(Kind.PHONE, "key", "phone", (ip_network("fd53::a"), ip_network("10.78.0.1")), frozenset([key("bo")]))
+PHONE = Entity(Kind.DEVICE, "key", "phone", (ip_network("fd53::a"), ip_network("10.78.0.1")), frozenset([key("bo")]))
 ENTITIES = (
     *(host(name, number) for number, name in enumerate(("ada", "bo", "cy", "web"), 1)),
     replace(PHONE, is_translated=True),

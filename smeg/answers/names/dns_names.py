@@ -27,7 +27,7 @@ class DnsNames:
         for view in self._resolved.values():
             view.labels.set_members(view.table)
             view.labels.set_pruned(view.pruned)
-            view.labels.static_clients.take(view.facts.devices)
+            view.labels.devices.take(view.facts.devices)
             view.labels.given = view.facts.settings.given_names.labels
 
     def at(self, address: IPv6Address) -> DnsName:
@@ -56,4 +56,4 @@ def _label(view: MeshView, address: IPv6Address) -> str | None:
 
 
 def _first_leading_to(view: MeshView, key: NodeKey, labels: Iterable[str]) -> str | None:
-    return next((label for label in labels if view.labels.called(label) == (key,)), None)
+    return next((label for label in labels if view.labels.members_named(label) == (key,)), None)
