@@ -13,7 +13,7 @@ from smeg.documents.tokens import Contact
 from smeg.documents.verifier import Verifier
 from smeg.edges.gossip import dial_back
 from smeg.edges.gossip.proven_endpoints import ProvenEndpoints
-from smeg.local.joining import JOIN_GIVE_UP_AFTER, Joining
+from smeg.local.joining import JOIN_GIVE_UP_AFTER, JoinHandshake
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.view import View
@@ -60,8 +60,8 @@ def test_a_dial_back_finds_that_udp_does_not_work(key: bytes, monkeypatch: pytes
 def test_a_joiner_asks_the_next_contact_or_names_the_key(key: bytes) -> None:
     unusable = Contact(key, (Endpoint("192.0.2.7", 51800),))
 
-    def joiner(*contacts: Contact) -> Joining:
-        return Joining(replace(TOKEN, contacts=contacts, via=()), KEYS, grant(), Verifier(), 0.0, WALL)
+    def joiner(*contacts: Contact) -> JoinHandshake:
+        return JoinHandshake(replace(TOKEN, contacts=contacts, via=()), KEYS, grant(), Verifier(), 0.0, WALL)
 
     joining = joiner(unusable, GONE)
     sent = [each for _ in range(2) for each in joining.poll(Schedule(0.0)) if isinstance(each, m.SendNonMember)]

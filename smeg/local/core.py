@@ -26,7 +26,7 @@ from smeg.local.connectivity.own_relay import OwnRelay
 from smeg.local.contacts import Introduction
 from smeg.local.context import MeshContext
 from smeg.local.identity.backup_recovery import BackupRecovery
-from smeg.local.joining import Joining, JoinKeys, JoinResult
+from smeg.local.joining import JoinHandshake, JoinKeys, JoinResult
 from smeg.local.lifecycle import State
 from smeg.local.persisted_state import documents_mentioning, load_persisted_state
 from smeg.local.record import OwnRecordWriter
@@ -65,7 +65,7 @@ class Mesh(Scheduled):
         self._publisher = context.publisher
         self._origin = origin
         self._token = token
-        self._handshake: Joining | None = None
+        self._handshake: JoinHandshake | None = None
         self._join_began_at = inf
         self._early_links: list[m.LinkFailed | m.LinkAccepted] = []
         """The results of the first dial that arrived before the device was ready."""
@@ -238,11 +238,11 @@ class Mesh(Scheduled):
         grant = self._behaviours.role.wanted_grant(token.invite.grant)
         # A node can join although its clock is years behind, as before NTP has set it, or years ahead.
         wall = plausible_time(context.wall(), token.invite.serial, token.invite.deadline)
-        self._handshake = Joining(token, keys, grant, context.verifier, now, wall)
+        self._handshake = JoinHandshake(token, keys, grant, context.verifier, now, wall)
         for link in self._early_links:
             self._handshake.link_changed(link, now)
 
-    def _continue_joining(self, joining: Joining, schedule: Schedule) -> list[Message]:
+    def _continue_joining(self, joining: JoinHandshake, schedule: Schedule) -> list[Message]:
         out = joining.poll(schedule)
         if joining.problem is not None:
             return self._end(joining.explain(joining.problem, self._context.wall()))

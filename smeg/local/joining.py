@@ -224,7 +224,7 @@ class ContactAttempts:
         return f": its firewall and its router have to allow {ports}{unless}"
 
 
-class Joining:
+class JoinHandshake:
     """Joining is over when `result` or `problem` is set.
 
     `grant` says what to ask for, which is at most what the invitation allows. `wall` is in seconds since 1970.

@@ -18,7 +18,7 @@ from smeg.documents.tokens import Contact, read_token, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
 from smeg.local.core import Mesh
-from smeg.local.joining import LONGEST_JOIN, SERIAL_STEPS, Joining, JoinKeys
+from smeg.local.joining import LONGEST_JOIN, SERIAL_STEPS, JoinHandshake, JoinKeys
 from smeg.local.startup import Keys, Origin
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.model.storage.stored_mesh import StoredMesh
@@ -41,7 +41,7 @@ def admitted_by(evicted: int, wall: int, repeats: int, says_why: bool = True) ->
     answers late: only after the node has repeated its request `repeats` times. A host of release 1 does not say which
     eviction is the reason for its refusal."""
     verifier = Verifier()
-    joining = Joining(read_token(TOKEN), KEYS, grant(), verifier, 0.0, wall)
+    joining = JoinHandshake(read_token(TOKEN), KEYS, grant(), verifier, 0.0, wall)
     evict = seal_evict(MESH.id, KEYS.node, evicted, MESH.admin, MESH.admin_seed, frozenset(), "").raw
     answers = [pack(PayloadKind.ADMITTED, [evict])] * says_why + [
         pack(PayloadKind.REFUSED, [b"evicted", b"it was evicted", b""])
@@ -94,11 +94,11 @@ def test_a_joiner_dials_while_its_device_is_made_and_remembers_whom_it_did_not_r
     assert "192.0.2.1:51800 (connection refused)" in problem.message
 
 
-def joining() -> Joining:
-    return Joining(read_token(TOKEN), KEYS, grant(), Verifier(), 0.0, WALL)
+def joining() -> JoinHandshake:
+    return JoinHandshake(read_token(TOKEN), KEYS, grant(), Verifier(), 0.0, WALL)
 
 
-def problem_of(joining: Joining) -> Problem:
+def problem_of(joining: JoinHandshake) -> Problem:
     joining.poll(Schedule(0.0))
     assert joining.problem is not None
     return joining.problem
@@ -137,7 +137,7 @@ def test_an_endpoint_that_is_silent_is_tried_once_more_with_more_time_and_one_th
 def test_a_joiner_that_tried_only_private_addresses_learns_how_to_join_from_another_network() -> None:
     token, endpoint = read_token(TOKEN), Endpoint("192.168.1.10", 51800)
     token = replace(token, contacts=(replace(CONTACT, endpoints=(endpoint,)),))
-    asked = Joining(token, KEYS, grant(), Verifier(), 0.0, WALL)
+    asked = JoinHandshake(token, KEYS, grant(), Verifier(), 0.0, WALL)
     asked.link_changed(m.LinkFailed(MESH.id, CURVE, endpoint, "connection refused"), 0.1)
     assert "From another network, join by the code" in problem_of(asked).hint
 
@@ -151,7 +151,7 @@ def test_a_contact_that_refuses_connections_is_not_blamed_on_a_firewall() -> Non
 
 
 def test_a_refusal_cannot_write_on_the_joiners_terminal() -> None:
-    joining = Joining(read_token(TOKEN), KEYS, grant(), Verifier(), 0.0, WALL)
+    joining = JoinHandshake(read_token(TOKEN), KEYS, grant(), Verifier(), 0.0, WALL)
     evil = [b"bad\x1b[2J", b"\x1b]0;owned\x07 text\r\n", b"hint\x9b31m"]
     joining.receive(m.Received(MESH.id, m.Channel.WELCOME, None, CURVE, pack(PayloadKind.REFUSED, evil)), 0.0)
     problem = joining.problem

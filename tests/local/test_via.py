@@ -10,7 +10,7 @@ from smeg.documents.keys import x25519_public
 from smeg.documents.tokens import Contact, Token, read_token, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
-from smeg.local.joining import JOIN_GIVE_UP_AFTER, Joining
+from smeg.local.joining import JOIN_GIVE_UP_AFTER, JoinHandshake
 from smeg.membership.address_book import AddressBook
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -23,20 +23,20 @@ CLIENT = MESH.joined("client", INVITE, FOUNDER, given=grant(Role.CLIENT))
 OWN_CURVE = x25519_public(KEYS.curve)
 
 
-def found(curve: bytes, token: Token = TOKEN) -> Joining:
+def found(curve: bytes, token: Token = TOKEN) -> JoinHandshake:
     """A joiner to which a host at the token's place has told this key."""
-    joining = Joining(token, KEYS, grant(), Verifier(), 0.0, WALL)
+    joining = JoinHandshake(token, KEYS, grant(), Verifier(), 0.0, WALL)
     assert m.QueryKeys(MESH.id, PLACE) in joining.poll(Schedule(0.0))
     joining.key_queried(m.KeyQueried(MESH.id, ADDRESS, curve), 0.1)
     return joining
 
 
-def sent_to(joining: Joining, curve: bytes, now: float) -> list[tuple[PayloadKind, list[bytes]]]:
+def sent_to(joining: JoinHandshake, curve: bytes, now: float) -> list[tuple[PayloadKind, list[bytes]]]:
     out = joining.poll(Schedule(now))
     return [unpack(each.payload) for each in out if isinstance(each, m.SendNonMember) and each.to == curve]
 
 
-def tell(joining: Joining, curve: bytes, payload: bytes) -> None:
+def tell(joining: JoinHandshake, curve: bytes, payload: bytes) -> None:
     joining.receive(m.Received(MESH.id, m.Channel.WELCOME, None, curve, payload), 0.2)
 
 
@@ -105,7 +105,7 @@ def test_a_peer_shows_its_certificates_only_to_the_holder_of_a_token() -> None:
     foreign_token = write_token("home", OTHER.admin, foreign.document, foreign.seed, (), (PLACE,)).reveal().decode()
     ((kind, genuine),) = sent_to(found(curve), curve, 0.2)
     ((_, without_seed),) = sent_to(found(curve, replace(TOKEN, seed=secret("guess"))), curve, 0.2)
-    joining = Joining(read_token(foreign_token), KEYS, grant(), Verifier(), 0.0, WALL)
+    joining = JoinHandshake(read_token(foreign_token), KEYS, grant(), Verifier(), 0.0, WALL)
     joining.key_queried(m.KeyQueried(OTHER.id, ADDRESS, curve), 0.0)
     ((_, of_other_mesh),) = sent_to(joining, curve, 0.2)
     for request, sender in ((without_seed, OWN_CURVE), (of_other_mesh, OWN_CURVE), (genuine, GONE.curve), ([], curve)):
