@@ -34,7 +34,7 @@ from scenarios.searching.attempt import DEFECTS
 from scenarios.searching.commands import SEED, Within, draw_command, shrink_command, soak_command
 from scenarios.simulated.stage import SimulatedStage
 from smeg import __version__
-from smeg.cli.sections import Sections
+from smeg.cli.sections import SectionedGroup
 from smeg.edges.system.argument_types import BoundedInt
 from smeg.edges.system.standard_streams import Program
 from smeg.errors import LocalError
@@ -103,7 +103,7 @@ _FOLDER = click.Path(path_type=Path, file_okay=False)
 _PATIENCE = "Multiplies every time limit, for slow machines. The faults stay the same."
 
 
-class Commands(Program, Sections):
+class Commands(Program, SectionedGroup):
     """The commands of `smeg-scenario`. They end without a traceback if the output cannot be written."""
 
 

@@ -30,7 +30,7 @@ from smeg.answers.metrics.families import QueueStats
 from smeg.answers.queries import PRECHECKS, QUERIES, Query, lacks_members, must_wait_for_snapshots
 from smeg.answers.shared.mesh_view import SHORT_ID_LENGTH
 from smeg.commands.catalogue import find
-from smeg.commands.checking import checked
+from smeg.commands.checking import validate_arguments
 from smeg.commands.exits import EXIT_CHECK
 from smeg.commands.node import METRICS, DaemonPrivileges, MetricsText
 from smeg.commands.routes import WHY
@@ -165,7 +165,7 @@ class ControlActor(Actor):
     def _carry_out(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
         """Raises `LocalError`. No code sees the arguments before they have the types that the command declares."""
         command, now = find(pending.command.name, pending.command.arguments), schedule.now
-        arguments = checked(command, pending.command.arguments)
+        arguments = validate_arguments(command, pending.command.arguments)
         query, mesh = Query(self._dashboard, now, self.runtime.wall()), arguments.get("mesh", "")
         may_wait = len(self._deferred) < MAX_WAITING and must_wait_for_snapshots(self._dashboard, command, mesh)
         if may_wait and not schedule.is_due(pending.since + LOADING_TIMEOUT):

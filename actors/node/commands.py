@@ -19,7 +19,7 @@ from smeg import messages as m
 from smeg.commands import names
 from smeg.commands.admins import ROOT_EXPORTED
 from smeg.commands.catalogue import find
-from smeg.commands.checking import checked
+from smeg.commands.checking import validate_arguments
 from smeg.commands.declaration import A, Command
 from smeg.commands.devices import ADD_DEVICE, DEVICE_HOST, RENEW_DEVICE, AddDeviceRequest
 from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, NEW_MESH, JoinMeshRequest, NewMeshRequest
@@ -79,7 +79,7 @@ def carries_out(command: Command[A, Any]) -> Callable[[Function[A]], Function[A]
 def carry_out(task: Task) -> list[Message]:
     """Raises `LocalError`."""
     command = find(task.request.command, task.request.arguments)
-    task = replace(task, request=replace(task.request, arguments=checked(command, task.request.arguments)))
+    task = replace(task, request=replace(task.request, arguments=validate_arguments(command, task.request.arguments)))
     if command in FUNCTIONS:
         return FUNCTIONS[command](task, task.request.arguments)
     if command.actor == "host":

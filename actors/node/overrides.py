@@ -17,7 +17,7 @@ from smeg.commands.declaration import A, Command, R
 from smeg.commands.exits import EXIT_OFFER, EXIT_PAUSE, EXIT_USE, AdvertiseExitRequest, PauseExitRequest, UseExitRequest
 from smeg.commands.node import RENAME, Renamed, RenameRequest
 from smeg.commands.shares import IPV4, SHARE, UNSHARE, Ipv4Request, ShareRequest, SubnetArguments
-from smeg.commands.values import ID_SHOWN, Changed
+from smeg.commands.values import SHORT_ID_LENGTH, Changed
 from smeg.config.command_keys import ANY_EXIT, NO_EXIT
 from smeg.config.configuration import Config, defaults
 from smeg.dns_labels import LABEL_RULE, is_label, label
@@ -154,7 +154,7 @@ def _refuse_taken_name(query: Query, arguments: RenameRequest) -> None:
             raise LocalError("name-taken", f"in {view.name}, a device is called {name}", "choose another name")
         for key, member in view.table.items():
             if key != own and name in (member.record.name, member.record.profile.alias):
-                holder = node_id(key)[:ID_SHOWN]
+                holder = node_id(key)[:SHORT_ID_LENGTH]
                 kind = "name of" if name == member.record.name else f"alias of {member.record.name},"
                 hint = "choose another name"
                 if key in view.pruned:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from scenarios.playing.verdicts import Play
 from scenarios.script.reading import ScriptReader
 from scenarios.simulated.network import Network, Station
-from smeg.cli.sections import Sections
+from smeg.cli.sections import SectionedGroup
 
 
 def as_installed() -> dict[str, str]:
@@ -19,7 +19,7 @@ def as_installed() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name != "PYTHONDONTWRITEBYTECODE"}
 
 
-def in_sections(self: Sections, names: Iterable[str]) -> list[tuple[str, list[str]]]:
+def in_sections(self: SectionedGroup, names: Iterable[str]) -> list[tuple[str, list[str]]]:
     """Each heading of the help that has any of these commands, with these commands."""
     wanted, known = list(names), [name for row in self.sections.values() for name in row]
     rest = [name for name in wanted if name not in known]

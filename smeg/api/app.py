@@ -30,8 +30,8 @@ from smeg.api import (
 from smeg.api.daemon import Daemon
 from smeg.api.mesh_access import MeshAccess
 from smeg.api.operations import declared_operations
-from smeg.api.responses import PREDECESSOR_PREFIX, install_error_handlers, known_parameters
-from smeg.api.schemas import answer_model
+from smeg.api.responses import PREDECESSOR_PREFIX, install_error_handlers, reject_unknown_parameters
+from smeg.api.schemas import response_model
 from smeg.commands.values import ProblemRow
 
 PAGE = Path(__file__).parent / "page"
@@ -74,7 +74,7 @@ def make_app(daemon: Daemon, mesh_access: MeshAccess | None = None) -> FastAPI:
     errors = _error_responses()
     # `Guard` checks the token. This only adds it to the description of the API.
     token = Security(HTTPBearer(auto_error=False, description="The API token, or the token of a sign-in."))
-    dependencies = [token, Depends(known_parameters)]
+    dependencies = [token, Depends(reject_unknown_parameters)]
     for router in (*(topic.router for topic in _TOPICS), declared_operations()):
         app.include_router(router, prefix="/api/v2", responses=errors, dependencies=dependencies)
     app.include_router(
@@ -99,7 +99,7 @@ def _error_responses() -> dict[int | str, dict[str, Any]]:
     errors: dict[int | str, dict[str, Any]] = {
         code: {"description": meaning, "content": content} for code, meaning in _ERROR_STATUSES.items()
     }
-    errors[400] = {"description": _ERROR_STATUSES[400], "model": answer_model(Failure)}
+    errors[400] = {"description": _ERROR_STATUSES[400], "model": response_model(Failure)}
     return errors
 
 

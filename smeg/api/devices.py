@@ -8,7 +8,7 @@ from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
-from smeg.api.qr import WantsQr, WithQr, svg, with_qr
+from smeg.api.qr import QrField, QrOption, qr_field, svg
 from smeg.commands.declaration import Http
 from smeg.commands.devices import PREPARE_DEVICE, DeviceOptions, ExpiringDeviceArguments
 from smeg.commands.routes import PLAN
@@ -21,7 +21,7 @@ from smeg.steps.devices import NewClient, NewFiles, add_static_client, new_devic
 router = APIRouter()
 
 
-class NewDevice(ExpiringDeviceArguments, WantsQr):
+class NewDevice(ExpiringDeviceArguments, QrOption):
     dns: NotRequired[Annotated[list[str], Value("addresses", example=["9.9.9.9"])]]
     """DNS servers for the device."""
 
@@ -30,7 +30,7 @@ class Configuration(TypedDict):
     configuration: str
 
 
-class CreatedDevice(NewClient, Configuration, WithQr):
+class CreatedDevice(NewClient, Configuration, QrField):
     pass
 
 
@@ -39,15 +39,15 @@ def add_device(daemon: Daemon, arguments: NewDevice) -> CreatedDevice:
     """Add a device as `export --static` does, without names. The answer has the only copy of its private key."""
     mesh, name, expires = arguments["mesh"], arguments["name"], arguments.get("expires")
     client, text = add_static_client(daemon.ask, mesh, name, expires, arguments.get("dns", ()))
-    return {**client, "configuration": text, **with_qr(arguments, text)}
+    return {**client, "configuration": text, **qr_field(arguments, text)}
 
 
-class CreateFilesRequest(DeviceOptions, WantsQr):
+class CreateFilesRequest(DeviceOptions, QrOption):
     public_key: NotRequired[Annotated[str, Value(high=64)]]
     """A key that was made on the device. Then the files have no private key, and there are no QR codes."""
 
 
-class FilesWithQr(NewFiles, WithQr):
+class FilesWithQr(NewFiles, QrField):
     spare_qr: NotRequired[str | None]
     """The file for the spare peer as a QR code in SVG; only on request."""
 

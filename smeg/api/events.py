@@ -24,7 +24,7 @@ from smeg.api.notations import (
     OneMesh,
 )
 from smeg.api.responses import json
-from smeg.api.schemas import answer_model
+from smeg.api.schemas import response_model
 from smeg.commands.node import EVENTS, Events, EventsRequest
 from smeg.errors import SmegError
 from smeg.steps.redaction import problem_fields
@@ -47,7 +47,7 @@ def _check_of(request: Request) -> _Check | None:
     return None if access is None else partial(access.still_allows, request.scope)
 
 
-@router.get("/events", response_model=answer_model(Events))
+@router.get("/events", response_model=response_model(Events))
 def events(
     daemon: DaemonParam,
     mesh: OneMesh = None,

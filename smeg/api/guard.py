@@ -38,17 +38,17 @@ BODY_TIMEOUT = 10.0
 RATE = 50.0
 """Accepted requests per second from one address. Those with a token and those without are counted apart."""
 BURST = 200
-MAX_UNFINISHED = MAX_CONNECTIONS
+MAX_IN_FLIGHT = MAX_CONNECTIONS
 """Unfinished requests of one address, counted in the same way. A request may outlast its connection."""
 REJECTED_RATE = 5.0
 """Rejected requests per second. They have their own limit, so that guessing the token does not slow down its owner."""
 REJECTED_BURST = 20
 MAX_SENDERS = 256
 """The number of addresses whose rates are remembered."""
-GUARDED = "/api/"
-"""Paths that begin with this need the token, except those in `OPEN`."""
-OPEN = frozenset({"/api/openapi.json"})
-SIGNING_IN = "/api/v2/sign-in"
+API_PREFIX = "/api/"
+"""Paths that begin with this need the token, except those in `PUBLIC_PATHS`."""
+PUBLIC_PATHS = frozenset({"/api/openapi.json"})
+SIGN_IN_PATH = "/api/v2/sign-in"
 """A POST to this path needs no token, because its body has the secret of a link."""
 
 _API_TOKEN_ONLY = re.compile(
@@ -85,36 +85,36 @@ class AccessPolicy:
 
 
 @dataclass(frozen=True, slots=True)
-class Refused:
+class Rejection:
     status: int
     problem: Problem
     headers: Mapping[str, str]
 
 
-def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Refused | None:
+def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Rejection | None:
     """The reason to reject a request, whatever its operation. None if it is allowed."""
     hosts = [host.lower() for host in headers.getlist("host")]
     if len(hosts) != 1 or (hosts[0] not in policy.hosts and _PORT.sub("", hosts[0]) not in policy.names):
         hint = "use localhost, or start smeg-api with --host-name NAME"
         return _refused(403, "host-not-allowed", "the Host header does not name this service", hint)
     origins = {f"{scheme}://{host}" for host in {*policy.hosts, *hosts} for scheme in ("http", "https")}
-    guarded = path.startswith(GUARDED)
+    guarded = path.startswith(API_PREFIX)
     foreign_origin = any(origin.lower() not in origins for origin in headers.getlist("origin"))
     if guarded and (foreign_origin or headers.get("sec-fetch-site", "none") not in ("none", "same-origin")):
         hint = "if this site is a proxy for it, start smeg-api with --host-name and the name of the site"
         return _refused(403, "foreign-origin", "cross-origin requests are not allowed", hint)
-    if guarded and path not in OPEN and not _has_token(policy.token, headers):
+    if guarded and path not in PUBLIC_PATHS and not _has_token(policy.token, headers):
         return _no_token()
     return None
 
 
-def _no_token() -> Refused:
+def _no_token() -> Rejection:
     hint = "send `Authorization: Bearer TOKEN`; smeg-api prints the path of the token file when it starts"
     challenge = {"www-authenticate": 'Bearer realm="smeg-api"'}
     return _refused(401, "no-token", "the API token is missing or invalid", hint, challenge)
 
 
-def check_body(method: str, headers: Headers, size: int) -> Refused | None:
+def check_body(method: str, headers: Headers, size: int) -> Rejection | None:
     """The reason to reject a body of `size` bytes, because of its size or its type. None if it is allowed."""
     if size > MAX_BODY:
         return _refused(413, "request-too-big", f"the body is larger than {MAX_BODY} bytes")
@@ -137,8 +137,10 @@ def _sent_token(headers: Headers) -> str | None:
     return sent.strip() if scheme.lower() == "bearer" else None
 
 
-def _refused(status: int, code: str, message: str, hint: str = "", headers: Mapping[str, str] | None = None) -> Refused:
-    return Refused(status, Problem(code, message, hint), headers or {})
+def _refused(
+    status: int, code: str, message: str, hint: str = "", headers: Mapping[str, str] | None = None
+) -> Rejection:
+    return Rejection(status, Problem(code, message, hint), headers or {})
 
 
 class Guard:
@@ -166,7 +168,7 @@ class Guard:
         scope[AUTHENTICATED] = SIGN_IN in scope or _has_token(self._policy.token, headers)
         sender = address, scope[AUTHENTICATED]
         bucket = self._accepted(sender) if refused is None else self._rejected(address)
-        if not bucket.take(time.monotonic()) or self._unfinished[sender] >= MAX_UNFINISHED:
+        if not bucket.take(time.monotonic()) or self._unfinished[sender] >= MAX_IN_FLIGHT:
             retry_after = {"retry-after": str(max(1, round(bucket.seconds_until_token())))}
             refused = _refused(429, "too-many-requests", "too many requests at once", "wait a second", retry_after)
         if refused is None:
@@ -180,7 +182,7 @@ class Guard:
             answer.headers.update(refused.headers)
             await answer(scope, receive, send)
 
-    async def _serve(self, scope: Scope, receive: Receive, send: Send) -> Refused | None:
+    async def _serve(self, scope: Scope, receive: Receive, send: Send) -> Rejection | None:
         """Read the body, and have the application answer. Returns the reason if the request is rejected after all."""
         try:
             body = await asyncio.wait_for(_read(receive), BODY_TIMEOUT)
@@ -194,7 +196,7 @@ class Guard:
         await self._app(scope, _replayed(body, receive), send)
         return None
 
-    async def _check_sender(self, scope: Scope, headers: Headers) -> Refused | None:
+    async def _check_sender(self, scope: Scope, headers: Headers) -> Rejection | None:
         """Like `check_request`, but also allows requests through a mesh. Adds their sign-in to `scope`."""
         policy, access, path = self._policy, self._mesh_access, scope["path"]
         if access is not None and access.listeners.mesh_at(scope) is not None:
@@ -202,13 +204,13 @@ class Guard:
         refused = check_request(policy, path, headers)
         if access is None or refused is None or refused.problem.code != "no-token":
             return refused
-        if (scope["method"], path) == ("POST", SIGNING_IN):
+        if (scope["method"], path) == ("POST", SIGN_IN_PATH):
             return None
         try:
             token = _sent_token(headers)
             sign_in = None if token is None else await access.sign_in_of(token, scope)
         except SmegError as error:
-            return Refused(status_of(error.problem), error.problem, {})
+            return Rejection(status_of(error.problem), error.problem, {})
         if sign_in is None:
             return refused
         if _API_TOKEN_ONLY.fullmatch(f"{scope['method']} {path}".rstrip("\n")):
@@ -251,7 +253,7 @@ def _replayed(body: bytes, receive: Receive) -> Receive:
 
 def _hardened(send: Send, path: str) -> Send:
     """Adds headers to the response that forbid browsers to cache it, and to use it in other sites."""
-    policy = _API_CSP if path.startswith(GUARDED) else _PAGE_CSP
+    policy = _API_CSP if path.startswith(API_PREFIX) else _PAGE_CSP
     added = {**_SECURITY_HEADERS, "content-security-policy": policy, "cache-control": "no-store"}
 
     async def hardened(message: Message) -> None:

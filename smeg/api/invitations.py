@@ -8,7 +8,7 @@ from fastapi import APIRouter
 
 from smeg.api.daemon import Daemon
 from smeg.api.operations import operation
-from smeg.api.qr import WantsQr, WithQr, with_qr
+from smeg.api.qr import QrField, QrOption, qr_field
 from smeg.commands.declaration import Http
 from smeg.commands.invitations import AdmissionArguments, InviteRequest, Tokens
 from smeg.commands.values import Changed, InMesh
@@ -17,11 +17,11 @@ from smeg.steps.inviting import CODE_SECONDS, new_code, new_token, private_addre
 router = APIRouter()
 
 
-class InviteWithQrRequest(InviteRequest, WantsQr):
+class InviteWithQrRequest(InviteRequest, QrOption):
     pass
 
 
-class Invite(Changed, WithQr):
+class Invite(Changed, QrField):
     token: str
     """A secret: anyone who has it can join."""
 
@@ -30,7 +30,7 @@ class Invite(Changed, WithQr):
 def invite(daemon: Daemon, arguments: InviteWithQrRequest) -> Invite:
     """Create a token with which others can join. Needs the mesh's admin key on this node."""
     token = new_token(daemon.ask, arguments)
-    return {"token": token, "changed": True, **with_qr(arguments, token)}
+    return {"token": token, "changed": True, **qr_field(arguments, token)}
 
 
 class ShortCode(Changed):

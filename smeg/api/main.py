@@ -56,7 +56,7 @@ def main(
         from smeg.api.mesh_listeners import MeshListeners
         from smeg.api.serving import listen, make_server
         from smeg.api.sign_ins import SignIns
-        from smeg.api.token_file import read_or_make_token
+        from smeg.api.token_file import read_or_create_token
     except ModuleNotFoundError as error:
         _report("error", f"the package {error.name} is not installed")
         _report("hint", f"run `{sys.executable} -m pip install fastapi uvicorn`")
@@ -64,7 +64,7 @@ def main(
     try:
         host = _address(address)
         file = token_file or state_folder(default_folders(os.geteuid() == 0, os.environ)[0]) / "api.token"
-        token = Secret(as_owner(file, lambda: read_or_make_token(file).reveal(), bytes))
+        token = Secret(as_owner(file, lambda: read_or_create_token(file).reveal(), bytes))
         sign_ins = SignIns(file.with_name(f"{file.name}.sign-ins"), token, time.time)
         try:
             sign_ins.load()

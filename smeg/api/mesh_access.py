@@ -120,7 +120,7 @@ class MeshAccess:
     async def sweep(self) -> None:
         """End the sign-ins of removed machines. Raises `SmegError`."""
         for mesh in {each.mesh for each in self.sign_ins.current()} & self.listeners.meshes:
-            await self._machines_in(mesh)
+            await self._fetch_machines(mesh)
 
     async def refresh(self) -> dict[str, Problem]:
         """Ask the daemon about the machines of all sign-ins. Returns the problem of each mesh where that fails."""
@@ -128,7 +128,7 @@ class MeshAccess:
         for mesh in {each.mesh for each in self.sign_ins.current()}:
             try:
                 async with asyncio.timeout_at(deadline):
-                    await self._machines_in(mesh, max_age=0)
+                    await self._fetch_machines(mesh, max_age=0)
             except SmegError as error:
                 problems[mesh] = error.problem
             except TimeoutError:
@@ -140,7 +140,7 @@ class MeshAccess:
         _, machines = self._machines.get(sign_in.mesh, (0, {}))
         return machines.get(sign_in.address, Machine(sign_in.address, sign_in.name))
 
-    def called(self, text: str, sign_ins: Iterable[SignIn]) -> list[SignIn]:
+    def matching_sign_ins(self, text: str, sign_ins: Iterable[SignIn]) -> list[SignIn]:
         """The sign-in with this id, and all sign-ins of each machine that has this name or has signed in under it.
 
         A machine chooses its own name, so a new name must not save any of its sign-ins.
@@ -172,19 +172,19 @@ class MeshAccess:
 
     async def _is_valid(self, sign_in: SignIn) -> bool:
         """Raises `SmegError` if the daemon cannot tell."""
-        return sign_in.address in await self._machines_in(sign_in.mesh) and sign_in in self.sign_ins.current()
+        return sign_in.address in await self._fetch_machines(sign_in.mesh) and sign_in in self.sign_ins.current()
 
     async def redeem(self, secret: str, scope: Scope) -> tuple[str, SignIn]:
         """Use up a link. Returns the new token and its sign-in. Raises `SmegError`."""
         if (sender := self.sender(scope)) is not None:
             self.sign_ins.check_link(secret, sender.mesh)
             # The machine may have been added just now.
-            if (machine := (await self._machines_in(sender.mesh, max_age=0)).get(sender.address)) is not None:
+            if (machine := (await self._fetch_machines(sender.mesh, max_age=0)).get(sender.address)) is not None:
                 return self.sign_ins.redeem(secret, sender.mesh, sender.address, machine.name)
         message = "a link works only on a member or device of its mesh, and without a proxy"
         raise LocalError("not-from-mesh", message, "open the link there, exactly as `smeg-cli web` has printed it")
 
-    async def _machines_in(self, mesh: str, max_age: float = MEMBERS_MAX_AGE_SECONDS) -> Mapping[str, Machine]:
+    async def _fetch_machines(self, mesh: str, max_age: float = MEMBERS_MAX_AGE_SECONDS) -> Mapping[str, Machine]:
         """The members and devices that may be signed in, by address. Ends the sign-ins of all others."""
         async with self._asking:
             if mesh not in self._machines or time.monotonic() - self._machines[mesh][0] >= max_age:

@@ -79,7 +79,7 @@ class MeshListeners:
                 raise errors[0]
 
 
-def host_has(address: str) -> bool:
+def has_mesh_address(address: str) -> bool:
     """Whether an interface of a mesh has this address."""
     return any(place.address == address for place in _places())
 

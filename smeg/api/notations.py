@@ -18,7 +18,7 @@ from pydantic import AfterValidator, Field, GetCoreSchemaHandler, GetJsonSchemaH
 from pydantic_core import CoreSchema, core_schema
 
 from smeg import notation
-from smeg.commands.checking import objection
+from smeg.commands.checking import range_error
 from smeg.commands.values import Notation, Value
 from smeg.config.values import granted_prefix, label, normalised_text, tag
 from smeg.dns_labels import LABEL_RULE
@@ -55,7 +55,7 @@ class FromText:
                 # JSON does not distinguish 443.0 from 443.
                 value = int(value)
             found = self.read(value) if isinstance(value, str) else value
-            if self.limits is not None and type(found) is int and (reason := objection(self.limits, found)):
+            if self.limits is not None and type(found) is int and (reason := range_error(self.limits, found)):
                 raise ValueError(f"{notation.short_repr(value)} {reason}")
             return found
 
@@ -115,7 +115,7 @@ def _invitation(text: str) -> str:
     return text if is_code(text) else bare_token(text)
 
 
-WHOLE = FromText(notation.whole_number, "[0-9]{1,9}")
+INTEGER = FromText(notation.whole_number, "[0-9]{1,9}")
 SECONDS = FromText(notation.seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.DURATION_PATTERN}")
 DURATION = FromText(_whole_seconds, f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
 """Whole seconds."""
@@ -166,7 +166,7 @@ def request_type(hint: Any) -> Any:
     if hint is bool:
         return Annotated[bool, FromText(notation.read_boolean, notation.BOOLEAN_PATTERN)]
     if hint is int:
-        written = replace(DURATION if value.notation == "duration" else WHOLE, limits=value)
+        written = replace(DURATION if value.notation == "duration" else INTEGER, limits=value)
         return Annotated[int, Field(ge=value.low, le=value.high), written]
     if get_origin(hint) is Literal:
         return Annotated[hint, choice(*get_args(hint))]

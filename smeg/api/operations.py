@@ -11,7 +11,7 @@ from fastapi import APIRouter, Path, Query, Request, Response
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.notations import request_type
 from smeg.api.responses import json
-from smeg.api.schemas import answer_type, body_model, described
+from smeg.api.schemas import body_model, field_documentation, response_type
 from smeg.commands.catalogue import COMMANDS
 from smeg.commands.checking import fields_of
 from smeg.commands.declaration import A, Command, Http, R
@@ -67,7 +67,7 @@ def _add(
         name=http.name or name,
         description=summary,
         status_code=http.status,
-        response_model=answer_type(answer),
+        response_model=response_type(answer),
     )
 
 
@@ -81,10 +81,10 @@ def _parameters(http: Http, arguments: type) -> Iterator[Parameter]:
     in_body = []
     for name, field in fields_of(arguments).items():
         if f"{{{name}}}" in http.path:
-            yield parameter(name, Annotated[request_type(field.type), Path(**described(arguments, name))])
+            yield parameter(name, Annotated[request_type(field.type), Path(**field_documentation(arguments, name))])
         elif http.method in ("GET", "DELETE") or name in http.query:
             # The name may be a keyword of Python, such as `for`.
-            query = Query(alias=name, **described(arguments, name))
+            query = Query(alias=name, **field_documentation(arguments, name))
             yield parameter(f"{name}_", Annotated[request_type(field.type), query], field.is_required)
         else:
             in_body.append(name)

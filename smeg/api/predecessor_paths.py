@@ -14,7 +14,7 @@ from fastapi import APIRouter, Response
 from pydantic import BaseModel, Field
 
 from smeg.api.daemon import Daemon, DaemonParam
-from smeg.api.notations import WHOLE, Alias, Label, MeshInPath, Token
+from smeg.api.notations import INTEGER, Alias, Label, MeshInPath, Token
 from smeg.api.responses import json
 from smeg.api.schemas import Body
 from smeg.commands.members import MEMBERS, MemberRow
@@ -71,7 +71,7 @@ class OldJoined(BaseModel):
     notes: list[str] | None = Field(None, description="Settings in the request that were not used.")
 
 
-OldPort = Annotated[int, Field(ge=1024, lt=65535), WHOLE]
+OldPort = Annotated[int, Field(ge=1024, lt=65535), INTEGER]
 
 
 class OldSettings(Body):

@@ -10,17 +10,17 @@ import segno
 from smeg.commands.values import Value
 
 
-class WantsQr(TypedDict):
+class QrOption(TypedDict):
     qr: NotRequired[Annotated[bool, Value("plain")]]
     """Include the secret as a QR code."""
 
 
-class WithQr(TypedDict):
+class QrField(TypedDict):
     qr: NotRequired[str | None]
     """The secret as a QR code in SVG; only on request."""
 
 
-def with_qr(arguments: WantsQr, text: str) -> WithQr:
+def qr_field(arguments: QrOption, text: str) -> QrField:
     return {"qr": svg(text)} if arguments.get("qr") else {}
 
 

@@ -72,7 +72,7 @@ def install_error_handlers(app: FastAPI) -> None:
         return error_response(500, Problem("internal", message, "please report this"))
 
 
-def known_parameters(request: Request) -> None:
+def reject_unknown_parameters(request: Request) -> None:
     """A dependency of all operations that rejects unknown query parameters. Otherwise a misspelt one would be
     ignored."""
     route = request.scope["route"]

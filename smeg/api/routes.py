@@ -10,7 +10,7 @@ from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.notations import Name
 from smeg.api.operations import operation
 from smeg.api.responses import json
-from smeg.api.schemas import answer_model
+from smeg.api.schemas import response_model
 from smeg.commands.declaration import Http
 from smeg.commands.routes import WHY
 from smeg.commands.values import NodeText, Value
@@ -37,7 +37,7 @@ def ping(daemon: Daemon, arguments: PingRequest) -> Pinged:
 
 @router.get(
     "/graph",
-    response_model=answer_model(GraphFields),
+    response_model=response_model(GraphFields),
     responses={200: {"content": {kind: {} for kind in _GRAPH_TYPES.values()}}},
 )
 def graph(

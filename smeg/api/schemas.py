@@ -66,24 +66,24 @@ def body_model(typed: type, names: Collection[str]) -> type[BaseModel]:
 
 
 @cache
-def answer_model(typed: type) -> type[BaseModel]:
+def response_model(typed: type) -> type[BaseModel]:
     """The model of an answer. It only describes it: a response is the daemon's own answer."""
     fields: dict[str, Any] = {
-        name: (answer_type(each.type), _field(typed, name)) for name, each in fields_of(typed).items()
+        name: (response_type(each.type), _field(typed, name)) for name, each in fields_of(typed).items()
     }
     return create_model(_schema_name(typed), **fields)
 
 
-def answer_type(hint: Any) -> Any:
+def response_type(hint: Any) -> Any:
     """`hint` with a model in place of each `TypedDict`."""
     origin, inner = get_origin(hint), get_args(hint)
     if is_typeddict(hint):
-        return answer_model(hint)
+        return response_model(hint)
     if origin in (Union, UnionType):
-        return reduce(or_, map(answer_type, inner))
+        return reduce(or_, map(response_type, inner))
     if origin in (None, Literal, Annotated):
         return hint
-    return GenericAlias(origin, tuple(map(answer_type, inner)))
+    return GenericAlias(origin, tuple(map(response_type, inner)))
 
 
 def _schema_name(typed: type) -> str:
@@ -92,10 +92,10 @@ def _schema_name(typed: type) -> str:
 
 def _field(typed: type, name: str) -> Any:
     optional: dict[str, Any] = {} if fields_of(typed)[name].is_required else {"default_factory": lambda: None}
-    return Field(**described(typed, name), **optional)
+    return Field(**field_documentation(typed, name), **optional)
 
 
-def described(typed: type, name: str) -> dict[str, Any]:
+def field_documentation(typed: type, name: str) -> dict[str, Any]:
     """The description and the example of a field, as keywords for pydantic and FastAPI."""
     value, text = value_of(fields_of(typed)[name].type), _docstrings(typed).get(name, "")
     if value.notation == "duration":

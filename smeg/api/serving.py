@@ -20,11 +20,11 @@ MAX_CONNECTIONS = 64
 CLOSE_IDLE_ABOVE = 56
 """If more connections are open, each new one closes one that serves no request with a token. So only those who have a
 token can keep others out."""
-SENDER_SHARE = 8
+FAIR_SHARE_PER_ADDRESS = 8
 """An address with more connections than this loses its own first. A browser opens six."""
 AUTHENTICATED = "smeg.authenticated"
 """The key under which the guard notes in the scope of a request whether it has a valid token."""
-MAX_HEAD = 16 * 1024
+MAX_HEADER_BYTES = 16 * 1024
 """The most bytes of a request's first line and headers."""
 IDLE_SECONDS = 10
 """Seconds between two checks whether a connection is idle. It is closed if it was idle from one check to the next."""
@@ -39,7 +39,7 @@ class Connection(H11Protocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self._opened_at = self.loop.time()
-        self._make_room()
+        self._evict_if_crowded()
         # With this limit, uvicorn answers 503. A limit in its configuration would also count requests without a token.
         self.limit_concurrency = 0 if len(self.connections) >= MAX_CONNECTIONS else None
         self._was_idle = False
@@ -66,7 +66,7 @@ class Connection(H11Protocol):
     def _sender(self) -> str | None:
         return self.client[0] if self.client else None
 
-    def _make_room(self) -> None:
+    def _evict_if_crowded(self) -> None:
         """If there are too many connections, close an expendable one of the address that has the most. Those without a
         token go first, and of these the oldest."""
         if len(self.connections) <= CLOSE_IDLE_ABOVE:
@@ -76,7 +76,11 @@ class Connection(H11Protocol):
             held = Counter(each._sender for each in expendable)
             closed = min(
                 expendable,
-                key=lambda each: (-max(held[each._sender], SENDER_SHARE), each._is_authenticated, each._opened_at),
+                key=lambda each: (
+                    -max(held[each._sender], FAIR_SHARE_PER_ADDRESS),
+                    each._is_authenticated,
+                    each._opened_at,
+                ),
             )
             # `close` would wait for a sender that does not read.
             closed.transport.abort()
@@ -165,7 +169,7 @@ def make_server(app: ASGIApp) -> Server:
         access_log=False,
         server_header=False,
         proxy_headers=False,
-        h11_max_incomplete_event_size=MAX_HEAD,
+        h11_max_incomplete_event_size=MAX_HEADER_BYTES,
         timeout_keep_alive=IDLE_SECONDS,
         timeout_graceful_shutdown=SHUTDOWN_TIMEOUT,
     )

@@ -13,7 +13,7 @@ from smeg.api.devices import Configuration
 from smeg.api.notations import SECONDS, MeshInPath
 from smeg.api.operations import operation
 from smeg.api.responses import json
-from smeg.api.schemas import answer_model
+from smeg.api.schemas import response_model
 from smeg.commands.declaration import Http
 from smeg.commands.meshes import CONVERGE, Convergence
 from smeg.commands.node import METRICS
@@ -40,7 +40,7 @@ def doctor(daemon: Daemon, arguments: NoArguments) -> Checkup:
     return checkup(daemon.ask, None)
 
 
-@router.get("/meshes/{mesh}/convergence", response_model=answer_model(Convergence))
+@router.get("/meshes/{mesh}/convergence", response_model=response_model(Convergence))
 async def convergence(
     daemon: DaemonParam,
     mesh: MeshInPath,

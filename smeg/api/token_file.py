@@ -17,7 +17,7 @@ _FORM = re.compile(r"[\x21-\x7e]{32,512}")
 _READ = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 
 
-def read_or_make_token(path: Path) -> Secret:
+def read_or_create_token(path: Path) -> Secret:
     """The token in the file. If the file does not exist, it is created with 256 random bits.
 
     Raises `LocalError`: `token-file-exposed`, `token-file-damaged`, `token-file-unreadable`, `file-failed`.

@@ -11,10 +11,10 @@ from pydantic import Field
 
 from smeg.api.daemon import Daemon, DaemonParam
 from smeg.api.mesh_access import SIGN_IN, MeshAccess
-from smeg.api.mesh_listeners import host_has
+from smeg.api.mesh_listeners import has_mesh_address
 from smeg.api.notations import MeshInPath
 from smeg.api.responses import json
-from smeg.api.schemas import Body, answer_model
+from smeg.api.schemas import Body, response_model
 from smeg.api.sign_ins import LINK_SECONDS, SignIn
 from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.rules import ALLOWED, RULES
@@ -37,13 +37,13 @@ def _access_of(request: Request) -> MeshAccess:
 AccessParam = Annotated[MeshAccess, Depends(_access_of)]
 
 
-@router.post("/meshes/{mesh}/web-links", status_code=201, response_model=answer_model(WebLink))
+@router.post("/meshes/{mesh}/web-links", status_code=201, response_model=response_model(WebLink))
 async def web(daemon: DaemonParam, access: AccessParam, mesh: MeshInPath) -> Response:
     """Serve the web UI at this node's address in a mesh, and create a link that signs in one browser."""
     members = await anyio.to_thread.run_sync(daemon.ask, MEMBERS({"mesh": mesh}))
     mesh_id, name = members["mesh"]["id"], members["mesh"]["name"]
     address = next((row["address"] for row in members["members"] if row["self"]), None)
-    if address is None or not host_has(address):
+    if address is None or not has_mesh_address(address):
         message = f"this machine has no interface with its address in {name}"
         raise LocalError("no-mesh-address", message, "see `smeg-cli status`")
     closed_for, unchecked = await anyio.to_thread.run_sync(_closed_for, daemon, members, address, access.listeners.port)
@@ -71,7 +71,7 @@ def _closed_for(daemon: Daemon, members: MemberList, address: str, port: int) ->
     return closed, len(others[MAX_CHECKED:])
 
 
-@router.get("/web", response_model=answer_model(WebState))
+@router.get("/web", response_model=response_model(WebState))
 async def web_list(access: AccessParam) -> Response:
     """Where the web UI is served in meshes, and the browsers that have signed in with a link."""
     # Without the daemon no sign-in works, and its owner may still want to look and to remove.
@@ -80,7 +80,7 @@ async def web_list(access: AccessParam) -> Response:
     return json(WebState(pages=pages, sign_ins=_rows(access, access.sign_ins.current())))
 
 
-@router.delete("/web", response_model=answer_model(EndedSignIns))
+@router.delete("/web", response_model=response_model(EndedSignIns))
 async def web_off(access: AccessParam) -> Response:
     """Stop serving the web UI in meshes, and end all links and sign-ins."""
     ended, changed = access.sign_ins.current(), bool(access.sign_ins.meshes)
@@ -91,7 +91,7 @@ async def web_off(access: AccessParam) -> Response:
     return json(EndedSignIns(ended=_rows(access, ended), changed=changed))
 
 
-@router.delete("/web/sign-ins/{name:path}", response_model=answer_model(RemovedSignIns))
+@router.delete("/web/sign-ins/{name:path}", response_model=response_model(RemovedSignIns))
 async def web_remove(
     access: AccessParam,
     name: Annotated[str, Path(max_length=128, description="The id of a sign-in, or the name of its machine.")],
@@ -100,7 +100,7 @@ async def web_remove(
     # Asking the daemon ends the sign-ins of removed machines, which the answer shall name too.
     before = access.sign_ins.current()
     problems = await access.refresh()
-    ended = access.called(name, (*before, *access.sign_ins.current()))
+    ended = access.matching_sign_ins(name, (*before, *access.sign_ins.current()))
     # Even if nothing ends, this saves an earlier revocation whose write has failed.
     access.sign_ins.end(ended)
     if not ended:
@@ -117,14 +117,14 @@ class SigningInBody(Body):
     secret: Annotated[str, Field(max_length=128, description="The part of the link after `#link=`.")]
 
 
-@router.post("/sign-in", status_code=201, response_model=answer_model(NewSignIn))
+@router.post("/sign-in", status_code=201, response_model=response_model(NewSignIn))
 async def sign_in(access: AccessParam, request: Request, body: SigningInBody) -> Response:
     """Exchange the secret of a link for a token that works only from the sender's address. Needs no token."""
     token, made = await access.redeem(body.secret, request.scope)
     return json(NewSignIn(token=token, expires=made.expires, changed=True), 201)
 
 
-@router.delete("/sign-in", response_model=answer_model(EndedSignIns))
+@router.delete("/sign-in", response_model=response_model(EndedSignIns))
 async def sign_out(access: AccessParam, request: Request) -> Response:
     """End the sign-in whose token this request has. With the API token, nothing changes."""
     ended = [own] if (own := request.scope.get(SIGN_IN)) else []

@@ -6,14 +6,14 @@ from __future__ import annotations
 import sys
 
 from smeg.cli.output import confirm, name_and_id
-from smeg.cli.settings import AsksDaemon, CliSettings
+from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.commands.members import IDENTIFY
 from smeg.errors import LocalError
 from smeg.model.membership.name_resolution import MIN_BEGINNING
 
 
-def confirmed_node(
-    settings: CliSettings, mesh: str, text: str, action: str, devices: bool = False, daemon: AsksDaemon | None = None
+def confirm_id_prefix(
+    settings: CliSettings, mesh: str, text: str, action: str, devices: bool = False, daemon: DaemonClient | None = None
 ) -> str:
     """The text to send to the daemon: after a question, the whole id. Scripts are not asked. `action` has `{}` in place
     of the member. With `devices`, the text can be the name of a device. Raises `click.Abort` and `LocalError`."""

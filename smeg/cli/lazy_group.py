@@ -8,10 +8,10 @@ from typing import ClassVar, NamedTuple
 
 import click
 
-from smeg.cli.sections import Sections
+from smeg.cli.sections import SectionedGroup
 
 
-class Listed(NamedTuple):
+class CommandEntry(NamedTuple):
     """A command as `--help` lists it."""
 
     name: str
@@ -21,12 +21,12 @@ class Listed(NamedTuple):
     """The first sentence of the command's help. It is repeated here so that `--help` loads no command."""
 
 
-class OnDemand(Sections):
+class LazyGroup(SectionedGroup):
     """A group whose commands are in `table`, which a subclass sets. Help and completion load none of them."""
 
-    table: ClassVar[Mapping[str, tuple[Listed, ...]]]
+    table: ClassVar[Mapping[str, tuple[CommandEntry, ...]]]
     """The commands under their headings, in the order of `--help`."""
-    _by_name: ClassVar[Mapping[str, Listed]]
+    _by_name: ClassVar[Mapping[str, CommandEntry]]
 
     def __init_subclass__(cls) -> None:
         cls.sections = {heading: tuple(entry.name for entry in entries) for heading, entries in cls.table.items()}

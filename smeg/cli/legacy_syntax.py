@@ -10,11 +10,11 @@ from collections.abc import Mapping, Sequence
 
 import click
 
-COMMANDS: Mapping[str, str] = {"get-mesh": "members", "put-service": "set-service"}
+RENAMED_COMMANDS: Mapping[str, str] = {"get-mesh": "members", "put-service": "set-service"}
 """Old names of commands, with their present names."""
 
 _MESH = {"-m": "mesh", "--mesh": "mesh", "--meshid": "mesh"}
-ARGUMENTS: Mapping[str, Mapping[str, str]] = {
+NOW_POSITIONAL: Mapping[str, Mapping[str, str]] = {
     "members": _MESH,
     "leave-mesh": _MESH,
     "query-mesh": {**_MESH, "-q": "query", "--query": "query"},
@@ -40,24 +40,24 @@ _NOW_SETTINGS = {
     }.items()
     for option in options
 }
-GONE: Mapping[str, Mapping[str, str]] = {
+REMOVED_OPTIONS: Mapping[str, Mapping[str, str]] = {
     "new-mesh": _NOW_SETTINGS,
     "join-mesh": _NOW_SETTINGS | dict.fromkeys(("-m", "--meshid", "-i", "--ip"), _USE_TOKEN),
     "set-service": dict.fromkeys(("-v", "--value"), "use --port, --protocol and --text"),
 }
 """For each command, the old options without an equivalent, and what to do instead."""
-_TRANSLATED_COMMANDS = {*COMMANDS, *ARGUMENTS, *GONE}
+_TRANSLATED_COMMANDS = {*RENAMED_COMMANDS, *NOW_POSITIONAL, *REMOVED_OPTIONS}
 _OPTIONS_WITH_VALUE = ("--socket", "--timeout", "--format")
 
 
-def modernised(words: Sequence[str]) -> list[str]:
+def translate_legacy_syntax(words: Sequence[str]) -> list[str]:
     """Translate the words of a command line. Raises `click.UsageError` for an option without an equivalent."""
     index = _command_index(words)
     if index is None or words[index] not in _TRANSLATED_COMMANDS:
         return list(words)
-    command = COMMANDS.get(words[index], words[index])
-    gone = GONE.get(command, {})
-    arguments = ARGUMENTS.get(command, {})
+    command = RENAMED_COMMANDS.get(words[index], words[index])
+    gone = REMOVED_OPTIONS.get(command, {})
+    arguments = NOW_POSITIONAL.get(command, {})
     after = list(words[index + 1 :])
     values: dict[str, str] = {}
     others: list[str] = []

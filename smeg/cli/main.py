@@ -10,95 +10,99 @@ from __future__ import annotations
 import click
 
 from smeg import __version__
-from smeg.cli.lazy_group import Listed, OnDemand
+from smeg.cli.lazy_group import CommandEntry, LazyGroup
 from smeg.cli.program import Program, shared_options
 
 COMMANDS = {
     "Get started": (
-        Listed("up", "setup.up", "Start smeg-node, create or join a mesh, and test it."),
-        Listed("down", "setup.down", "Disconnect this machine from its meshes until `up`."),
-        Listed("add", "over_ssh.add", "Install smegmesh on other machines over ssh, and add them to the mesh."),
-        Listed("invite", "membership.invite", "Create a token or short code for another machine to join."),
-        Listed("web", "access.web", "Print a link that opens the web UI on any member or device."),
-        Listed("service", "daemon.service", "Start, restart or stop smeg-node as a system service."),
+        CommandEntry("up", "setup.up", "Start smeg-node, create or join a mesh, and test it."),
+        CommandEntry("down", "setup.down", "Disconnect this machine from its meshes until `up`."),
+        CommandEntry("add", "over_ssh.add", "Install smegmesh on other machines over ssh, and add them to the mesh."),
+        CommandEntry("invite", "membership.invite", "Create a token or short code for another machine to join."),
+        CommandEntry("web", "access.web", "Print a link that opens the web UI on any member or device."),
+        CommandEntry("service", "daemon.service", "Start, restart or stop smeg-node as a system service."),
     ),
     "Meshes": (
-        Listed("new-mesh", "membership.new_mesh", "Create a mesh with this node as its first member."),
-        Listed("join-mesh", "membership.join", "Join a mesh with a short code, or the token in FILE."),
-        Listed("leave-mesh", "membership.meshes", "Leave MESH and remove its interface from this node."),
-        Listed("list-meshes", "membership.meshes", "List the meshes that this node is in."),
-        Listed("members", "monitoring.members", "List the members of MESH: online or offline, direct or relayed."),
-        Listed("ip", "monitoring.details", "Print the IP address of this machine, or of NAME."),
-        Listed("show", "monitoring.details", "Show the details of a member, a device or a DNS record."),
-        Listed("evict", "membership.evict", "Remove NODE from MESH permanently, on all members."),
-        Listed("forget", "membership.evict", "Remove offline members, without banning them."),
-        Listed("rotate-key", "membership.rotate_key", "Replace this node's WireGuard key in MESH."),
+        CommandEntry("new-mesh", "membership.new_mesh", "Create a mesh with this node as its first member."),
+        CommandEntry("join-mesh", "membership.join", "Join a mesh with a short code, or the token in FILE."),
+        CommandEntry("leave-mesh", "membership.meshes", "Leave MESH and remove its interface from this node."),
+        CommandEntry("list-meshes", "membership.meshes", "List the meshes that this node is in."),
+        CommandEntry(
+            "members", "monitoring.members", "List the members of MESH: online or offline, direct or relayed."
+        ),
+        CommandEntry("ip", "monitoring.details", "Print the IP address of this machine, or of NAME."),
+        CommandEntry("show", "monitoring.details", "Show the details of a member, a device or a DNS record."),
+        CommandEntry("evict", "membership.evict", "Remove NODE from MESH permanently, on all members."),
+        CommandEntry("forget", "membership.evict", "Remove offline members, without banning them."),
+        CommandEntry("rotate-key", "membership.rotate_key", "Replace this node's WireGuard key in MESH."),
     ),
     "Networks": (
-        Listed("share", "network.subnets", "Be a subnet router for NETWORK, such as 192.168.1.0/24."),
-        Listed("unshare", "network.subnets", "Stop sharing NETWORK."),
-        Listed("shares", "network.subnets", "List the subnets that members share."),
-        Listed("name", "network.dns_records", "Manage DNS records and split DNS."),
-        Listed("ipv4", "network.ipv4", "Turn IPv4 addresses on or off for all members."),
-        Listed("exit", "network.exits", "Use another member as an exit node, or be one for others."),
+        CommandEntry("share", "network.subnets", "Be a subnet router for NETWORK, such as 192.168.1.0/24."),
+        CommandEntry("unshare", "network.subnets", "Stop sharing NETWORK."),
+        CommandEntry("shares", "network.subnets", "List the subnets that members share."),
+        CommandEntry("name", "network.dns_records", "Manage DNS records and split DNS."),
+        CommandEntry("ipv4", "network.ipv4", "Turn IPv4 addresses on or off for all members."),
+        CommandEntry("exit", "network.exits", "Use another member as an exit node, or be one for others."),
     ),
     "Monitoring": (
-        Listed("status", "monitoring.status", "Show whether smeg-node and its meshes are healthy."),
-        Listed("watch", "monitoring.watch", "Show events as they happen, until you press Ctrl-C."),
-        Listed("get-graph", "monitoring.graphs", "Draw the meshes, their members, routes and services."),
-        Listed("query-mesh", "monitoring.query", "Query the members with a JMESPath expression."),
-        Listed("metrics", "monitoring.status", "Print the metrics of smeg-node in Prometheus format."),
-        Listed("targets", "monitoring.inventories", "Print the members of MESH as targets for Prometheus."),
-        Listed("inventory", "monitoring.inventories", "Print the members of MESH as an inventory for Ansible."),
+        CommandEntry("status", "monitoring.status", "Show whether smeg-node and its meshes are healthy."),
+        CommandEntry("watch", "monitoring.watch", "Show events as they happen, until you press Ctrl-C."),
+        CommandEntry("get-graph", "monitoring.graphs", "Draw the meshes, their members, routes and services."),
+        CommandEntry("query-mesh", "monitoring.query", "Query the members with a JMESPath expression."),
+        CommandEntry("metrics", "monitoring.status", "Print the metrics of smeg-node in Prometheus format."),
+        CommandEntry("targets", "monitoring.inventories", "Print the members of MESH as targets for Prometheus."),
+        CommandEntry("inventory", "monitoring.inventories", "Print the members of MESH as an inventory for Ansible."),
     ),
     "Troubleshooting": (
-        Listed("doctor", "diagnostics.doctor", "Check this host for problems that affect a mesh."),
-        Listed("ping", "diagnostics.connectivity", "Ping a machine, and show whether the path is direct or relayed."),
-        Listed("why", "diagnostics.routes", "Explain how packets reach a member or an address."),
-        Listed("routes", "diagnostics.routes", "List the routes that members advertise, and which are used."),
-        Listed("plan", "diagnostics.routes", "Show the WireGuard interface of MESH, and pending changes."),
-        Listed("converge", "diagnostics.connectivity", "Check whether other members have this node's changes."),
-        Listed("report", "diagnostics.bug_report", "Collect diagnostics for a bug report in FILE."),
+        CommandEntry("doctor", "diagnostics.doctor", "Check this host for problems that affect a mesh."),
+        CommandEntry(
+            "ping", "diagnostics.connectivity", "Ping a machine, and show whether the path is direct or relayed."
+        ),
+        CommandEntry("why", "diagnostics.routes", "Explain how packets reach a member or an address."),
+        CommandEntry("routes", "diagnostics.routes", "List the routes that members advertise, and which are used."),
+        CommandEntry("plan", "diagnostics.routes", "Show the WireGuard interface of MESH, and pending changes."),
+        CommandEntry("converge", "diagnostics.connectivity", "Check whether other members have this node's changes."),
+        CommandEntry("report", "diagnostics.bug_report", "Collect diagnostics for a bug report in FILE."),
     ),
     "Names and services": (
-        Listed("rename", "membership.profile", "Rename this machine in all its meshes."),
-        Listed("put-alias", "membership.profile", "Give this node a second name in MESH."),
-        Listed("put-description", "membership.profile", "Describe this node in one line for other members."),
-        Listed("set-service", "membership.profile", "Announce a service on this node, such as http."),
-        Listed("delete-service", "membership.profile", "Withdraw a service that this node has announced."),
+        CommandEntry("rename", "membership.profile", "Rename this machine in all its meshes."),
+        CommandEntry("put-alias", "membership.profile", "Give this node a second name in MESH."),
+        CommandEntry("put-description", "membership.profile", "Describe this node in one line for other members."),
+        CommandEntry("set-service", "membership.profile", "Announce a service on this node, such as http."),
+        CommandEntry("delete-service", "membership.profile", "Withdraw a service that this node has announced."),
     ),
     "Access rules (ACL)": (
-        Listed("rules", "access.rules", "Manage the access rules (ACL) of a mesh."),
-        Listed("grant", "access.permissions", "Give a member tags or permissions, such as being an exit node."),
-        Listed("revoke", "access.permissions", "Revoke tags or permissions of a member."),
+        CommandEntry("rules", "access.rules", "Manage the access rules (ACL) of a mesh."),
+        CommandEntry("grant", "access.permissions", "Give a member tags or permissions, such as being an exit node."),
+        CommandEntry("revoke", "access.permissions", "Revoke tags or permissions of a member."),
     ),
     "Admins": (
-        Listed("admin", "access.admins", "List, add or remove admins, who can invite and evict."),
-        Listed("root", "access.root_key", "Move the root key, which appoints admins, to a safe place."),
-        Listed("list-tokens", "membership.invite", "List the join tokens of MESH that are still valid."),
-        Listed("cancel-token", "membership.invite", "Cancel a join token, by its ID from `list-tokens`."),
-        Listed("history", "access.history", "Show the audit log: joins, evictions and changes by admins."),
+        CommandEntry("admin", "access.admins", "List, add or remove admins, who can invite and evict."),
+        CommandEntry("root", "access.root_key", "Move the root key, which appoints admins, to a safe place."),
+        CommandEntry("list-tokens", "membership.invite", "List the join tokens of MESH that are still valid."),
+        CommandEntry("cancel-token", "membership.invite", "Cancel a join token, by its ID from `list-tokens`."),
+        CommandEntry("history", "access.history", "Show the audit log: joins, evictions and changes by admins."),
     ),
     "Devices without smeg-node": (
-        Listed("device", "network.devices", "Add, change or remove phones and computers with the WireGuard app."),
-        Listed("export", "network.export", "Export the interface of this node as a file for wg-quick."),
-        Listed("delete-static", "network.export", "Remove a device that `export --static` has added."),
+        CommandEntry("device", "network.devices", "Add, change or remove phones and computers with the WireGuard app."),
+        CommandEntry("export", "network.export", "Export the interface of this node as a file for wg-quick."),
+        CommandEntry("delete-static", "network.export", "Remove a device that `export --static` has added."),
     ),
     "Configuration and backup": (
-        Listed("config", "daemon.config", "Create or check the configuration file of smeg-node."),
-        Listed("reload", "monitoring.status", "Apply a changed configuration without dropping tunnels."),
-        Listed("upgrade", "over_ssh.upgrade", "Upgrade other members to this machine's version, over ssh."),
-        Listed("backup", "daemon.backups", "Save the keys and meshes of this node in an encrypted file."),
-        Listed("restore", "daemon.backups", "Restore the keys and meshes from a backup."),
-        Listed("accept-loss", "membership.meshes", "Continue without the data that a damaged database has lost."),
+        CommandEntry("config", "daemon.config", "Create or check the configuration file of smeg-node."),
+        CommandEntry("reload", "monitoring.status", "Apply a changed configuration without dropping tunnels."),
+        CommandEntry("upgrade", "over_ssh.upgrade", "Upgrade other members to this machine's version, over ssh."),
+        CommandEntry("backup", "daemon.backups", "Save the keys and meshes of this node in an encrypted file."),
+        CommandEntry("restore", "daemon.backups", "Restore the keys and meshes from a backup."),
+        CommandEntry("accept-loss", "membership.meshes", "Continue without the data that a damaged database has lost."),
     ),
     "Shell": (
-        Listed("completion", "manual", "Print a script for tab completion in SHELL."),
-        Listed("manual", "manual", "Show the manual, or a PAGE of the documentation, such as dns."),
+        CommandEntry("completion", "manual", "Print a script for tab completion in SHELL."),
+        CommandEntry("manual", "manual", "Show the manual, or a PAGE of the documentation, such as dns."),
     ),
 }
 
-EVERYDAY = {
+COMMON_COMMANDS = {
     "up [CODE]": "Connect this machine; create or join a mesh if needed.",
     "down": "Disconnect this machine until `up`.",
     "status": "Show the state of this machine, and its problems.",
@@ -115,7 +119,7 @@ EVERYDAY = {
     "exit offer": "Be an exit node (non-admins need `grant --exit`).",
     "exit use [NAME]": "Use a machine that ran `exit offer`, until `exit off`.",
 }
-FOR_ADMINS = {
+ADMIN_COMMANDS = {
     "add HOST": "Install smegmesh on HOST over ssh, and add it.",
     "invite [--code]": "Create a join token, or with --code a short code.",
     "cancel-token ID": "Cancel a join token; `list-tokens` shows the IDs.",
@@ -123,20 +127,20 @@ FOR_ADMINS = {
     "grant NAME": "Allow `--prefix NETWORK` or `--exit`, or add a `--tag TAG`.",
     "rules edit": "Edit the access rules (ACL): who may reach which ports.",
 }
-"""With `EVERYDAY`, the commands of `--help`, which has to fit a terminal with 24 lines of 80 characters."""
+"""With `COMMON_COMMANDS`, the commands of `--help`, which has to fit a terminal with 24 lines of 80 characters."""
 _MORE = "`COMMAND --help` lists options, such as --json. `--help-all` lists all commands.\n"
 
 
-class SmegCli(OnDemand, Program):
+class SmegCli(LazyGroup, Program):
     table = COMMANDS
 
     def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         self.format_usage(ctx, formatter)
         with formatter.indentation():
-            formatter.write_dl(list(EVERYDAY.items()))
+            formatter.write_dl(list(COMMON_COMMANDS.items()))
         formatter.write_heading("Only on an admin's machine (`status` names an admin)")
         with formatter.indentation():
-            formatter.write_dl(list(FOR_ADMINS.items()))
+            formatter.write_dl(list(ADMIN_COMMANDS.items()))
         formatter.write(_MORE)
 
     def whole_help(self, ctx: click.Context) -> str:

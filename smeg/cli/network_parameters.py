@@ -50,7 +50,7 @@ def member_ipv4(text: str) -> str:
     return str(parse_argument(values.member_ipv4, text) or "auto")
 
 
-def mesh_range(text: str) -> str:
+def mesh_ipv4_network(text: str) -> str:
     """The IPv4 network of a mesh."""
     try:
         return str(read_range(text))

@@ -21,19 +21,19 @@ import click
 from smeg.cli.sudo import with_sudo_in_text
 from smeg.cli.wrapping import width_on_terminal, wrapped
 from smeg.commands.declaration import R
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.dns_labels import readable
 from smeg.text_decoding import without_shaping
 
 _GAP = 2
 """Blanks between two columns."""
-UNBROKEN_COLUMN = "ADDRESS"
+NO_WRAP_COLUMN = "ADDRESS"
 """The column whose cells are never broken, because people copy them. Others are wrapped instead."""
 _MAX_WRAPPED_ROWS = 200
 """The most rows that are wrapped to the width of a terminal. That takes milliseconds for each row."""
 
 
-def clean(text: str) -> str:
+def sanitise(text: str) -> str:
     """`text` with internationalised names decoded, and with escapes for characters that are not printed as themselves:
     control characters, direction overrides and lone surrogates."""
     text = readable(text)
@@ -58,7 +58,7 @@ _STATE_COLOURS: Mapping[str, str] = {
     "not healthy": "red",
 }
 """The colours of cells that contain only a state."""
-EVERYDAY_STATES = {"alive": "online", "pruned": "offline"}
+TERMINAL_STATE_NAMES = {"alive": "online", "pruned": "offline"}
 """The words for the states of members on a terminal."""
 
 
@@ -74,7 +74,7 @@ def print_message(text: str, lead: str = "", err: bool = False) -> None:
 
 def confirm(question: str, *, abort: bool = False, default: bool = False) -> bool:
     """Ask a question on standard error. With `abort`, the answer no raises `click.Abort`."""
-    prompt = wrapped(f"{clean(question)} {'[Y/n]' if default else '[y/N]'}:", sys.stderr)
+    prompt = wrapped(f"{sanitise(question)} {'[Y/n]' if default else '[y/N]'}:", sys.stderr)
     return click.confirm(prompt, default=default, abort=abort, prompt_suffix=" ", show_default=False, err=True)
 
 
@@ -82,9 +82,9 @@ def print_labelled(label: str, text: str, colour: str, err: bool = False) -> Non
     """Print `label: text`. Further lines of the text are aligned below the first one. Commands in backticks get
     `sudo` if this user needs it."""
     first, *others = with_sudo_in_text(text).split("\n")
-    print_message(clean(first), f"{coloured(label, colour, err)}: ", err)
+    print_message(sanitise(first), f"{coloured(label, colour, err)}: ", err)
     for line in others:
-        print_message(clean(line), f"{' ' * len(label)}: ", err)
+        print_message(sanitise(line), f"{' ' * len(label)}: ", err)
 
 
 def uses_colour(stream: TextIO | None = None) -> bool:
@@ -105,7 +105,7 @@ def cell_text(row: Row, name: str) -> str:
 
 
 def short_id(row: Row, name: str) -> str:
-    return cell_text(row, name)[:ID_SHOWN]
+    return cell_text(row, name)[:SHORT_ID_LENGTH]
 
 
 def name_and_id(name: object, node: object, is_device: bool = False) -> str:
@@ -142,9 +142,9 @@ def show_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]], optional: Seque
     show_table(list(columns), _cells(rows, columns), optional)
 
 
-def show_whole_rows(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> None:
+def show_rows_unwrapped(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> None:
     """Like `show_rows`, but with all columns and unbroken lines, however narrow the terminal is."""
-    _print_aligned(list(columns), [[clean(cell) or "-" for cell in row] for row in _cells(rows, columns)])
+    _print_aligned(list(columns), [[sanitise(cell) or "-" for cell in row] for row in _cells(rows, columns)])
 
 
 def _cells(rows: Iterable[R], columns: Mapping[str, Cell[R]]) -> list[list[str]]:
@@ -158,14 +158,14 @@ def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: 
     `optional` names the columns that are left out on a narrow terminal, the least important first. In a pipe, programs
     always get all columns.
     """
-    cells = [[clean(cell) for cell in row] for row in rows]
+    cells = [[sanitise(cell) for cell in row] for row in rows]
     if not sys.stdout.isatty():
         _print_aligned(columns, [[cell or "-" for cell in row] for row in cells])
         return
     if "STATE" in columns:
         at = columns.index("STATE")
         for row in cells:
-            row[at] = EVERYDAY_STATES.get(row[at], row[at])
+            row[at] = TERMINAL_STATE_NAMES.get(row[at], row[at])
     width = terminal_width()
     columns, cells = _fitting_columns(columns, cells, optional, width)
     if _total(_widths(columns, cells)) <= width or len(cells) > _MAX_WRAPPED_ROWS:
@@ -174,10 +174,12 @@ def show_table(columns: Sequence[str], rows: Iterable[Sequence[str]], optional: 
         _draw(columns, cells, width)
 
 
-def show_cut_table(columns: Sequence[str], rows: Iterable[Sequence[str]], steps: Iterable[tuple[str, int]]) -> None:
+def show_truncated_table(
+    columns: Sequence[str], rows: Iterable[Sequence[str]], steps: Iterable[tuple[str, int]]
+) -> None:
     """Print a table with one line of the terminal for each row. Until the table fits, each step cuts a column down to
     at most so many characters. A step to 0 leaves the column out. The first column has names, and keeps their ends."""
-    cells = [[clean(cell) for cell in row] for row in rows]
+    cells = [[sanitise(cell) for cell in row] for row in rows]
     widths, limit = dict(zip(columns, _widths(columns, cells), strict=True)), terminal_width()
     for column, least in steps:
         excess = _total(list(widths.values())) - limit
@@ -242,7 +244,7 @@ def _with_state_colour(cell: str) -> str:
 
 def show_fields(fields: Iterable[tuple[str, str]]) -> None:
     """Print `label: value` lines on standard output, with aligned values."""
-    lines = [(f"{label}:", clean(value)) for label, value in fields]
+    lines = [(f"{label}:", sanitise(value)) for label, value in fields]
     width = max((len(label) for label, _ in lines), default=0)
     for label, value in lines:
         shown = coloured(value, _STATE_COLOURS[value]) if value in _STATE_COLOURS else value
@@ -268,7 +270,7 @@ def _unbroken_columns(columns: Sequence[str], cells: list[list[str]], width: int
     texts = [[column, *(row[index] for row in cells)] for index, column in enumerate(columns)]
     min_width = sum(max(len(word) for text in each for word in text.split() or [""]) + _GAP for each in texts) - _GAP
     return [
-        column == UNBROKEN_COLUMN or (min_width <= width and not any(" " in text for text in each))
+        column == NO_WRAP_COLUMN or (min_width <= width and not any(" " in text for text in each))
         for column, each in zip(columns, texts, strict=True)
     ]
 

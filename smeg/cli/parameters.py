@@ -15,12 +15,12 @@ from typing import Any, TypeVar, cast
 import click
 
 from smeg import notation
-from smeg.cli.settings import AsksDaemon, CliSettings
+from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.commands.declaration import Call, R
 from smeg.commands.members import MEMBERS, MemberList
 from smeg.commands.meshes import LIST_MESHES, MeshRow
 from smeg.commands.node import STATUS
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.dns_labels import LABEL_RULE, label
 from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError, SmegError
@@ -220,7 +220,7 @@ def mesh_argument(command: _F) -> _F:
     return cast("_F", click.argument("mesh", cls=MeshArgument, type=MESH, required=False)(with_mesh))
 
 
-def only_mesh(settings: AsksDaemon) -> str:
+def only_mesh(settings: DaemonClient) -> str:
     """The name of this node's only mesh. Raises `UsageError`, `LocalError`."""
     meshes = settings.ask(LIST_MESHES({})).get("meshes", [])
     names = [str(mesh.get("name")) for mesh in meshes]
@@ -229,7 +229,7 @@ def only_mesh(settings: AsksDaemon) -> str:
     if names:
         # Meshes with the same name are distinguished by their ids.
         choices = (
-            name if names.count(name) == 1 else f"{name} ({str(mesh.get('id'))[:ID_SHOWN]})"
+            name if names.count(name) == 1 else f"{name} ({str(mesh.get('id'))[:SHORT_ID_LENGTH]})"
             for name, mesh in zip(names, meshes, strict=True)
         )
         raise click.UsageError(f"this node is in {len(names)} meshes; choose one of {', '.join(sorted(choices))}")
@@ -241,7 +241,7 @@ def only_mesh(settings: AsksDaemon) -> str:
     raise LocalError("unknown-mesh", "this node is not in a mesh", hint)
 
 
-def eviction_message(settings: AsksDaemon) -> str | None:
+def eviction_message(settings: DaemonClient) -> str | None:
     """The message of `status` if this node was evicted or replaced by another machine, and has not joined again."""
     problems = settings.ask(STATUS({})).get("problems", [])
     return next((str(each.get("message")) for each in problems if each.get("code") in ("evicted", REPLACED.code)), None)

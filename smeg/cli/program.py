@@ -20,11 +20,11 @@ from typing import Any, NoReturn, TypeVar
 import click
 from click.exceptions import NoArgsIsHelpError
 
-from smeg.cli.legacy_syntax import modernised
+from smeg.cli.legacy_syntax import translate_legacy_syntax
 from smeg.cli.output import print_labelled
 from smeg.cli.parameters import one_of
-from smeg.cli.sections import Sections
-from smeg.cli.settings import FORMATS, MACHINES, CliSettings, write_json, write_yaml
+from smeg.cli.sections import SectionedGroup
+from smeg.cli.settings import FORMATS, MACHINE_FORMATS, CliSettings, write_json, write_yaml
 from smeg.cli.suggestions import advice_for
 from smeg.edges.system.argument_types import seconds
 from smeg.edges.system.standard_streams import drop_unwritten, is_output_error, open_closed_streams
@@ -71,7 +71,7 @@ def with_settings(command: Callable[..., Any], formats: Sequence[str] = FORMATS)
     return shared_options(click.make_pass_decorator(CliSettings, ensure=True)(command), formats)
 
 
-class WrongUsage(click.UsageError):
+class UsageErrorWithHint(click.UsageError):
     """A usage error with a better hint than `--help`."""
 
     def __init__(self, message: str, hint: str) -> None:
@@ -79,7 +79,7 @@ class WrongUsage(click.UsageError):
         self.hint = hint
 
 
-class Program(Sections):
+class Program(SectionedGroup):
     """A group of commands with the exit status and the errors described above."""
 
     def resolve_command(
@@ -106,7 +106,7 @@ class Program(Sections):
                 stream.reconfigure(errors="backslashreplace")
         words = list(sys.argv[1:] if args is None else args)
         try:
-            status = super().main(modernised(words), prog_name or "smeg-cli", complete_var, False, **extra)
+            status = super().main(translate_legacy_syntax(words), prog_name or "smeg-cli", complete_var, False, **extra)
             sys.stdout.flush()
         except BrokenPipeError:
             _exit(FAILED)
@@ -126,7 +126,7 @@ def _machine_format(words: Sequence[str]) -> str | None:
         return "json"
     words = [word.lower() for word in words]
     pairs = {*pairwise(words), *(word.partition("=")[::2] for word in words)}
-    return next((name for name in MACHINES if ("--format", name) in pairs), None)
+    return next((name for name in MACHINE_FORMATS if ("--format", name) in pairs), None)
 
 
 def _fail(error: Exception, machine_format: str | None) -> NoReturn:
@@ -146,7 +146,7 @@ def _problem(error: Exception) -> tuple[Problem, int]:
     match error:
         case SmegError():
             return replace(error.problem, hint=error.problem.hint or _DEFAULT_HINT), FAILED
-        case WrongUsage():
+        case UsageErrorWithHint():
             return Problem("usage", error.message, error.hint), USAGE
         case click.ClickException():
             context = error.ctx if isinstance(error, click.UsageError) else None

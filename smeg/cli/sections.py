@@ -10,7 +10,7 @@ from typing import ClassVar, NoReturn
 import click
 
 
-class Sections(click.Group):
+class SectionedGroup(click.Group):
     """A group whose help has headings, and does not shorten the summaries of commands as click would."""
 
     sections: ClassVar[Mapping[str, tuple[str, ...]]] = {}

@@ -13,15 +13,15 @@ import orjson
 from smeg.commands.declaration import Call, R
 
 TABLE = "table"
-MACHINES = ("json", "yaml")
+MACHINE_FORMATS = ("json", "yaml")
 """The output formats for programs."""
-FORMATS = (TABLE, *MACHINES)
+FORMATS = (TABLE, *MACHINE_FORMATS)
 DAEMON_ABSENT = frozenset({"daemon-not-running", "daemon-stopped", "daemon-stopping", "not-ready", "timeout"})
 """The codes of errors which mean that the daemon does not run, or is still starting."""
 _DEFAULT_TIMEOUT_SECONDS = 10.0
 
 
-class AsksDaemon(Protocol):
+class DaemonClient(Protocol):
     """`CliSettings`, or another way to the daemon."""
 
     def ask(self, call: Call[R], /) -> R: ...
@@ -47,7 +47,7 @@ class CliSettings:
         """`json` or `yaml` if the output is for a program, None if it is for a person."""
         if self.json:
             return "json"
-        return self.format if self.format in MACHINES else None
+        return self.format if self.format in MACHINE_FORMATS else None
 
     @property
     def control_socket(self) -> Path:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-TRIED: Mapping[str, str] = {
+SUGGESTIONS: Mapping[str, str] = {
     "--help": "help",
     "--help-all": "commands",
     "--version": "version",
@@ -68,7 +68,7 @@ TRIED: Mapping[str, str] = {
 }
 """For each command, the words that may mean it: one word, a word with the next word or with an option, or an option of
 `up` and `set`."""
-WITHOUT_COUNTERPART: Mapping[str, str] = {
+EXPLANATIONS: Mapping[str, str] = {
     "Shared subnets are accepted automatically. `smeg-cli shares` lists them": "--accept-routes",
     "DNS names work after `smeg-cli up`. `smeg-cli manual dns` explains how to turn them off": (
         "--accept-dns, --disable-dns"
@@ -83,7 +83,7 @@ WITHOUT_COUNTERPART: Mapping[str, str] = {
     "Each node creates its own keys. `smeg-cli show` prints the public key": "genkey, pubkey, genpsk, keygen",
     "Only machines that an admin has invited can join. `smeg-cli history` lists them": "lock",
 }
-"""For each explanation, the words that it answers, as in `TRIED`."""
+"""For each explanation, the words that it answers, as in `SUGGESTIONS`."""
 
 
 def advice_for(words: Sequence[str]) -> str | None:
@@ -93,9 +93,9 @@ def advice_for(words: Sequence[str]) -> str | None:
     for second in (*rest[:1], *options, ""):
         typed = f"{first} {second}".strip()
         key = second if first in ("up", "set") and second in options else typed
-        if commands := _listing(TRIED, key):
+        if commands := _listing(SUGGESTIONS, key):
             advice = f"Did you mean {' or '.join(f'`smeg-cli {command}`' for command in commands)}?"
-        elif explanations := _listing(WITHOUT_COUNTERPART, key):
+        elif explanations := _listing(EXPLANATIONS, key):
             advice = f"{explanations[0]}."
         else:
             continue

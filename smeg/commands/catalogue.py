@@ -27,7 +27,7 @@ _TOPICS = (node, meshes, members, details, invitations, admins, profile, devices
 COMMANDS: tuple[Command[Any, Any], ...] = tuple(
     each for topic in _TOPICS for each in vars(topic).values() if isinstance(each, Command)
 )
-VIEWING = frozenset(each.name for each in COMMANDS if each.access == "viewers")
+READ_ONLY_COMMANDS = frozenset(each.name for each in COMMANDS if each.access == "viewers")
 """The names of the commands for users with read-only access."""
 
 

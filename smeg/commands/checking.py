@@ -42,7 +42,7 @@ def choices_of(hint: Any) -> list[str]:
     return [word for inner in get_args(hint) for word in choices_of(inner)]
 
 
-def objection(value: Value, number: float) -> str:
+def range_error(value: Value, number: float) -> str:
     """Why a number is outside its limits, to follow the number in a message. Empty if it is within them."""
     shown = duration_text if value.notation == "duration" else str
     if value.low is not None and number < value.low:
@@ -52,7 +52,7 @@ def objection(value: Value, number: float) -> str:
     return ""
 
 
-def checked(command: Command[A, Any], arguments: Mapping[str, object]) -> A:
+def validate_arguments(command: Command[A, Any], arguments: Mapping[str, object]) -> A:
     """The arguments that the command knows. A null counts as left out. Raises `LocalError` (`bad-argument`)."""
     found: dict[str, object] = {}
     for name, field in fields_of(command.arguments).items():
@@ -68,7 +68,7 @@ def checked(command: Command[A, Any], arguments: Mapping[str, object]) -> A:
             found[name] = msgspec.convert(given, field.type)
         except msgspec.ValidationError as error:
             raise _bad(f"{name}: {str(error)[:80]}", choices_of(field.type)) from None
-        if isinstance(given, int) and (reason := objection(value_of(field.type), given)):
+        if isinstance(given, int) and (reason := range_error(value_of(field.type), given)):
             raise _bad(f"{name}: {given} {reason}")
     return cast("A", found)
 

@@ -10,7 +10,7 @@ A = TypeVar("A", bound=Mapping[str, object])
 R = TypeVar("R", bound=Mapping[str, object])
 """The answer of a command."""
 
-By = Literal["control", "node", "host", "mesh", "membership", "paths"]
+ActorName = Literal["control", "node", "host", "mesh", "membership", "paths"]
 """The actor that answers. The last three exist once for each mesh, and the argument `mesh` chooses among them.
 
 - `control` answers from its snapshots, even while other actors are stuck: `@answers` of `smeg/answers/queries.py`.
@@ -50,7 +50,7 @@ class Command(Generic[A, R]):
         answer: type[R],
         summary: str,
         *,
-        actor: By,
+        actor: ActorName,
         effect: Effect = "shows",
         access: Literal["operators", "viewers"] = "operators",
         requires: tuple[Prerequisite, ...] = (),

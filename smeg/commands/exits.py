@@ -6,7 +6,7 @@ from smeg.argument_limits import LONGEST_PAUSE
 from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, MeshName, NoArguments, NodeName, ProblemRow, Value
 
-OFFER_SECONDS = 45.0
+ADVERTISE_TIMEOUT_SECONDS = 45.0
 """How long an offer may take. The first one may have to reload firewalld."""
 Pause = Annotated[int, Value("duration", 1, LONGEST_PAUSE)]
 
@@ -95,7 +95,7 @@ class AdvertiseExitRequest(TypedDict):
 
 EXIT_OFFER = Command(
     "exit", AdvertiseExitRequest, Changed, "Be an exit node for the other members, or stop being one.",
-    actor="host", effect="changes", selected_by=("offer",), timeout_seconds=OFFER_SECONDS,
+    actor="host", effect="changes", selected_by=("offer",), timeout_seconds=ADVERTISE_TIMEOUT_SECONDS,
 )  # fmt: skip
 
 

@@ -128,7 +128,7 @@ class Losses(TypedDict):
     losses: list[ProblemRow]
 
 
-PARTING = Command(
+REMOVAL_LOSSES = Command(
     "parting", LossesRequest, Losses,
     "Whether a mesh would lose its last admin, its root key or a change of permissions if a member is evicted or "
     "leaves.",

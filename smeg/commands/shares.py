@@ -3,7 +3,7 @@
 from typing import Annotated, NotRequired, TypedDict
 
 from smeg.commands.declaration import Command
-from smeg.commands.exits import OFFER_SECONDS, Advertiser
+from smeg.commands.exits import ADVERTISE_TIMEOUT_SECONDS, Advertiser
 from smeg.commands.values import Changed, InMesh, MeshName, Value
 
 NetworkText = Annotated[str, Value("network", example="192.168.1.0/24")]
@@ -74,11 +74,11 @@ class ShareRequest(SubnetArguments):
 
 SHARE = Command(
     "share", ShareRequest, Changed, "Make this host a subnet router for a network.",
-    actor="host", effect="changes", timeout_seconds=OFFER_SECONDS,
+    actor="host", effect="changes", timeout_seconds=ADVERTISE_TIMEOUT_SECONDS,
 )  # fmt: skip
 UNSHARE = Command(
     "unshare", SubnetArguments, Changed, "Stop sharing a subnet.",
-    actor="host", effect="changes", timeout_seconds=OFFER_SECONDS,
+    actor="host", effect="changes", timeout_seconds=ADVERTISE_TIMEOUT_SECONDS,
 )  # fmt: skip
 
 

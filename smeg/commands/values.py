@@ -4,7 +4,7 @@ from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.errors import Problem
 
-ID_SHOWN = 12
+SHORT_ID_LENGTH = 12
 """The characters of an id that people are shown. The daemon accepts any unique prefix of an id."""
 Notation = Literal[
     "", "plain", "duration", "name", "label", "alias", "description", "service", "texts", "tags", "prefixes", "network",

@@ -6,7 +6,7 @@ A leave is a signed document. The mesh ends on this node shortly after the docum
 from __future__ import annotations
 
 from smeg import messages as m
-from smeg.commands.meshes import LEAVE_MESH, PARTING, LeftMesh, Losses, LossesRequest
+from smeg.commands.meshes import LEAVE_MESH, REMOVAL_LOSSES, LeftMesh, Losses, LossesRequest
 from smeg.commands.values import InMesh, problem_row
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
@@ -70,7 +70,7 @@ class LeaveCommands:
         """Whether this node has left, and the news has had time to spread."""
         return schedule.is_due(self._over_at)
 
-    @method_handles(PARTING)
+    @method_handles(REMOVAL_LOSSES)
     def list_losses(self, arguments: LossesRequest) -> Change[Losses]:
         """Answer with what the mesh would lose together with a member: its last admin, the root key, or the changes of
         rights that only this node offers."""

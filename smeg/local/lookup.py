@@ -7,7 +7,7 @@ from enum import IntEnum
 from ipaddress import IPv6Address, ip_address
 
 from smeg.commands.members import IDENTIFY, Identified, IdentifyRequest
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
@@ -127,7 +127,7 @@ def _is_called(directory: MemberDirectory, node: NodeKey, text: str) -> bool:
 
 def _check_not_stale(directory: MemberDirectory, text: str, found: Collection[NodeKey | IPv6Address]) -> None:
     """A stale name in a script must not mean whoever has an id that begins like it."""
-    if not found or not 0 < len(text) < ID_SHOWN:
+    if not found or not 0 < len(text) < SHORT_ID_LENGTH:
         return
     is_name = any(isinstance(each, IPv6Address) or _is_called(directory, each, text) for each in found)
     if not is_name and canonical(text) in directory.former_names():
@@ -153,5 +153,5 @@ def _describe(
     if isinstance(found, IPv6Address):
         return describe_device(devices, directory.members, found)
     if found not in nodes:
-        return f"{node_id(found)[:ID_SHOWN]} (no member)"
+        return f"{node_id(found)[:SHORT_ID_LENGTH]} (no member)"
     return describe_member(nodes[found], directory.is_pruned(found) or found in directory.forgotten)

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from ipaddress import IPv6Address
 
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.model.devices.static_clients import StaticClient
@@ -25,7 +25,7 @@ def named_devices(devices: Devices, members: Members) -> Iterator[Named[IPv6Addr
     """Each device is called NAME, NAME.PEER, and by its address. `devices` are those that `members` vouch for."""
     for address, (serving, client) in devices.items():
         peer = members[client.first_peer or serving]
-        of_peer = *names_of(peer), node_id(peer.key), node_id(peer.key)[:ID_SHOWN]
+        of_peer = *names_of(peer), node_id(peer.key), node_id(peer.key)[:SHORT_ID_LENGTH]
         yield Named(address, "", (client.name, str(address), *(f"{client.name}.{name}" for name in of_peer)))
 
 

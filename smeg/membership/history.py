@@ -15,7 +15,7 @@ from hashlib import blake2b
 from msgspec import Struct
 
 from smeg.commands.admins import History, HistoryRow
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import is_expiry
 from smeg.documents.certificates import AdminCertificate, Countersignature, Grant, InviteCertificate
@@ -141,7 +141,7 @@ def _setting_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
 
     def member_name(node: NodeKey) -> str:
         record = store.replica.records.get(node)
-        return record.name if record is not None else node_id(node)[:ID_SHOWN]
+        return record.name if record is not None else node_id(node)[:SHORT_ID_LENGTH]
 
     for name, settings in versions(store.replica.admin_documents.values()).items():
         if (kind := kind_of_setting(name)) is None:

@@ -16,7 +16,7 @@ from smeg.commands.exits import (
     UseExitRequest,
 )
 from smeg.commands.node import STATUS
-from smeg.commands.values import ID_SHOWN, Changed, ProblemRow, problem_row
+from smeg.commands.values import SHORT_ID_LENGTH, Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem
 from smeg.model.membership.name_resolution import Named, Naming
 from smeg.steps.exit_loops import check_no_loop
@@ -108,7 +108,7 @@ def _matching_exits(known: ExitList, node: str | None) -> list[ExitRow]:
     found = [row for row in rows if row["node"] in meant]
     if len({row["node"] for row in found}) == 1:
         return found
-    names = ", ".join(sorted({f"{row['name']} ({str(row['node'])[:ID_SHOWN]})" for row in rows}))
+    names = ", ".join(sorted({f"{row['name']} ({str(row['node'])[:SHORT_ID_LENGTH]})" for row in rows}))
     message = f"several exit nodes are called {node}" if found else f"{node} is not an exit node"
     raise LocalError("no-exit", message, f"the exit nodes are {names}")
 

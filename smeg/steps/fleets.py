@@ -14,7 +14,7 @@ from typing import Any, TypedDict
 
 from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS, MemberRow
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.dns_labels import is_label, label_or_text
 from smeg.errors import LocalError
 
@@ -78,7 +78,7 @@ def _hosts(ask: Ask, mesh: str) -> tuple[str, dict[str, MemberRow]]:
         name = row["name"]
         if counts[name] == 1 and name not in _RESERVED_NAMES and is_label(name) and label_or_text(name) == name:
             return name
-        return f"{re.sub('[^a-z0-9]+', '-', name.lower()).strip('-')}_{row['node'][:ID_SHOWN]}"
+        return f"{re.sub('[^a-z0-9]+', '-', name.lower()).strip('-')}_{row['node'][:SHORT_ID_LENGTH]}"
 
     return answer["mesh"]["name"], dict(sorted(((unique_name(row), row) for row in rows), key=lambda host: host[0]))
 

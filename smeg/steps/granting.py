@@ -10,7 +10,7 @@ from smeg.commands.admins import GRANT
 from smeg.commands.declaration import Ask
 from smeg.commands.details import SHOW
 from smeg.commands.node import STATUS
-from smeg.commands.values import ID_SHOWN, MeshName
+from smeg.commands.values import SHORT_ID_LENGTH, MeshName
 from smeg.dns_labels import is_label
 from smeg.errors import LocalError, SmegError
 
@@ -40,7 +40,7 @@ def name_for_command(ask: Ask, mesh: str, node: str) -> str:
             meant = ask(SHOW({"mesh": mesh, "name": member["name"]}))["member"]
             if meant is not None and meant["node"] == member["node"]:
                 return member["name"]
-    return node[:ID_SHOWN]
+    return node[:SHORT_ID_LENGTH]
 
 
 def hint_with_admins(ask: Ask, mesh: str, hint: str) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from smeg.commands.declaration import Ask
-from smeg.commands.meshes import PARTING
+from smeg.commands.meshes import REMOVAL_LOSSES
 from smeg.commands.values import ProblemRow
 from smeg.errors import LocalError
 
@@ -14,7 +14,7 @@ def removal_warnings(ask: Ask, mesh: str, node: str | None) -> list[ProblemRow]:
     The list is empty if the daemon is too old to know.
     """
     try:
-        return ask(PARTING({"mesh": mesh, "node": node})).get("losses", [])
+        return ask(REMOVAL_LOSSES({"mesh": mesh, "node": node})).get("losses", [])
     except LocalError as error:
         if error.problem.code != "unknown-command":
             raise

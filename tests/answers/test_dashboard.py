@@ -6,7 +6,7 @@ import pytest
 
 from scenarios.simulated.simulation import World
 from smeg.answers.dashboard import STATES
-from smeg.commands.checking import checked
+from smeg.commands.checking import validate_arguments
 from smeg.commands.members import MEMBERS
 from smeg.errors import LocalError
 
@@ -51,7 +51,7 @@ def test_members_are_filtered_by_state(world: World, states: object, names: set[
 )
 def test_an_invalid_list_of_states_is_refused_with_the_valid_ones(states: object) -> None:
     with pytest.raises(LocalError) as caught:
-        checked(MEMBERS, {"mesh": "demo", "state": states})
+        validate_arguments(MEMBERS, {"mesh": "demo", "state": states})
     assert caught.value.problem.code == "bad-argument"
     assert len(caught.value.problem.message) < 100
     assert all(state in caught.value.problem.hint for state in STATES)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from smeg.api import query
-from smeg.api.token_file import read_or_make_token
+from smeg.api.token_file import read_or_create_token
 from smeg.errors import LocalError
 from tests.api.api_service import Service, api_service
 from tests.helpers.canned_daemon import CannedDaemon, canned_daemon
@@ -33,16 +33,16 @@ def api(daemon: CannedDaemon) -> Iterator[Service]:
 
 def test_the_token_is_made_once_in_a_private_file_and_not_taken_from_an_open_one(tmp_path: Path) -> None:
     file = tmp_path / "api.token"
-    first = read_or_make_token(file).reveal()
-    assert read_or_make_token(file).reveal() == first == file.read_bytes().strip()
+    first = read_or_create_token(file).reveal()
+    assert read_or_create_token(file).reveal() == first == file.read_bytes().strip()
     assert stat.S_IMODE(file.stat().st_mode) == 0o600
     file.chmod(0o644)
     with pytest.raises(LocalError, match="accessible to other users"):
-        read_or_make_token(file)
+        read_or_create_token(file)
     file.chmod(0o600)
     file.write_text("short\n")
     with pytest.raises(LocalError, match="32 to 512"):
-        read_or_make_token(file)
+        read_or_create_token(file)
 
 
 @pytest.mark.slow

@@ -11,9 +11,9 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from smeg.cli.main import EVERYDAY, FOR_ADMINS, main
+from smeg.cli.main import ADMIN_COMMANDS, COMMON_COMMANDS, main
 from smeg.cli.sections import subcommands
-from smeg.cli.suggestions import TRIED, WITHOUT_COUNTERPART, advice_for
+from smeg.cli.suggestions import EXPLANATIONS, SUGGESTIONS, advice_for
 from tests.cli.calls import mistake
 from tests.cli.commands import ALL_COMMANDS, process, read_terminal, run
 from tests.helpers.canned_daemon import CannedDaemon
@@ -27,13 +27,15 @@ def test_the_help_fits_a_small_terminal_and_leads_to_the_whole_help() -> None:
 
 
 def test_the_help_and_the_suggestions_name_only_commands_that_exist() -> None:
-    assert [each for each in (*EVERYDAY, *FOR_ADMINS, *TRIED) if mistake("smeg-cli", each.split())] == []
+    assert [
+        each for each in (*COMMON_COMMANDS, *ADMIN_COMMANDS, *SUGGESTIONS) if mistake("smeg-cli", each.split())
+    ] == []
 
 
 PLACEHOLDERS = {"NETWORK": "192.168.1.0/24", "CODE": "7-amber-fox@192.0.2.1"}
 ALL_TRIED = [
     f"up {typed}" if typed.startswith("--") else typed
-    for tried in (*TRIED.values(), *WITHOUT_COUNTERPART.values())
+    for tried in (*SUGGESTIONS.values(), *EXPLANATIONS.values())
     for typed in tried.split(", ")
 ]
 
@@ -55,7 +57,7 @@ def test_every_suggested_command_parses(daemon: CannedDaemon) -> None:
         error = run(daemon, *typed.split()).stderr.splitlines()[0]
         assert advice_for(typed.split()) in error.replace("sudo ", "")
         suggested |= set(re.findall(r"smeg-cli ([^`]+)`", error))
-    assert suggested >= set(TRIED)
+    assert suggested >= set(SUGGESTIONS)
     for line in suggested:
         assert advice_for(line.split()) is None
         parse(line)

@@ -12,7 +12,7 @@ import yaml
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from smeg.cli.legacy_syntax import ARGUMENTS, GONE, modernised
+from smeg.cli.legacy_syntax import NOW_POSITIONAL, REMOVED_OPTIONS, translate_legacy_syntax
 from smeg.errors import LocalError, Problem
 from smeg.steps.member_query import search
 from tests.cli.commands import ALL_COMMANDS, run
@@ -91,12 +91,12 @@ def test_the_predecessors_field_names_are_understood() -> None:
     ],
 )
 def test_command_lines_of_the_predecessor_still_work(old: str, new: str) -> None:
-    assert modernised(old.split()) == new.split()
+    assert translate_legacy_syntax(old.split()) == new.split()
 
 
 @pytest.mark.parametrize("words", ["status get-mesh", "invite members", "query-mesh paris -- -m", "leave-mesh -m"])
 def test_current_command_lines_are_not_translated(words: str) -> None:
-    assert modernised(words.split()) == words.split()
+    assert translate_legacy_syntax(words.split()) == words.split()
 
 
 @pytest.mark.parametrize(
@@ -117,11 +117,15 @@ def test_a_removed_option_names_its_replacement(daemon: CannedDaemon, old: str, 
 
 @settings(deadline=None)
 @given(
-    st.lists(st.sampled_from([*ARGUMENTS, *GONE, "status", "-m", "-q", "--", "x", "--json", "-m=x", "--socket", ""]))
+    st.lists(
+        st.sampled_from(
+            [*NOW_POSITIONAL, *REMOVED_OPTIONS, "status", "-m", "-q", "--", "x", "--json", "-m=x", "--socket", ""]
+        )
+    )
 )
 def test_the_translation_of_old_names_loses_no_word(words: list[str]) -> None:
     with suppress(click.UsageError):
-        new = modernised(words)
+        new = translate_legacy_syntax(words)
         assert new.count("--json") == words.count("--json")
 
 

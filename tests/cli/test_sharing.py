@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from smeg.cli.network_parameters import mesh_range
+from smeg.cli.network_parameters import mesh_ipv4_network
 from smeg.errors import Problem
 from smeg.steps import sharing
 from tests.cli.commands import run
@@ -100,7 +100,7 @@ def test_a_new_mesh_has_ipv4_unless_it_is_made_without(daemon: CannedDaemon) -> 
     assert asked(daemon, "set-ipv4") == []
     assert run(daemon, "new-mesh", "home").exit_code == 0
     (signed,) = asked(daemon, "set-ipv4")
-    assert mesh_range(signed["range"]) == signed["range"]
+    assert mesh_ipv4_network(signed["range"]) == signed["range"]
 
 
 def test_an_older_daemon_makes_a_mesh_without_ipv4(daemon: CannedDaemon) -> None:

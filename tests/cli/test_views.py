@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from smeg.cli.diagnostics import routes
 from smeg.cli.membership import meshes
 from smeg.cli.monitoring import members, status
-from smeg.cli.output import clean
+from smeg.cli.output import sanitise
 from smeg.text_decoding import without_shaping
 from tests.cli.commands import LONG, MADE, MEMBER, ROUTE, STATUS, WHY, on_terminal, process, run
 from tests.helpers.canned_daemon import CannedDaemon
@@ -135,9 +135,9 @@ def test_a_terminal_that_lacks_a_letter_shows_its_code(daemon: CannedDaemon) -> 
 
 @given(st.text())
 def test_clean_escapes_only_unprintable_text(text: str) -> None:
-    assert without_shaping(clean(text)).isprintable()
-    assert clean(clean(text)) == clean(text)
-    assert not text.isprintable() or clean(text) == text
+    assert without_shaping(sanitise(text)).isprintable()
+    assert sanitise(sanitise(text)) == sanitise(text)
+    assert not text.isprintable() or sanitise(text) == text
 
 
 def test_why_shows_each_step_with_its_rule(daemon: CannedDaemon) -> None:

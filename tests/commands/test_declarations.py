@@ -14,7 +14,7 @@ from actors.node import commands
 from actors.node.overrides import SWITCHES
 from smeg.answers.queries import QUERIES
 from smeg.commands.catalogue import COMMANDS, find
-from smeg.commands.checking import Field, checked, fields_of
+from smeg.commands.checking import Field, fields_of, validate_arguments
 from smeg.commands.declaration import Command
 from smeg.commands.invitations import INVITE
 from smeg.commands.meshes import JOIN_MESH
@@ -58,7 +58,10 @@ def test_a_list_in_an_answer_is_neither_left_out_nor_null(command: Command[Any, 
 
 
 def test_unknown_arguments_and_nulls_are_ignored() -> None:
-    assert checked(INVITE, {"mesh": "home", "uses": 2.0, "role": None, "later": 1}) == {"mesh": "home", "uses": 2}
+    assert validate_arguments(INVITE, {"mesh": "home", "uses": 2.0, "role": None, "later": 1}) == {
+        "mesh": "home",
+        "uses": 2,
+    }
 
 
 @pytest.mark.parametrize(
@@ -74,13 +77,13 @@ def test_unknown_arguments_and_nulls_are_ignored() -> None:
 )
 def test_a_wrong_argument_is_named(wrong: dict[str, object], words: str) -> None:
     with pytest.raises(LocalError, match=words) as caught:
-        checked(INVITE, {"mesh": "home", **wrong})
+        validate_arguments(INVITE, {"mesh": "home", **wrong})
     assert caught.value.problem.code == "bad-argument"
 
 
 def test_a_token_in_the_wrong_form_is_not_repeated() -> None:
     with pytest.raises(LocalError) as caught:
-        checked(JOIN_MESH, {"token": ["smeg1.secret"]})
+        validate_arguments(JOIN_MESH, {"token": ["smeg1.secret"]})
     assert "secret" not in str(caught.value)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from smeg.cli.legacy_syntax import ARGUMENTS, COMMANDS, GONE
+from smeg.cli.legacy_syntax import NOW_POSITIONAL, REMOVED_OPTIONS, RENAMED_COMMANDS
 from smeg.config.foreign_keys import NO_LONGER_USED
 from smeg.config.predecessor import RENAMED
 from smeg.steps.member_query import OLD_FIELDS
@@ -24,9 +24,9 @@ def test_every_key_of_its_configuration_is_there() -> None:
 
 def test_every_command_that_it_had_is_there_with_its_options() -> None:
     there = "\n".join(row.split("|")[1] for row in COMMAND_TABLE.splitlines()[2:])
-    for command in {*ARGUMENTS, *GONE, *COMMANDS} - {"members", "put-service"}:
+    for command in {*NOW_POSITIONAL, *REMOVED_OPTIONS, *RENAMED_COMMANDS} - {"members", "put-service"}:
         assert f"`{command}" in there
-    for arguments in (*ARGUMENTS.values(), *GONE.values()):
+    for arguments in (*NOW_POSITIONAL.values(), *REMOVED_OPTIONS.values()):
         for option in arguments:
             assert option.startswith("--") or option in there, option
     assert all(field in there for field in OLD_FIELDS)

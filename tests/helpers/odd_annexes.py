@@ -21,7 +21,7 @@ from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.answers.metrics.families import ProcessUsage
 from smeg.answers.queries import QUERIES, Query
-from smeg.commands.checking import checked
+from smeg.commands.checking import validate_arguments
 from smeg.control_protocol import encode_reply
 from smeg.core import Message
 from smeg.documents.addresses import node_id
@@ -148,7 +148,9 @@ class MeshWithLiar(World):
         board, runtime = self.victim.dashboard, self.victim.runtime
         query = Query(board, runtime.now(), runtime.wall())
         for command, answer in QUERIES.items():
-            arguments = checked(command, _ARGUMENTS | ({"port": 22} if command.name == "rules-check" else {}))
+            arguments = validate_arguments(
+                command, _ARGUMENTS | ({"port": 22} if command.name == "rules-check" else {})
+            )
             with suppress(LocalError):
                 result = answer(query, arguments)
                 # The text of the rules is the file of an admin, and is given out unchanged.

@@ -12,7 +12,7 @@ import pytest
 from scenarios.real.hosts import World
 from smeg.answers.queries import QUERIES, Query
 from smeg.api.sign_ins import SignIns
-from smeg.api.token_file import read_or_make_token
+from smeg.api.token_file import read_or_create_token
 from smeg.cli.membership import token_cache
 from smeg.commands.names import LIST_NAMES
 from smeg.documents.tokens import read_token
@@ -39,7 +39,7 @@ def test_a_browser_stays_signed_in_until_its_sign_in_ends(recorded: Record, tmp_
     (row,) = web["list"]["sign_ins"]
 
     def load() -> SignIns:
-        token = read_or_make_token(tmp_path / "state/api.token")
+        token = read_or_create_token(tmp_path / "state/api.token")
         sign_ins = SignIns(tmp_path / "state/api.token.sign-ins", token, lambda: now)
         sign_ins.load()
         return sign_ins
@@ -59,7 +59,7 @@ def test_a_kept_token_is_found_by_its_code(recorded: Record, tmp_path: Path, mon
     monkeypatch.setattr(token_cache, "default_folders", lambda *_: (tmp_path / "state", tmp_path / "smegmesh"))
     put_state(recorded["code"]["files"], tmp_path / Path(workstation.CODES).name)
     code = parse_code(recorded["code"]["typed"])
-    arguments = token_cache.kept_or_new_arguments(lambda call: pytest.fail("the code is exchanged again"), code)
+    arguments = token_cache.join_request_for(lambda call: pytest.fail("the code is exchanged again"), code)
     assert read_token(arguments["token"], arguments["given_at"]).name == "home"
 
 

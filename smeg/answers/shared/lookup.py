@@ -13,7 +13,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address
 from msgspec import Struct
 
 from smeg.answers.shared.mesh_view import MeshView, find_memberships
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
@@ -113,7 +113,7 @@ class Lookup(Struct, frozen=True):
         """Whether the text means a member or a device instead. The admins of one mesh cannot take a name away from the
         members of another mesh."""
         key = given.name.key
-        if len(key) >= ID_SHOWN and any(node_id(each).startswith(key) for each in given.view.table):
+        if len(key) >= SHORT_ID_LENGTH and any(node_id(each).startswith(key) for each in given.view.table):
             return True
         comes_first = given.name.is_exact and self._is_accepted(given)
         rivals = {mesh: view for mesh, view in self.views.items() if not (comes_first and view is given.view)}

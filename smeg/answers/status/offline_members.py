@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from smeg.answers.paths.isolation import isolation_note
 from smeg.answers.shared.mesh_view import MeshView
 from smeg.answers.shared.wording import first_few, with_and
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import Role
 from smeg.documents.endpoints import may_be_public_ipv4
@@ -77,7 +77,7 @@ def _needed_members(view: MeshView, absent: list[Member]) -> Iterator[Problem]:
 
 def _replaced(view: MeshView, old: Member, purposes: list[str]) -> Problem:
     """The note about an offline member whose name an online member has, as after a reinstallation."""
-    name, short_id = old.record.name, node_id(old.key)[:ID_SHOWN]
+    name, short_id = old.record.name, node_id(old.key)[:SHORT_ID_LENGTH]
     is_only_one = sum(view.record_name(key) == name for key in view.pruned) == 1
     message = (
         f"{name} ({short_id}) is offline in {view.name}, and another member has its name; "

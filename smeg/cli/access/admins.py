@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from smeg.argument_limits import LIFETIME
-from smeg.cli.id_prefixes import confirmed_node
+from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.output import Cell, local_time, name_and_id, short_id, show_rows
 from smeg.cli.parameters import NODE, Duration, mesh_argument
 from smeg.cli.program import report, shared_options, show_done, with_settings
@@ -56,7 +56,7 @@ def add(settings: CliSettings, mesh: str, node: str) -> None:
     This needs the root key, which is on the node that created MESH. On any other node, run `smeg-cli root use FILE`
     first.
     """
-    node = confirmed_node(settings, mesh, node, "Make {} an admin")
+    node = confirm_id_prefix(settings, mesh, node, "Make {} an admin")
     result = settings.ask(ADMIN_ADD({"mesh": mesh, "node": node}))
     show_done(settings, result, f"{name_and_id(result.get('admin'), result.get('node'))} is an admin of {mesh}")
 
@@ -77,7 +77,7 @@ def remove(settings: CliSettings, mesh: str, node: str, undo: int | None) -> Non
     NODE stays a member, unless you run `smeg-cli evict`. Its admin key and its unused tokens stop working. NODE can
     also be a key that `admin list` shows.
     """
-    node = confirmed_node(settings, mesh, node, "Remove {} as an admin")
+    node = confirm_id_prefix(settings, mesh, node, "Remove {} as an admin")
     result = settings.ask(ADMIN_REMOVE({"mesh": mesh, "node": node, "undo": undo}))
     removed = name_and_id(result.get("removed"), result.get("node") or result.get("key"))
     show_done(settings, result, f"{removed} is no longer an admin of {mesh}")

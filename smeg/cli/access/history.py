@@ -14,7 +14,7 @@ from smeg.cli.parameters import MESH, only_mesh
 from smeg.cli.program import UNHEALTHY, report, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.admins import HISTORY, History, HistoryRow
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.keys import from_base64
 from smeg.documents.verifier import Verifier
 from smeg.edges.system.user_files import PRIVATE, new_file
@@ -92,8 +92,8 @@ def _show_history(result: History, more: _FileFields) -> None:
     columns: dict[str, Cell[HistoryRow]] = {
         "WHEN": lambda row: local_time(row["at"]),
         "WHAT": "what",
-        "WHO": lambda row: str(row["name"] or row["id"][:ID_SHOWN]),
-        "SIGNED BY": lambda row: str(row["by"] or row["signer"][:ID_SHOWN]),
+        "WHO": lambda row: str(row["name"] or row["id"][:SHORT_ID_LENGTH]),
+        "SIGNED BY": lambda row: str(row["by"] or row["signer"][:SHORT_ID_LENGTH]),
         "DETAIL": "detail",
     }
     show_rows(result["entries"], columns)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from smeg.cli.id_prefixes import confirmed_node
+from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.network_parameters import prefix, tag
 from smeg.cli.output import name_and_id
 from smeg.cli.parameters import NODE, mesh_argument
@@ -39,7 +39,7 @@ def grant(
     """
     if not (prefixes or exit_ or role or tags):
         raise click.UsageError("say what to allow: --prefix, --exit, --role or --tag")
-    node = confirmed_node(settings, mesh, node, "Grant this to {}", devices=True)
+    node = confirm_id_prefix(settings, mesh, node, "Grant this to {}", devices=True)
     result = settings.ask(
         GRANT({"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "role": role, "tags": list(tags)})
     )
@@ -65,7 +65,7 @@ def revoke(
     """
     if not (prefixes or exit_ or tags):
         raise click.UsageError("say what to revoke: --prefix, --exit or --tag")
-    node = confirmed_node(settings, mesh, node, "Revoke this from {}", devices=True)
+    node = confirm_id_prefix(settings, mesh, node, "Revoke this from {}", devices=True)
     result = settings.ask(
         GRANT(
             {"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_, "revoke": True, "tags": list(tags)}

@@ -13,7 +13,13 @@ from pathlib import Path
 import click
 import orjson
 
-from smeg.cli.daemon.backups import decrypted, passphrase_option, read_encrypted, read_passphrase, state_archive
+from smeg.cli.daemon.backups import (
+    decrypt_with_passphrase,
+    passphrase_option,
+    read_encrypted,
+    read_passphrase,
+    state_archive,
+)
 from smeg.cli.parameters import FILE, mesh_argument
 from smeg.cli.program import report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
@@ -87,7 +93,7 @@ def use(settings: CliSettings, file: Path, passphrase_file: str | None) -> None:
     The node must be in the mesh. When you are done, run `smeg-cli root forget`.
     """
     sealed = read_encrypted(file, "root export")
-    mesh, key = _parse_root_file(decrypted(sealed, passphrase_file), file)
+    mesh, key = _parse_root_file(decrypt_with_passphrase(sealed, passphrase_file), file)
     result = settings.ask(ROOT_USE({"mesh": mesh, "root": key}))
     settings.ask(ROOT_EXPORTED({"mesh": mesh}))
     settings.show(result, lambda _: _show_used(str(result.get("mesh"))))

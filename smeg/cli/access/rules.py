@@ -16,8 +16,8 @@ import click
 
 from smeg.cli import output
 from smeg.cli.access.rules_preview import check_rules, offer_rollback, show_changes, warn_of_lockout
-from smeg.cli.access.rules_wait import problem_here
-from smeg.cli.output import Cell, clean, print_labelled, show_rows
+from smeg.cli.access.rules_wait import await_rules_loaded
+from smeg.cli.output import Cell, print_labelled, sanitise, show_rows
 from smeg.cli.parameters import Duration, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
 from smeg.cli.settings import CliSettings
@@ -159,7 +159,7 @@ def _show_when_loaded(
     settings: CliSettings, mesh: str, result: AppliedRules, show: Callable[[AppliedRules, bool], None]
 ) -> int:
     """Print the result of a change, and whether this host could load it. `show` gets both. Returns the exit status."""
-    problem = problem_here(settings.ask, mesh, result["version"])
+    problem = await_rules_loaded(settings.ask, mesh, result["version"])
     if problem is None:
         settings.show(result, lambda _: show(result, True))
         return 0
@@ -282,7 +282,7 @@ def _show_text(text: str | None) -> None:
         report("note", NO_RULES)
     else:
         # Other programs get the text as it was written, so that `apply` reads the same.
-        click.echo("\n".join(map(clean, text.splitlines())) if sys.stdout.isatty() else text.rstrip("\n"))
+        click.echo("\n".join(map(sanitise, text.splitlines())) if sys.stdout.isatty() else text.rstrip("\n"))
 
 
 @rules.command()

@@ -6,7 +6,7 @@ import sys
 
 import click
 
-from smeg.cli.output import clean, coloured
+from smeg.cli.output import coloured, sanitise
 from smeg.cli.program import report
 from smeg.cli.settings import CliSettings
 from smeg.cli.wrapping import wrapped
@@ -33,9 +33,9 @@ def show_changes(result: CheckedRules) -> None:
         rows = [row for row in changes if row["gained"] == gained]
         for row in rows[:_MAX_CHANGES]:
             if sys.stdout.isatty():
-                line = wrapped(clean(_sentence(row, verb)), sys.stdout, "+ " if gained else "- ")
+                line = wrapped(sanitise(_sentence(row, verb)), sys.stdout, "+ " if gained else "- ")
             else:
-                line = clean(f"{verb}  {row['from']}: {row['services']} on {row['to']}")
+                line = sanitise(f"{verb}  {row['from']}: {row['services']} on {row['to']}")
             click.echo(coloured(line, colour))
         if len(rows) > _MAX_CHANGES:
             click.echo(coloured(f"that is {_MAX_CHANGES} of {len(rows)} {kind}; `rules diff --json` lists all", colour))

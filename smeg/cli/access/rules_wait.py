@@ -10,20 +10,22 @@ from smeg.commands.rules import RULES
 from smeg.errors import Problem
 from smeg.steps.polling import poll_for
 
-PATIENCE = 20.0
+LOAD_TIMEOUT_SECONDS = 20.0
 """In seconds. In a mesh of thousands, a member reports its table only after some seconds."""
-RECOVERY = 2.0
+STALE_PROBLEM_SECONDS = 2.0
 """Seconds for which the report of a failure may still be about earlier rules."""
 _CODES = ("rules-open", "rules-closed", "rules-outdated")
 _NOT_YET = Problem(
-    "rules-not-loaded", f"this host has not loaded the rules after {PATIENCE:g} s", "see `smeg-cli rules status`"
+    "rules-not-loaded",
+    f"this host has not loaded the rules after {LOAD_TIMEOUT_SECONDS:g} s",
+    "see `smeg-cli rules status`",
 )
 
 
-def problem_here(ask: Ask, mesh: str, version: int) -> Problem | None:
+def await_rules_loaded(ask: Ask, mesh: str, version: int) -> Problem | None:
     """None as soon as this host enforces a version of the rules, or a later one. Raises `LocalError`."""
     began = time.monotonic()
-    for _ in poll_for(PATIENCE):
+    for _ in poll_for(LOAD_TIMEOUT_SECONDS):
         rules, status = ask(RULES({"mesh": mesh})), ask(STATUS({"mesh": mesh}))
         if (rules.get("highest") or rules["version"]) < version:
             continue
@@ -31,7 +33,7 @@ def problem_here(ask: Ask, mesh: str, version: int) -> Problem | None:
         problem = _problem_in(status)
         if problem is None and (state == "enforced" or rules["text"] is None):
             return None
-        if problem is not None and time.monotonic() - began > RECOVERY:
+        if problem is not None and time.monotonic() - began > STALE_PROBLEM_SECONDS:
             return problem
     return _NOT_YET
 

@@ -86,7 +86,7 @@ def restore(
     folder = load_config(config_file).state_dir
     # If the daemon runs, say so before the passphrase is asked for.
     as_owner(folder, lambda: _lock(folder).close(), object)
-    archive = decrypted(sealed, passphrase_file)
+    archive = decrypt_with_passphrase(sealed, passphrase_file)
     names, aside = as_owner(folder, lambda: _restore(folder, archive, replace), tuple[tuple[str, ...], str | None])
     settings.show({"meshes": list(names), "folder": str(folder), "set_aside": aside, "changed": True}, _show_restored)
 
@@ -183,7 +183,7 @@ def read_encrypted(file: Path, command: str) -> bytes:
     return sealed
 
 
-def decrypted(sealed: bytes, passphrase_file: str | None) -> bytes:
+def decrypt_with_passphrase(sealed: bytes, passphrase_file: str | None) -> bytes:
     """Decrypt a file. A passphrase that was mistyped at the prompt is asked for again. Raises `LocalError`."""
     retries = _MAX_ATTEMPTS - 1 if passphrase_file is None else 0
     for _ in range(retries):

@@ -9,17 +9,19 @@ from typing import ClassVar
 
 import click
 
-from smeg.cli.lazy_group import Listed, OnDemand
+from smeg.cli.lazy_group import CommandEntry, LazyGroup
 from smeg.cli.program import shared_options
 
 
-class _ServiceCommands(OnDemand):
+class _ServiceCommands(LazyGroup):
     table: ClassVar = {
         "Commands": (
-            Listed("allow", "daemon.service_start", "Give USER read-only access to the meshes without sudo."),
-            Listed("install", "daemon.service_start", "Start smeg-node now and at every boot."),
-            Listed("remove", "daemon.service_removal", "Stop smeg-node and smeg-api, and do not start them at boot."),
-            Listed("restart", "daemon.service_start", "Restart smeg-node, for example after an upgrade."),
+            CommandEntry("allow", "daemon.service_start", "Give USER read-only access to the meshes without sudo."),
+            CommandEntry("install", "daemon.service_start", "Start smeg-node now and at every boot."),
+            CommandEntry(
+                "remove", "daemon.service_removal", "Stop smeg-node and smeg-api, and do not start them at boot."
+            ),
+            CommandEntry("restart", "daemon.service_start", "Restart smeg-node, for example after an upgrade."),
         )
     }
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 import click
 
 from smeg.cli.daemon.process import node_service, require_root
-from smeg.cli.network.kill_switch import lift_exit_guard
+from smeg.cli.network.kill_switch import remove_kill_switch_as_owner
 from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.edges.system.service import api_service
@@ -30,7 +30,7 @@ def remove(settings: CliSettings) -> None:
     except LocalError:
         # A mistake in the configuration must not keep anybody from removing the service.
         folder = default_config().state_dir
-    lift_exit_guard(folder)
+    remove_kill_switch_as_owner(folder)
     show_done(
         settings,
         {"removed": removed, "changed": removed},

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from smeg.cli.output import clean, coloured, print_message
+from smeg.cli.output import coloured, print_message, sanitise
 from smeg.cli.parameters import config_option
 from smeg.cli.program import UNHEALTHY, with_settings
 from smeg.cli.settings import CliSettings
@@ -36,11 +36,11 @@ def _show_checks(result: Checkup) -> None:
     width = max(len(row["check"]) for row in result["checks"])
     for row in result["checks"]:
         state = coloured(f"{row['state']:7}", _COLOURS[row["state"]])
-        lines = [clean(line) for line in row["message"].split("\n")]
+        lines = [sanitise(line) for line in row["message"].split("\n")]
         print_message(lines[0], f"{state}  {row['check'].ljust(width)}  ")
         for line in lines[1:]:
             print_message(line, " " * (width + 11))
         if row["hint"] and row["state"] != "good":
-            print_message(clean(with_sudo_in_text(row["hint"])), f"{' ' * (width + 11)}{coloured('fix', 'cyan')}: ")
+            print_message(sanitise(with_sudo_in_text(row["hint"])), f"{' ' * (width + 11)}{coloured('fix', 'cyan')}: ")
     counts = Counter(row["state"] for row in result["checks"])
     click.echo("\n" + ", ".join(f"{counts[state]} {state}" for state in _COLOURS if counts[state]))

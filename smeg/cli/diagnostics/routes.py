@@ -11,10 +11,10 @@ from smeg.cli.output import (
     Cell,
     ago,
     cell_text,
-    clean,
     labelled_fields,
     print_labelled,
     print_message,
+    sanitise,
     show_fields,
     show_rows,
 )
@@ -134,7 +134,7 @@ def _show_destination(result: Trace) -> None:
     name = f" ({cell_text(result, 'name')})" if result.get("name") else ""
     address = cell_text(result, "destination")
     leads_with_name = "dns_name" in result and sys.stdout.isatty()
-    print_message(clean(f"{result['dns_name']} ({address})" if leads_with_name else address + name), "to ")
+    print_message(sanitise(f"{result['dns_name']} ({address})" if leads_with_name else address + name), "to ")
 
 
 def show_path(result: Trace) -> None:
@@ -145,11 +145,11 @@ def show_path(result: Trace) -> None:
         click.echo("this is the node itself")
     for number, step in enumerate(steps, 1):
         mesh = f"  in {cell_text(step, 'mesh')}" if step.get("mesh") else ""
-        print_message(clean(f"{cell_text(step, 'from')} > {cell_text(step, 'to')}{mesh}"), f"{number}  ")
-        print_message(clean(cell_text(step, "rule")), "   ")
+        print_message(sanitise(f"{cell_text(step, 'from')} > {cell_text(step, 'to')}{mesh}"), f"{number}  ")
+        print_message(sanitise(cell_text(step, "rule")), "   ")
     if result.get("reached") is not True:
         label = "not through the mesh" if steps and not steps[0].get("mesh") else "not reached"
-        print_message(clean(cell_text(result, "problem")), f"{label}: ")
+        print_message(sanitise(cell_text(result, "problem")), f"{label}: ")
     if result.get("hint"):
         print_labelled("hint", cell_text(result, "hint"), "cyan")
     for note in result.get("notes", []):
@@ -180,7 +180,7 @@ def show_allowed(result: Allowed) -> None:
     elif not result["version"]:
         why = f"because {result['mesh']} has no rules"
     elif result["allowed"]:
-        why = f"by line {result['line']} of the rules: {clean(result['rule'])}"
+        why = f"by line {result['line']} of the rules: {sanitise(result['rule'])}"
     else:
         why = "because no rule allows it"
     print_labelled(label, f"{pair}, {why}", colour)

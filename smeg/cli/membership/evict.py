@@ -12,7 +12,7 @@ from typing import Literal
 import click
 
 from smeg.argument_limits import LIFETIME
-from smeg.cli.id_prefixes import confirmed_node
+from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.membership.removal_warnings import warn_of_losses, yes_option
 from smeg.cli.output import name_and_id, names_of, short_id
 from smeg.cli.parameters import MESH, NODE, NODE_OR_DEVICE, Duration, MeshArgument, mesh_argument, only_mesh
@@ -56,7 +56,7 @@ def evict(settings: CliSettings, mesh: str, node: str, reason: str, with_guests:
     with --with-guests and the id of NODE.
     """
     if not yes:
-        node = confirmed_node(settings, mesh, node, "Evict {} permanently", devices=True)
+        node = confirm_id_prefix(settings, mesh, node, "Evict {} permanently", devices=True)
     warn_of_losses(settings, mesh, node, yes)
     start = time.monotonic()
     result = settings.ask(EVICT({"mesh": mesh, "node": node, "reason": reason, "with_guests": with_guests}))
@@ -137,7 +137,7 @@ def forget(settings: CliSettings, mesh: str | None, node: str | None, dead_for: 
         raise click.UsageError("give either NODE or --dead-for")
     arguments: ForgetRequest = {"mesh": only_mesh(settings) if mesh is None else mesh, "dry_run": dry_run}
     if node is not None:
-        arguments["node"] = node if dry_run else confirmed_node(settings, arguments["mesh"], node, "Forget {}")
+        arguments["node"] = node if dry_run else confirm_id_prefix(settings, arguments["mesh"], node, "Forget {}")
     if dead_for is not None:
         arguments["dead_for"] = dead_for
     result = settings.ask(FORGET(arguments))

@@ -17,9 +17,9 @@ from contextlib import contextmanager
 
 import click
 
-from smeg.cli.membership.mesh_name_conflict import check_same_name
+from smeg.cli.membership.mesh_name_conflict import handle_mesh_name_conflict
 from smeg.cli.membership.meshes import show_membership
-from smeg.cli.membership.token_cache import forget_token, kept_or_new_arguments, token_kept_on_failure
+from smeg.cli.membership.token_cache import caching_token_on_failure, join_request_for, remove_cached_token
 from smeg.cli.parameters import FileOrText
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings
@@ -36,7 +36,7 @@ from smeg.steps.granting import hint_with_admins, name_for_command
 from smeg.steps.joining import MAX_TOKEN
 from smeg.text_decoding import decode
 
-MAX_PASTED = 4 * MAX_TOKEN
+MAX_INPUT_BYTES = 4 * MAX_TOKEN
 """The most bytes that are read. A token may be in UTF-16, and have other text around it."""
 NEXT_LINE_TIMEOUT = 2.0
 """Seconds to wait for the next line of pasted text."""
@@ -62,15 +62,15 @@ def join_mesh(settings: CliSettings, file: str | None) -> None:
     not show it. A short code from `smeg-cli invite --code` takes the place of FILE.
     """
     invitation = read_invitation(file)
-    request = kept_or_new_arguments(settings.ask, invitation)
-    with token_kept_on_failure(invitation, request):
-        check_same_name(settings, request["token"])
+    request = join_request_for(settings.ask, invitation)
+    with caching_token_on_failure(invitation, request):
+        handle_mesh_name_conflict(settings, request["token"])
         membership = settings.ask(JOIN_MESH(request))
-    forget_token(invitation)
+    remove_cached_token(invitation)
     settings.show(membership, show_membership)
     if "other_tags" in membership:
         report_other_tags(membership["mesh"]["name"], membership["other_tags"], settings.ask)
-    report_clock(request["token"])
+    report_clock_skew(request["token"])
 
 
 def read_invitation(source: str | None) -> str | Code:
@@ -80,7 +80,7 @@ def read_invitation(source: str | None) -> str | Code:
     return _read_token(source)
 
 
-def invited_by(code: Code, members: Iterable[MemberRow]) -> bool:
+def has_inviter(code: Code, members: Iterable[MemberRow]) -> bool:
     """Whether one of these members has the first address in a code. Many homes use the same inner address."""
     others = [row for row in members if row.get("self") is not True]
     endpoints = (str(each) for row in others for each in (row.get("found_at"), *(row.get("endpoints") or [])))
@@ -103,7 +103,7 @@ def report_other_tags(mesh: str, tags: OtherTags | None, ask: Ask) -> None:
     report("hint", hint_with_admins(ask, mesh, f"an admin can change them: {' and '.join(commands)}"))
 
 
-def report_clock(token: str) -> None:
+def report_clock_skew(token: str) -> None:
     """Warn if this host's clock is wrong: by that clock, the token that has just worked is not valid."""
     try:
         invite = read_token(token).invite
@@ -129,7 +129,7 @@ def _read_token(source: str | None) -> str:
             raise click.UsageError("no token: give the file that contains it, or - for standard input")
         data = _prompt()
     elif source == "-":
-        data = sys.stdin.buffer.read(MAX_PASTED + 1)
+        data = sys.stdin.buffer.read(MAX_INPUT_BYTES + 1)
     else:
         data = _read_file(source)
     text = decode(data)
@@ -189,7 +189,7 @@ def _silent_terminal() -> Iterator[int]:
 def _read_pasted(terminal: int) -> bytes:
     """Read until the token is complete, or no further line follows."""
     data = b""
-    while len(data) <= MAX_PASTED:
+    while len(data) <= MAX_INPUT_BYTES:
         between_lines = data.endswith((b"\n", b"\r"))
         if not select.select([terminal], [], [], NEXT_LINE_TIMEOUT if between_lines else None)[0]:
             break
@@ -198,7 +198,7 @@ def _read_pasted(terminal: int) -> bytes:
         empty_line = not data.strip() and data.endswith((b"\n", b"\r"))
         if not piece or _CONTROL_D in piece or empty_line or _is_complete(data):
             break
-    for _ in range(MAX_PASTED // 4096):
+    for _ in range(MAX_INPUT_BYTES // 4096):
         # Text after the token must not reach the shell either.
         if not select.select([terminal], [], [], LEFTOVER_TIMEOUT)[0] or not os.read(terminal, 4096):
             break
@@ -219,7 +219,7 @@ def _read_file(source: str) -> bytes:
         )
     try:
         with open(source, "rb") as file:
-            return file.read(MAX_PASTED + 1)
+            return file.read(MAX_INPUT_BYTES + 1)
     except FileNotFoundError:
         _refuse_foreign("the argument", source)
         message = f"{source!r} is neither a short code nor a file that contains a token"

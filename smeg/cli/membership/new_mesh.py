@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from smeg.cli.membership.meshes import show_membership
-from smeg.cli.network_parameters import mesh_range
+from smeg.cli.network_parameters import mesh_ipv4_network
 from smeg.cli.program import with_settings
 from smeg.cli.settings import CliSettings
 from smeg.steps.ipv4 import NO_IPV4
@@ -13,7 +13,7 @@ from smeg.steps.new_mesh import create_mesh
 
 
 def _range_or_none(text: str) -> str:
-    return text if text == NO_IPV4 else mesh_range(text)
+    return text if text == NO_IPV4 else mesh_ipv4_network(text)
 
 
 @click.command("new-mesh")

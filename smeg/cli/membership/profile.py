@@ -7,7 +7,7 @@ import shlex
 import click
 
 from smeg.cli.parameters import mesh_argument, one_of
-from smeg.cli.program import WrongUsage, report, show_done, with_settings
+from smeg.cli.program import UsageErrorWithHint, report, show_done, with_settings
 from smeg.cli.settings import CliSettings
 from smeg.commands.details import SHOW
 from smeg.commands.node import RENAME, Renamed
@@ -41,7 +41,7 @@ def rename(settings: CliSettings, name: str) -> None:
     """
     if extra := click.get_current_context().args:
         message = "rename takes only the new name, and renames the machine on which it runs"
-        raise WrongUsage(message, _how_to_rename(settings, name, extra))
+        raise UsageErrorWithHint(message, _how_to_rename(settings, name, extra))
     settings.show(settings.ask(RENAME({"name": name})), _show_renamed)
 
 

@@ -30,7 +30,7 @@ _PASSING = ("no-answer", "timeout", "mesh-not-ready", "busy", "daemon-stopping",
 """The codes of the errors after which the same token may work."""
 
 
-def kept_or_new_arguments(ask: Ask, invitation: str | Code) -> JoinMeshRequest:
+def join_request_for(ask: Ask, invitation: str | Code) -> JoinMeshRequest:
     """The arguments of `join-mesh`. A code is exchanged unless its token was kept. Raises `SmegError`."""
     if isinstance(invitation, Code):
         with suppress(OSError, ValueError, LookupError, LocalError):
@@ -43,24 +43,24 @@ def kept_or_new_arguments(ask: Ask, invitation: str | Code) -> JoinMeshRequest:
 
 
 @contextmanager
-def token_kept_on_failure(invitation: str | Code, arguments: JoinMeshRequest) -> Iterator[None]:
+def caching_token_on_failure(invitation: str | Code, arguments: JoinMeshRequest) -> Iterator[None]:
     """Keep the token if the block is interrupted, or fails for a reason that may pass."""
     try:
         yield
     except LocalError as error:
         problem = error.problem
         if problem.code not in _PASSING:
-            forget_token(invitation)
-        elif keep_token(invitation, arguments):
+            remove_cached_token(invitation)
+        elif try_cache_token(invitation, arguments):
             hint = f"{problem.hint}. Then run the same command again: on this machine the code works for an hour"
             raise LocalError(problem.code, problem.message, hint) from None
         raise
     except (KeyboardInterrupt, click.Abort):
-        keep_token(invitation, arguments)
+        try_cache_token(invitation, arguments)
         raise
 
 
-def keep_token(invitation: str | Code, arguments: JoinMeshRequest) -> bool:
+def try_cache_token(invitation: str | Code, arguments: JoinMeshRequest) -> bool:
     """Returns whether the token is kept. Only the token of a code is, because the user has any other token."""
     if not isinstance(invitation, Code):
         return False
@@ -77,7 +77,7 @@ def keep_token(invitation: str | Code, arguments: JoinMeshRequest) -> bool:
     return True
 
 
-def forget_token(invitation: str | Code) -> None:
+def remove_cached_token(invitation: str | Code) -> None:
     if not isinstance(invitation, Code):
         return
     # A user without a home folder cannot have kept a token.

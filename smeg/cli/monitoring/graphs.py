@@ -9,7 +9,7 @@ import click
 
 from smeg.cli.parameters import MESH, output_option
 from smeg.cli.program import report, with_settings
-from smeg.cli.settings import MACHINES, CliSettings
+from smeg.cli.settings import MACHINE_FORMATS, CliSettings
 from smeg.errors import LocalError
 from smeg.steps.graphs import PICTURES, TEXTS, fetch_graph, graph_fields, render
 
@@ -17,7 +17,7 @@ from smeg.steps.graphs import PICTURES, TEXTS, fetch_graph, graph_fields, render
 @click.command("get-graph")
 @click.argument("meshes", type=MESH, metavar="[MESH]...", nargs=-1)
 @output_option("Write to a file, not to standard output.")
-@partial(with_settings, formats=(*TEXTS, *PICTURES, *MACHINES))
+@partial(with_settings, formats=(*TEXTS, *PICTURES, *MACHINE_FORMATS))
 def get_graph(settings: CliSettings, meshes: tuple[str, ...], output: Path | None) -> None:
     """Draw the meshes, their members, routes and services.
 

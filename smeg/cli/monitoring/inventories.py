@@ -10,7 +10,7 @@ import orjson
 
 from smeg.cli.parameters import mesh_argument, output_option
 from smeg.cli.program import with_settings
-from smeg.cli.settings import MACHINES, CliSettings, write_json, write_yaml
+from smeg.cli.settings import MACHINE_FORMATS, CliSettings, write_json, write_yaml
 from smeg.edges.disk.keyfiles import write_file
 from smeg.edges.system.user_files import PUBLIC
 from smeg.steps import fleets
@@ -19,7 +19,7 @@ from smeg.steps import fleets
 @click.command()
 @mesh_argument
 @click.option("--list", "as_script", is_flag=True, help="Print JSON, as Ansible expects it from an inventory script.")
-@partial(with_settings, formats=MACHINES)
+@partial(with_settings, formats=MACHINE_FORMATS)
 def inventory(settings: CliSettings, mesh: str, as_script: bool) -> None:
     """Print the members of MESH as an inventory for Ansible.
 
@@ -39,7 +39,7 @@ def inventory(settings: CliSettings, mesh: str, as_script: bool) -> None:
 @click.option("--service", metavar="NAME", help="Scrape the members that announce this service, at its port.")
 @click.option("--tag", "tags", metavar="TAG", multiple=True, help="Only members with this tag; can be repeated.")
 @output_option("Replace this file atomically, for Prometheus's file_sd.")
-@partial(with_settings, formats=MACHINES)
+@partial(with_settings, formats=MACHINE_FORMATS)
 def targets(
     settings: CliSettings, mesh: str, port: int | None, service: str | None, tags: tuple[str, ...], output: Path | None
 ) -> None:

@@ -16,15 +16,15 @@ from smeg.cli.output import (
     Cell,
     ago,
     cell_text,
-    clean,
     local_time,
     names_of,
     print_message,
     relay_names,
     rough_duration,
+    sanitise,
     short_id,
-    show_cut_table,
-    show_whole_rows,
+    show_rows_unwrapped,
+    show_truncated_table,
     size_text,
     terminal_width,
 )
@@ -94,7 +94,7 @@ def _show_overview(result: MemberList) -> None:
     ]
     steps = (("TAGS", 16), (heading, 27), ("NAME", 24), ("TAGS", 8), (heading, 27 if is_roomy else 17), ("NAME", 12),
              ("TAGS", 0), (heading, 7), ("NAME", 6))  # fmt: skip
-    show_cut_table(["NAME", address.upper(), heading, "TAGS"], lines, steps)
+    show_truncated_table(["NAME", address.upper(), heading, "TAGS"], lines, steps)
 
 
 def presence_text(row: MemberRow | DeviceRow, in_full: bool = True) -> str:
@@ -128,14 +128,14 @@ def show_members(result: MemberList) -> None:
     rows = sorted(result.get("members", []), key=lambda row: cell_text(row, "name"))
     if rows:
         empty = {title for title, field in _RARE_COLUMNS.items() if not any(row.get(field) for row in rows)}
-        show_whole_rows(rows, {title: cell for title, cell in _MEMBER_COLUMNS.items() if title not in empty})
+        show_rows_unwrapped(rows, {title: cell for title, cell in _MEMBER_COLUMNS.items() if title not in empty})
     else:
         click.echo("no members", err=True)
-    if remarks := [clean(remark) for remark in _remarks(rows)]:
+    if remarks := [sanitise(remark) for remark in _remarks(rows)]:
         print_message("\n" + "\n".join(remarks))
     if statics := result.get("statics", []):
         click.echo()
-        show_whole_rows(statics, _STATIC_CLIENT_COLUMNS)
+        show_rows_unwrapped(statics, _STATIC_CLIENT_COLUMNS)
 
 
 def _remarks(rows: Sequence[MemberRow]) -> Iterator[str]:

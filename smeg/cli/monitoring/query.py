@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from smeg.cli.output import clean, show_table
+from smeg.cli.output import sanitise, show_table
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import with_settings
 from smeg.cli.settings import TABLE, CliSettings, write_json
@@ -46,7 +46,7 @@ def _show_result(result: Any) -> None:
         show_table([name.upper() for name in columns], [[_cell(row.get(name)) for name in columns] for row in rows])
     else:
         for row in rows:
-            click.echo("  ".join(clean(_cell(cell)) for cell in (row if isinstance(row, list) else [row])))
+            click.echo("  ".join(sanitise(_cell(cell)) for cell in (row if isinstance(row, list) else [row])))
 
 
 def _cell(value: Any) -> str:

@@ -12,7 +12,7 @@ import time
 import click
 import orjson
 
-from smeg.cli.output import EVERYDAY_STATES, clean, coloured, print_message
+from smeg.cli.output import TERMINAL_STATE_NAMES, coloured, print_message, sanitise
 from smeg.cli.parameters import MESH
 from smeg.cli.program import report, with_settings
 from smeg.cli.settings import CliSettings, write_yaml
@@ -80,6 +80,6 @@ def _show(settings: CliSettings, event: EventRow) -> None:
             at = time.strftime("%H:%M:%S", time.localtime(timestamp)) if isinstance(timestamp, int) else "-"
             kind = str(event.get("kind", "-"))
             text = "  ".join(str(event.get(name)) for name in ("mesh", "name", "text") if event.get(name))
-            word = EVERYDAY_STATES.get(kind, kind) if sys.stdout.isatty() else kind
-            print_message(clean(text), f"{at}  {coloured(clean(word.ljust(11)), _COLOURS.get(kind, 'cyan'))}  ")
+            word = TERMINAL_STATE_NAMES.get(kind, kind) if sys.stdout.isatty() else kind
+            print_message(sanitise(text), f"{at}  {coloured(sanitise(word.ljust(11)), _COLOURS.get(kind, 'cyan'))}  ")
     sys.stdout.flush()

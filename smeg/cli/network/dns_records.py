@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from smeg.answers.shared.wording import first_few
-from smeg.cli.network.dns_wait import await_checks, await_given_name
+from smeg.cli.network.dns_wait import await_record, await_record_checks
 from smeg.cli.output import Cell, show_rows
 from smeg.cli.parameters import NODE, config_option, mesh_argument
 from smeg.cli.program import UNHEALTHY, report, shared_options, show_done, with_settings
@@ -67,7 +67,7 @@ def add(settings: CliSettings, mesh: str, name: str, target: str, site: str | No
     this host.
     """
     result = settings.ask(ADD_NAME({"mesh": mesh, "name": name, "target": target, "site": site, "replace": replace}))
-    warnings = await_given_name(settings, mesh, result["name"])
+    warnings = await_record(settings, mesh, result["name"])
     settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is a name of {target}", warnings))
 
 
@@ -93,7 +93,7 @@ def forward(
         )
     )
     servers = ", then to ".join(result.get("servers", [server]))
-    warnings = await_given_name(settings, mesh, result["name"])
+    warnings = await_record(settings, mesh, result["name"])
     settings.show(result, lambda _: _show_given(result, mesh, f"{result['name']} is forwarded to {servers}", warnings))
 
 
@@ -173,7 +173,7 @@ def accept(settings: CliSettings, mesh: str, domain: str, config_file: Path | No
     result = _change(settings, ACCEPT_DOMAIN({"mesh": known["id"], "domain": domain}), known["id"], config_file)
     for _ in poll_for(settings.timeout_or(_APPLY_SECONDS)):
         if (listed := settings.ask(LIST_NAMES({"mesh": known["id"]})))["applied"]:
-            listed = await_checks(settings, known["id"])
+            listed = await_record_checks(settings, known["id"])
             break
     settings.show({**result, "applied": listed["applied"]}, lambda _: _show_accepted(result["domain"], listed))
     return 0 if listed["applied"] else UNHEALTHY

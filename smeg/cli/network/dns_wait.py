@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from smeg.answers.names.short_names import NOTE_CODES
 from smeg.answers.shared.wording import first_few
-from smeg.cli.settings import AsksDaemon
+from smeg.cli.settings import DaemonClient
 from smeg.commands.members import MEMBERS
 from smeg.commands.names import LIST_NAMES, NameList
 from smeg.commands.node import STATUS
@@ -32,7 +32,7 @@ _LOOKUP_TIMEOUT = 1.0
 _GIVEN_NAMES_TIMEOUT = 5.0
 
 
-def await_names(settings: AsksDaemon, members: Collection[str], mesh: str) -> list[str]:
+def await_names(settings: DaemonClient, members: Collection[str], mesh: str) -> list[str]:
     """Wait until this host can resolve the names of these members, if smeg-node is configured to provide that. Returns
     hints about the short names that do not lead to their members."""
     config = load_config(None)
@@ -56,7 +56,7 @@ def await_names(settings: AsksDaemon, members: Collection[str], mesh: str) -> li
     return hints
 
 
-def await_own_name(settings: AsksDaemon, mesh: str) -> None:
+def await_own_name(settings: DaemonClient, mesh: str) -> None:
     """Wait until the daemon has checked that this host resolves the names of a mesh, if it is configured to."""
     config = load_config(None)
     if config.hosts_file == HOSTS_FILE or _uses_resolved(config):
@@ -67,7 +67,7 @@ def await_own_name(settings: AsksDaemon, mesh: str) -> None:
                 break
 
 
-def dns_names(settings: AsksDaemon, mesh: str) -> dict[str, str]:
+def dns_names(settings: DaemonClient, mesh: str) -> dict[str, str]:
     """The DNS names that this host resolves, by the addresses of their members. Empty if the daemon does not answer."""
     with suppress(SmegError):
         rows = settings.ask(MEMBERS({"mesh": mesh})).get("members", [])
@@ -79,7 +79,7 @@ def _uses_resolved(config: Config) -> bool:
     return bool(config.dns_address and config.dns_resolved and is_asked())
 
 
-def await_given_name(settings: AsksDaemon, mesh: str, name: str) -> list[str]:
+def await_record(settings: DaemonClient, mesh: str, name: str) -> list[str]:
     """Wait until the daemon knows whether this host finds a given name. Returns warnings. The name is given in any
     case, so no error is raised."""
     try:
@@ -101,7 +101,7 @@ def await_given_name(settings: AsksDaemon, mesh: str, name: str) -> list[str]:
     return [f"{note['message']}; {note['hint']}" for note in listed["notes"] if note["code"] == code]
 
 
-def await_checks(settings: AsksDaemon, mesh: str) -> NameList:
+def await_record_checks(settings: DaemonClient, mesh: str) -> NameList:
     """The given names, after waiting until the daemon knows which of them this host finds."""
     for _ in poll_for(_GIVEN_NAMES_TIMEOUT):
         listed = settings.ask(LIST_NAMES({"mesh": mesh}))

@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from smeg.argument_limits import LONGEST_PAUSE
-from smeg.cli.output import EVERYDAY_STATES, local_time, show_table
+from smeg.cli.output import TERMINAL_STATE_NAMES, local_time, show_table
 from smeg.cli.parameters import NODE, Duration
 from smeg.cli.program import UNHEALTHY, report, report_error, shared_options, show_done, with_settings
 from smeg.cli.settings import DAEMON_ABSENT, CliSettings
@@ -41,7 +41,7 @@ def _show_exits(result: ExitList) -> None:
 
     def line(row: Advertiser, is_used: bool, remark: str) -> list[str]:
         use = "in use" if is_used else "chosen" if row["node"] in chosen else ""
-        state = "this machine" if row["state"] == "self" else EVERYDAY_STATES.get(row["state"], row["state"])
+        state = "this machine" if row["state"] == "self" else TERMINAL_STATE_NAMES.get(row["state"], row["state"])
         return [row["name"], row["mesh"], state, use, remark]
 
     lines = [line(row, row["used"], "" if row["ipv4"] else "carries only IPv6") for row in result["exits"]]

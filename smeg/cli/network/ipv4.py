@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from smeg.cli.network_parameters import mesh_range
+from smeg.cli.network_parameters import mesh_ipv4_network
 from smeg.cli.parameters import mesh_argument
 from smeg.cli.program import show_done, with_settings
 from smeg.cli.settings import CliSettings
@@ -15,7 +15,7 @@ from smeg.steps.ipv4 import disable_ipv4, enable_ipv4
 @mesh_argument
 @click.argument("switch", type=click.Choice(["on", "off"]))
 @click.option(
-    "--range", "net", type=mesh_range, metavar="RANGE", help="The IPv4 network of MESH, such as 10.20.0.0/16."
+    "--range", "net", type=mesh_ipv4_network, metavar="RANGE", help="The IPv4 network of MESH, such as 10.20.0.0/16."
 )
 @with_settings
 def ipv4(settings: CliSettings, mesh: str, switch: str, net: str | None) -> None:

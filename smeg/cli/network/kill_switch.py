@@ -52,6 +52,6 @@ def _turn_off(config: Config) -> bool:
     return replace(config, exit=after).exit_in_force != replace(config, exit=before).exit_in_force
 
 
-def lift_exit_guard(state_folder: Path) -> None:
+def remove_kill_switch_as_owner(state_folder: Path) -> None:
     """Remove the block until smeg-node runs again. Raises `LocalError`."""
     as_owner(state_folder, lambda: remove_kill_switch(state_folder), object)

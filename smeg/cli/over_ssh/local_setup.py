@@ -10,7 +10,7 @@ import os
 from smeg.cli.parameters import eviction_message
 from smeg.cli.parameters import name as check_name
 from smeg.cli.program import report
-from smeg.cli.settings import AsksDaemon, CliSettings
+from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.cli.setup.join_or_create import check_not_evicted, find_or_create_mesh
 from smeg.cli.setup.up import start_daemon
 from smeg.commands.meshes import LIST_MESHES
@@ -18,7 +18,7 @@ from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
 
 
-def needs_up(settings: CliSettings, own: AsksDaemon, name: str | None) -> bool:
+def needs_up(settings: CliSettings, own: DaemonClient, name: str | None) -> bool:
     """Whether smeg-node is not running, or is in no mesh and was not evicted. Changes nothing, and raises the errors of
     `bring_up` that are known in advance."""
     try:

@@ -10,11 +10,11 @@ from pathlib import Path
 
 import click
 
-from smeg.cli.id_prefixes import confirmed_node
+from smeg.cli.id_prefixes import confirm_id_prefix
 from smeg.cli.over_ssh import common
 from smeg.cli.parameters import NODE, only_mesh
 from smeg.cli.program import FAILED, UNHEALTHY, report, with_settings
-from smeg.cli.settings import AsksDaemon, CliSettings
+from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.commands.members import IDENTIFY, MEMBERS, MemberList, MemberRow
 from smeg.edges.ssh.destinations import MAX_PORT
 from smeg.edges.ssh.settings import Setting
@@ -68,7 +68,7 @@ def upgrade(
     _check_not_stale(own, listed, [name for name, _ in named])
     if not dry_run:
         mesh_id = listed["mesh"]["id"]
-        named = [(confirmed_node(settings, mesh_id, name, "Upgrade {}", daemon=own), at) for name, at in named]
+        named = [(confirm_id_prefix(settings, mesh_id, name, "Upgrade {}", daemon=own), at) for name, at in named]
     chosen = others if everybody else find_members(listed["members"], [name for name, _ in named])
     ports = {row["node"]: port for row in chosen if port}
     ports |= {find_members(listed["members"], [name])[0]["node"]: own_port for name, own_port in named if own_port}
@@ -103,7 +103,7 @@ def _without_port(text: str) -> tuple[str, int | None]:
     return name, int(port)
 
 
-def _check_not_stale(own: AsksDaemon, listed: MemberList, texts: Sequence[str]) -> None:
+def _check_not_stale(own: DaemonClient, listed: MemberList, texts: Sequence[str]) -> None:
     """Raises `LocalError` if a text begins an id, but was the name of a former member. Only the daemon knows those."""
     for text in texts:
         if find_members(listed["members"], [text])[0]["node"].startswith(text.lower()):

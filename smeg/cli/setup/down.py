@@ -93,7 +93,7 @@ def down(settings: CliSettings, direct: bool, keep_block: bool, yes: bool) -> No
             report("warning", "a reboot lifts the kill switch; run `smeg-cli down --keep-block` at boot to restore it")
 
 
-def end_down() -> None:
+def undo_down() -> None:
     """Let the daemon start again. The block of an exit comes first, so no traffic leaves directly while the daemon
     looks for the exit. Raises `LocalError`, and the machine then stays down."""
     require_root("connect this machine again")

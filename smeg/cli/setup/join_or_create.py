@@ -10,9 +10,14 @@ from contextlib import suppress
 from functools import partial
 from typing import Any, TypeVar
 
-from smeg.cli.membership.join import invited_by, report_clock
-from smeg.cli.membership.mesh_name_conflict import check_same_name
-from smeg.cli.membership.token_cache import forget_token, keep_token, kept_or_new_arguments, token_kept_on_failure
+from smeg.cli.membership.join import has_inviter, report_clock_skew
+from smeg.cli.membership.mesh_name_conflict import handle_mesh_name_conflict
+from smeg.cli.membership.token_cache import (
+    caching_token_on_failure,
+    join_request_for,
+    remove_cached_token,
+    try_cache_token,
+)
 from smeg.cli.parameters import eviction_message
 from smeg.cli.settings import CliSettings
 from smeg.commands.invitations import LIST_TOKENS
@@ -48,7 +53,7 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
 
     def arguments() -> JoinMeshRequest | str:
         try:
-            return kept_or_new_arguments(settings.ask, invitation)
+            return join_request_for(settings.ask, invitation)
         except LocalError as error:
             is_used_code = error.problem.code in ("code-over", "code-unanswered")
             if is_used_code and isinstance(invitation, Code) and (name := _mesh_joined_with(settings, invitation)):
@@ -65,16 +70,16 @@ def join(settings: CliSettings, invitation: str | Code, deadline: float | None) 
 
     # If this node is already in the mesh, its daemon may still be starting.
     passing = ("mesh-not-ready",) if deadline is None else ("mesh-not-ready", "no-answer")
-    with token_kept_on_failure(invitation, request):
+    with caching_token_on_failure(invitation, request):
         left = _leave_empty(settings, request["token"])
-        check_same_name(settings, request["token"])
+        handle_mesh_name_conflict(settings, request["token"])
         membership = _repeated(ask, passing, deadline or time.monotonic() + _START_TIMEOUT_SECONDS)
     if membership.get("already"):
         # The daemon has only begun to dial the token's contacts. `up` forgets the token when a member answers.
-        keep_token(invitation, request)
+        try_cache_token(invitation, request)
     else:
-        forget_token(invitation)
-    report_clock(request["token"])
+        remove_cached_token(invitation)
+    report_clock_skew(request["token"])
     return {**membership, "left": left}
 
 
@@ -137,9 +142,9 @@ def _mesh_joined_with(settings: CliSettings, code: Code) -> str | None:
         for mesh in _active_meshes(settings, None):
             for _ in poll_for(_CONTACT_TIMEOUT_SECONDS):
                 rows = settings.ask(MEMBERS({"mesh": mesh["id"]})).get("members", [])
-                if invited_by(code, (row for row in rows if row.get("state") == "alive")):
+                if has_inviter(code, (row for row in rows if row.get("state") == "alive")):
                     return str(mesh["name"])
-                if not invited_by(code, (row for row in rows if row.get("state") == "unknown")):
+                if not has_inviter(code, (row for row in rows if row.get("state") == "unknown")):
                     break
     return None
 

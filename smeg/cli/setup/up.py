@@ -22,10 +22,10 @@ from smeg.cli.daemon.config_update import update_config
 from smeg.cli.daemon.process import NOT_AT_BOOT, check_may_start, daemon_answers, ensure_running, restart_daemon
 from smeg.cli.diagnostics.connectivity import MAX_PINGED, ping_all
 from smeg.cli.membership.join import read_invitation, report_other_tags
-from smeg.cli.membership.token_cache import forget_token
+from smeg.cli.membership.token_cache import remove_cached_token
 from smeg.cli.network.dns_wait import await_names, await_own_name, dns_names
 from smeg.cli.network_parameters import member_ipv4
-from smeg.cli.output import clean, print_message
+from smeg.cli.output import print_message, sanitise
 from smeg.cli.parameters import FileOrText, one_of
 from smeg.cli.parameters import name as name_type
 from smeg.cli.program import UNHEALTHY, report, with_settings
@@ -37,7 +37,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.members import MEMBERS
 from smeg.commands.meshes import LIST_MESHES
 from smeg.commands.node import RELOAD, STATUS
-from smeg.commands.values import ID_SHOWN, MeshName
+from smeg.commands.values import SHORT_ID_LENGTH, MeshName
 from smeg.config.values import public_endpoint as read_endpoint
 from smeg.dns_labels import label_or_text
 from smeg.edges.serving.control_group import VIEWERS, is_listed
@@ -117,9 +117,9 @@ def up(
     deadline = None if settings.timeout is None else time.monotonic() + settings.timeout
     if settings.control_socket == SOCKET and is_down():
         # This module loads pyroute2, which is slow to import.
-        from smeg.cli.setup.down import end_down
+        from smeg.cli.setup.down import undo_down
 
-        end_down()
+        undo_down()
         no_invite = True
     service = start_daemon(settings, values)
     if code_or_token is None:
@@ -140,7 +140,7 @@ def up(
             check_not_evicted(settings)
         raise
     if code_or_token is not None and (reached or not silent):
-        forget_token(code_or_token)
+        remove_cached_token(code_or_token)
     name_hints = await_names(settings, reached, str(membership["mesh"]["name"]))
     await_own_name(settings, mesh_id)
     names = dns_names(settings, mesh_id)
@@ -292,32 +292,34 @@ def _user_needing_sudo() -> str:
 def _show_result(result: Mapping[str, Any], invites: bool, ask: Ask) -> None:
     mesh = str(result["mesh"]["name"])
     headline = "This machine is in" if result.get("already") else _HEADLINES[result["did"]]
-    ending = f" as {clean(result['dns_name'])}.\n" if result["dns_name"] else ". "
-    print_message(f"{headline} the mesh {clean(mesh)}{ending}Its address is {clean(str(result.get('address')))}")
+    ending = f" as {sanitise(result['dns_name'])}.\n" if result["dns_name"] else ". "
+    print_message(f"{headline} the mesh {sanitise(mesh)}{ending}Its address is {sanitise(str(result.get('address')))}")
     if result.get("ipv4"):
-        print_message(clean(f"Its IPv4 address is {result['ipv4']}"))
+        print_message(sanitise(f"Its IPv4 address is {result['ipv4']}"))
     if result.get("ipv4_refusal"):
-        report("problem", clean(result["ipv4_refusal"]))
+        report("problem", sanitise(result["ipv4_refusal"]))
     if result["reached"]:
-        print_message(clean(f"{', '.join(result['reached_as'])} answered."))
+        print_message(sanitise(f"{', '.join(result['reached_as'])} answered."))
     if result["silent"]:
         advice = "" if result["problems"] else "; run `smeg-cli doctor` to find out why"
         report("silent", f"{', '.join(result['silent'])} did not answer{advice}")
     for problem in result["problems"]:
-        report("problem", clean(problem["message"]))
-        report("hint", clean(problem["hint"]))
+        report("problem", sanitise(problem["message"]))
+        report("hint", sanitise(problem["hint"]))
     report_other_tags(mesh, result.get("other_tags"), ask)
     if result["confined"]:
-        report("hint", clean(result["confined"]))
+        report("hint", sanitise(result["confined"]))
     if result["namesake"]:
         report("hint", result["namesake"])
     for hint in result["name_hints"]:
-        report("hint", clean(hint))
+        report("hint", sanitise(hint))
     for mesh_left in result["left"]:
         keys = f"; its keys are kept in {mesh_left['keys']}" if mesh_left.get("keys") else ""
-        report("hint", clean(f"this machine has left another mesh called {mesh_left['name']}, which was empty{keys}"))
+        report(
+            "hint", sanitise(f"this machine has left another mesh called {mesh_left['name']}, which was empty{keys}")
+        )
     for mesh_id in result["alone"]:
-        leave = f"smeg-cli leave-mesh {mesh_id[:ID_SHOWN]}"
+        leave = f"smeg-cli leave-mesh {mesh_id[:SHORT_ID_LENGTH]}"
         report("hint", f"this machine is also in a mesh without other members; `{leave}` removes it from that one")
     if not result["at_boot"]:
         report("hint", NOT_AT_BOOT)

@@ -20,7 +20,7 @@ from typing import Any
 
 import zmq
 
-from smeg.commands.catalogue import VIEWING
+from smeg.commands.catalogue import READ_ONLY_COMMANDS
 from smeg.compat.keywords import with_former_keyword
 from smeg.control_protocol import (
     MAX_REQUEST,
@@ -113,7 +113,7 @@ class ControlServer:
                         command = decode_request(data)
                     case _:
                         raise RemoteError("bad-request", "a request must be one frame after an empty one")
-                if read_only and command.name not in VIEWING:
+                if read_only and command.name not in READ_ONLY_COMMANDS:
                     message = "this user has read-only access to smeg-node"
                     raise RemoteError("no-permission", message, "run this as root, for example with sudo")
                 return client, command

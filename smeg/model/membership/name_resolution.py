@@ -18,7 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import Generic, NamedTuple, TypeVar
 
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import ids_beginning, lowest_key_with_id, node_id
 from smeg.documents.keys import NodeKey
@@ -66,7 +66,7 @@ class Naming(Generic[T_co]):
         """All that a text may mean."""
         text = canonical(text)
         owners, named = list(self._owners(text)), self._by_name.get(text, [])
-        if (owners and len(text) >= ID_SHOWN) or _WHOLE_ID.fullmatch(text):
+        if (owners and len(text) >= SHORT_ID_LENGTH) or _WHOLE_ID.fullmatch(text):
             return [each.value for each in owners]
         if len(text) >= MIN_BEGINNING:
             named = named + [each for each in owners if text not in each.names]
@@ -91,7 +91,7 @@ def canonical(text: str) -> str:
 
 def owner_of_id(keys: Sequence[NodeKey], text: str) -> NodeKey | None:
     """The node that a text means by the first rule. `keys` are sorted, so this is quick in a large mesh, too."""
-    lowest = lowest_key_with_id(text) if len(text) >= ID_SHOWN else None
+    lowest = lowest_key_with_id(text) if len(text) >= SHORT_ID_LENGTH else None
     at = len(keys) if lowest is None else bisect_left(keys, lowest)
     return keys[at] if at < len(keys) and ids_beginning(text)(keys[at]) else None
 
@@ -113,7 +113,7 @@ def ambiguous(text: str, candidates: Sequence[str]) -> LocalError:
 
 
 def describe_member(member: Member, is_dead: bool) -> str:
-    return f"{member.record.name} {node_id(member.key)[:ID_SHOWN]} ({'offline' if is_dead else 'online'})"
+    return f"{member.record.name} {node_id(member.key)[:SHORT_ID_LENGTH]} ({'offline' if is_dead else 'online'})"
 
 
 def unknown_node(text: str, hint: str = "`smeg-cli members` lists them", names: Iterable[str] = ()) -> LocalError:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from ipaddress import IPv6Address
 
 from smeg.commands.members import MEMBERS, MemberRow
-from smeg.commands.values import ID_SHOWN
+from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import MAX_COLLISION, overlay_address
 from smeg.errors import LocalError
 from smeg.model.membership.name_resolution import Named, Naming, ambiguous, unknown_node
@@ -24,7 +24,7 @@ def find_members(rows: Sequence[MemberRow], texts: Sequence[str]) -> list[Member
         if not found:
             raise unknown_node(text, names=naming.names())
         if len(found) > 1:
-            raise ambiguous(text, [f"{row['name']} {row['node'][:ID_SHOWN]}" for row in found])
+            raise ambiguous(text, [f"{row['name']} {row['node'][:SHORT_ID_LENGTH]}" for row in found])
         chosen[found[0]["node"]] = found[0]
     return list(chosen.values())
 
