@@ -88,7 +88,7 @@ def test_a_peer_that_moves_and_does_not_say_where_it_is_is_found(monkeypatch: py
 @pytest.mark.long
 def test_a_client_that_does_not_wake_its_tunnels_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """The client's NAT has forgotten its tunnels, so nothing reaches the client until its next keepalive."""
-    monkeypatch.setattr(View, "keeps_tunnels_open", False)
+    monkeypatch.setattr(View, "needs_keepalives", False)
     small = shrunk("nat-rebinding", SMALL, "reachable").run
     assert small.nodes < 10
     assert len(small.script.timeline) < 3
