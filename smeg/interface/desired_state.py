@@ -79,7 +79,9 @@ def _takes_ipv4(view: View, hops: Hops, neighbour: NodeKey) -> bool:
 def with_other_peers(view: View, hops: Hops, peers: TrackedMap[bytes, WgPeer], tables: Tables) -> InterfaceState:
     """The interface with these peers of members, and with those of former keys, static clients and dial-backs."""
     own = view.members[view.own]
-    peers = peers.change(former_peers(view.mesh, view.members, view.rekeyed - {own.key}, view.dialled, hops, peers))
+    peers = peers.change(
+        former_peers(view.mesh, view.members, view.rekeyed - {own.key}, view.direct_candidates, hops, peers)
+    )
     if own.key in view.rekeyed:
         # Packets from each of this node's addresses leave through the interface that has the address.
         tables[Table.OWN].add(overlay_prefix(view.mesh))

@@ -83,7 +83,7 @@ class Diagnoser:
         view, relayed = self._planner.view, self._planner.relayed
         by_tcp = (key for key in view.by_tcp if not view.state_of(key).agreement.is_udp_mtu_low)
         # A direct path through NAT is given up when it falls silent, and a silent relay is tested itself.
-        direct = (key for key in seen.silent if key not in view.dialled)
+        direct = (key for key in seen.silent if key not in view.direct_candidates)
         behind_relays = [key for key in sorted(seen.silent_through_relay) if relayed.get(key) not in seen.silent]
         return {
             key: key in seen.silent_through_relay or (key in seen.silent and key not in relayed)

@@ -29,7 +29,7 @@ class DirectProber:
     def sought(self) -> set[NodeKey]:
         """The members whose tunnels use a relay only until a direct path is found."""
         view = self._planner.view
-        return {*view.dialled, *view.detours, *view.silent_peers} & self._planner.relayed.keys()
+        return {*view.direct_candidates, *view.agreed_hops, *view.silent_peers} & self._planner.relayed.keys()
 
     def update(self, now: float) -> None:
         """Probe the members to which a direct path is sought, and those by TCP that answer by UDP again."""
@@ -49,7 +49,7 @@ class DirectProber:
 
     def awaits_poll(self, working: AbstractSet[NodeKey]) -> bool:
         """Whether a poll may prove another direct path: by an answered probe, or by a handshake if relays decrypt."""
-        unproven = self._planner.wireguard_keys(self._planner.view.dialled.keys() - working)
+        unproven = self._planner.wireguard_keys(self._planner.view.direct_candidates.keys() - working)
         return any(key not in self._planner.relayed or wg in self._probes.answered for key, wg in unproven.items())
 
     def use_answers(self) -> set[NodeKey]:
@@ -61,14 +61,14 @@ class DirectProber:
             self._planner.endpoints.use(view.members[key], answered[keys[key]], view)
         return proven
 
-    def restart_dialled_standby(self) -> None:
+    def restart_probed_standby(self) -> None:
         """A client restarts the tunnel with its standby relay when the two begin to try a direct path.
 
         If relays decrypt, a handshake has to prove that path at both ends. But this tunnel has no allowed IPs and
         carries only keepalives, so the client does not notice if the standby relay has lost their session. The standby
         relay does not restart the tunnel, because its handshake may not get through the client's NAT."""
         planner, planned = self._planner, self._interface.planned
-        new = planner.wireguard_keys(planner.view.dialled.keys() - self._dialled).values()
-        self._dialled = set(planner.view.dialled)
+        new = planner.wireguard_keys(planner.view.direct_candidates.keys() - self._dialled).values()
+        self._dialled = set(planner.view.direct_candidates)
         if planner.is_client():
             self._interface.reset_peers(key for key in new if key in planned and not planned[key].allowed_ips)

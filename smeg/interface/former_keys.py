@@ -28,7 +28,7 @@ def former_peers(
     mesh: str,
     members: Members,
     rekeyed: Iterable[NodeKey],
-    dialled: Container[NodeKey],
+    direct_candidates: Container[NodeKey],
     hops: Hops,
     peers: Mapping[bytes, WgPeer],
 ) -> dict[bytes, WgPeer]:
@@ -60,7 +60,7 @@ def former_peers(
         if key in hops.relayed:
             # A relay knows both keys.
             endpoint = present.endpoint
-        elif present.endpoint is not None and member.direct_endpoints and former.port and key not in dialled:
+        elif present.endpoint is not None and member.direct_endpoints and former.port and key not in direct_candidates:
             endpoint = Endpoint(present.endpoint.host, former.port)
         else:
             # The endpoint of a direct path that was agreed on is valid for the present key only.

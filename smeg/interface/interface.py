@@ -20,7 +20,7 @@ from smeg.model.tracked_map import changed_keys
 from smeg.model.tunnels.interface import (
     KINDS,
     Backend,
-    HostBackedMethods,
+    BackendOnHost,
     InterfaceSpec,
     InterfaceState,
     Operation,
@@ -50,7 +50,7 @@ class Interface:
         self.public_key = x25519_public(spec.private_key)
         self.backend: Backend | None = None
         """None while there is no interface."""
-        self._on_host: HostBackedMethods | None = None
+        self._on_host: BackendOnHost | None = None
         """The same backend, if its interface is a real one."""
         self._cached: InterfaceModel | None = None
         """None if the interface has to be read."""
@@ -96,7 +96,7 @@ class Interface:
         backend = self._open_backend(replace(self._spec, listen_port=port))
         state = backend.read()
         self.backend = backend
-        self._on_host = backend if isinstance(backend, HostBackedMethods) else None
+        self._on_host = backend if isinstance(backend, BackendOnHost) else None
         self._cached = InterfaceModel(state)
         self.planned = state.peers
         self._is_as_planned = False

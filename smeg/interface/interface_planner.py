@@ -126,7 +126,7 @@ class InterfacePlanner:
     def _update_states(self) -> None:
         before, after = self.view, replace(self.view, states=path_states(self._paths, self.tcp, self._seen))
         self.view = after
-        self.endpoints.keep_dialled(after.dialled)
+        self.endpoints.keep_direct_choices(after.direct_candidates)
         self.is_outdated |= (before.silent_peers, before.by_tcp) != (after.silent_peers, after.by_tcp)
         self.is_outdated |= before.roamed_relays != after.roamed_relays
 
@@ -164,13 +164,13 @@ class InterfacePlanner:
         hops = inherited_paths(self.view, peers.values())
         direct = self.wireguard_keys(key for key, hop in hops.items() if key == hop)
         endpoints = {key: peers[wireguard].endpoint for key, wireguard in direct.items()}
-        dialled = {key: (endpoint,) for key, endpoint in endpoints.items() if endpoint is not None}
+        direct_candidates = {key: (endpoint,) for key, endpoint in endpoints.items() if endpoint is not None}
         if hops:
             agreements = {key: Agreement(AgreedPath.DETOUR, (), hop) for key, hop in hops.items() if key != hop}
-            agreements |= {key: Agreement(AgreedPath.DIRECT, dialled.get(key, ())) for key in direct}
+            agreements |= {key: Agreement(AgreedPath.DIRECT, direct_candidates.get(key, ())) for key in direct}
             self._paths = replace(self._paths, agreements=agreements)
             self._update_states()
-        return [m.PathsInherited(self.view.mesh, hops, dialled)]
+        return [m.PathsInherited(self.view.mesh, hops, direct_candidates)]
 
     # The plan.
 

@@ -199,14 +199,14 @@ class TunnelMonitor:
         self._udp.set_tcp_members(by_tcp, now)
         self._udp_restored &= by_tcp.keys()
         # The other end may have asked for the detour, although the tunnel seems to work from here. So it is tested.
-        detoured = {key for key, hop in planner.view.detours.items() if key != hop}
+        detoured = {key for key, hop in planner.view.agreed_hops.items() if key != hop}
         untested = self._decrypted(detoured - self._detoured - by_tcp.keys())
         self._detoured = detoured
         self._searches.suspect(self._interface.peers.keys() & planner.wireguard_keys(untested).values(), now)
         new_by_tcp = planner.wireguard_keys(by_tcp.keys() - self._planned_by_tcp.keys())
         self._interface.reset_peers(new_by_tcp.values())
         self._searches.restart({wireguard: by_tcp[key] for key, wireguard in new_by_tcp.items()}, now)
-        self._prober.restart_dialled_standby()
+        self._prober.restart_probed_standby()
 
     def _leave_closed_ports(self, tcp: m.TcpTunnels) -> None:
         interface, still_open = self._interface, tcp.all()

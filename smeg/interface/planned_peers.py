@@ -94,12 +94,12 @@ class PlannedPeers:
             last.pruned ^ view.pruned,
             last.down ^ view.down,
             last.silent_peers ^ view.silent_peers,
-            changed_keys(last.detours, view.detours),
-            changed_keys(last.dialled, view.dialled),
+            changed_keys(last.agreed_hops, view.agreed_hops),
+            changed_keys(last.direct_candidates, view.direct_candidates),
             changed_keys(last.by_tcp, view.by_tcp),
             changed_keys(last.roamed_relays, view.roamed_relays),
         )
-        changed.update([key for key, hop in view.detours.items() if hop in changed])
+        changed.update([key for key, hop in view.agreed_hops.items() if hop in changed])
         peers = [key for key in changed if view.members.rings.is_peer(key) or last.members.rings.is_peer(key)]
         own_relays = view.paths.own_relays
         if view.own in changed or (own_relays is not None and own_relays.relay in changed):

@@ -50,7 +50,7 @@ class TunnelReports:
         planner, view, last = self._planner, self._planner.view, self.seen
         silent = self._endpoints.silences(self._searches.silent, planner.relayed, view)
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
-        for key in ({*view.detours, *view.silent_peers} - proven) & planner.relayed.keys():
+        for key in ({*view.agreed_hops, *view.silent_peers} - proven) & planner.relayed.keys():
             tunnel = stats.get(view.members[key].certified.wireguard)
             tcp_endpoint = Endpoint(LOCALHOST, planner.tcp.served.get(key, 0))
             if tunnel is not None and tunnel.endpoint == tcp_endpoint:
@@ -58,12 +58,12 @@ class TunnelReports:
                 self._endpoints.answers_at(view.members[key], tcp_endpoint)
             else:
                 silent[key] = last.silent.get(key) or m.Silence(now, ())
-        without_relay = planner.wireguard_keys(view.dialled.keys() - planner.relayed.keys())
+        without_relay = planner.wireguard_keys(view.direct_candidates.keys() - planner.relayed.keys())
         with_handshake = {key for key, wg in without_relay.items() if wg in stats and stats[wg].age is not None}
         return replace(
             last,
             silent=silent,
-            direct_works=frozenset(with_handshake | (proven & view.dialled.keys())),
+            direct_works=frozenset(with_handshake | (proven & view.direct_candidates.keys())),
             silent_through_relay=self._silent_through_relay(),
             roamed_relays=roamed_relays(view, set(planner.relayed.values()), stats, planned),
             udp_reach=udp_reach(stats, planned, self._searches.silent),
@@ -85,7 +85,7 @@ class TunnelReports:
     def traffic(self, active: frozenset[NodeKey]) -> list[Message]:
         """Report the members with which this host exchanges packets, if this node may need agreements with them."""
         view = self._planner.view
-        negotiates = self._planner.is_client() or view.dialled or view.detours
+        negotiates = self._planner.is_client() or view.direct_candidates or view.agreed_hops
         if not negotiates or (not active and self.has_reported_traffic):
             return []
         self.has_reported_traffic = True

@@ -98,7 +98,7 @@ class UdpTester:
         """UDP is blocked. The tunnels with this client's relays are idle, so nothing else shows that they are broken,
         too. Direct paths may still work, as those to neighbours do when the router is offline."""
         kept_open = {key for key, peer in self._interface.planned.items() if peer.keepalive}
-        direct = self._planner.wireguard_keys(self._planner.view.dialled).values()
+        direct = self._planner.wireguard_keys(self._planner.view.direct_candidates).values()
         self._searches.suspect(sorted(kept_open.difference(direct)), now)
 
     def has_worked_since(self, time: float) -> bool:

@@ -3,7 +3,7 @@ terms.
 
 A peer loses power. `core.py` passes messages and time to these parts:
 
-1. Its observers miss its heartbeats, and ping it (`probes.py`, `watched_member.py`). They ping other members, too, to
+1. Its observers miss its heartbeats, and ping it (`probes.py`, `monitored_member.py`). They ping other members, too, to
    rule out that their own link is down (`local_health.py`).
 2. At the timeout they suspect it. When enough of them agree, `failure_detector.py` declares it dead.
 3. `dissemination.py` floods that to all members, and `anti_entropy.py` repairs what the flood has missed.

@@ -20,9 +20,9 @@ from math import ceil, remainder
 
 from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import BEAT_EVERY, METERED_EVERY
+from smeg.liveness.monitored_member import STAGGER
 from smeg.liveness.probes import Probes
 from smeg.liveness.recipients import Recipients
-from smeg.liveness.watched_member import STAGGER
 from smeg.model.timeouts import announced_lag, heartbeat_turns
 from smeg.schedule import Schedule
 

@@ -13,12 +13,12 @@ from smeg.documents.keys import NodeKey
 from smeg.liveness.beat import METERED_EVERY
 from smeg.liveness.local_health import CONTROL_PINGS
 from smeg.liveness.member_states import MemberStates
-from smeg.liveness.watched_member import (
+from smeg.liveness.monitored_member import (
     ARRIVAL_PRECISION,
     MISSED_AFTER,
     PING_INTERVAL,
     PRIMARY_OBSERVERS,
-    WatchedMember,
+    MonitoredMember,
 )
 from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.membership.members import Members
@@ -41,9 +41,9 @@ class Probes:
         self._own = own
         self._suspect_after = suspect_after
         self._states = states
-        self.monitored: dict[NodeKey, WatchedMember] = {}
-        self.monitored_peers: list[WatchedMember] = []
-        self._pinged: dict[NodeKey, WatchedMember] = {}
+        self.monitored: dict[NodeKey, MonitoredMember] = {}
+        self.monitored_peers: list[MonitoredMember] = []
+        self._pinged: dict[NodeKey, MonitoredMember] = {}
         """The watched members that were pinged. Some of them may have answered since."""
         self._budget = budget
         self.margin = TimeoutMargin[NodeKey]()
@@ -74,7 +74,7 @@ class Probes:
             is_primary = self._is_primary_for(key, members)
             if member is None:
                 last_seen = self.grace.ends_at(key, now, is_orphan=self._is_orphan(key, members, now))
-                member = WatchedMember(last_seen, self._timeout(key), is_primary)
+                member = MonitoredMember(last_seen, self._timeout(key), is_primary)
             else:
                 member.set_primary(is_primary, now)
                 if self.is_metered(key) != (member.timeout == METERED_TIMEOUT):
@@ -221,7 +221,7 @@ class Probes:
             self.monitored[key].timed_out = True
         return found
 
-    def _may_time_out(self, is_cut_off: bool) -> list[tuple[NodeKey, WatchedMember]]:
+    def _may_time_out(self, is_cut_off: bool) -> list[tuple[NodeKey, MonitoredMember]]:
         """While this node may be cut off, it waits for witnesses."""
         return [
             (key, member)

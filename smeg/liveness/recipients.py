@@ -13,8 +13,8 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.liveness.isolation import Isolation
 from smeg.liveness.member_states import MemberStates
+from smeg.liveness.monitored_member import PRIMARY_OBSERVERS
 from smeg.liveness.probes import Probes
-from smeg.liveness.watched_member import PRIMARY_OBSERVERS
 from smeg.liveness.work_budget import Cost, WorkBudget
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import NOBODY

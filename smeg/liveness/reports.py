@@ -11,8 +11,8 @@ from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey, interned
 from smeg.liveness.member_states import MemberStates
+from smeg.liveness.monitored_member import MonitoredMember
 from smeg.liveness.refresh import Refresh
-from smeg.liveness.watched_member import WatchedMember
 from smeg.model.timeouts import MAX_LAG, measured_lag
 from smeg.schedule import Schedule
 
@@ -73,7 +73,7 @@ class LivenessReports:
         before, self._hears_nobody = self._hears_nobody, hears_nobody
         return [m.IsolationChanged(self._mesh, hears_nobody)] if hears_nobody != before else []
 
-    def report_peer_lag(self, peers: Iterable[WatchedMember]) -> list[Message]:
+    def report_peer_lag(self, peers: Iterable[MonitoredMember]) -> list[Message]:
         """Report the longest lag of a peer when its whole seconds change."""
         lag = min(MAX_LAG, max((measured_lag(peer.lag) for peer in peers if peer.lag), default=0.0))
         before, self._peer_lag = self._peer_lag, int(lag)
@@ -94,7 +94,7 @@ class LivenessReports:
         self._pruned, self._down = pruned, down
         return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden, self._unseen)]
 
-    def detection_times(self, monitored: Mapping[NodeKey, WatchedMember], now: float) -> list[Message]:
+    def detection_times(self, monitored: Mapping[NodeKey, MonitoredMember], now: float) -> list[Message]:
         """For the metrics: how long each watched member that is pruned now had been silent."""
         last_seen = [member.last_seen for key, member in monitored.items() if self._states.is_pruned(key)]
         seconds = tuple(now - at for at in last_seen if at <= now)

@@ -3,7 +3,7 @@
 A node that is short of CPU declares no false failures, for three reasons:
 
 1. It judges silence only up to what it has sent and read (`smeg/liveness/lag.py`).
-2. Only unanswered pings prove a silence (`smeg/liveness/watched_member.py`).
+2. Only unanswered pings prove a silence (`smeg/liveness/monitored_member.py`).
 3. It measures its own *lag*, and reports it as `lag` in its heartbeats. Everybody then waits longer, as this table
    says. This resembles the local health multiplier of Lifeguard, the extension of SWIM.
 

@@ -35,7 +35,7 @@ Observed = Callable[[NodeKey], Endpoint | None]
 """Returns the endpoint at which WireGuard has reached a member."""
 
 
-class Way(Enum):
+class PathType(Enum):
     PUBLISHED = auto()
     THROUGH_NAT = auto()
     RELAY = auto()
@@ -59,7 +59,7 @@ class Reason(Enum):
 
 
 class ChosenPath(Struct, frozen=True):
-    kind: Way
+    kind: PathType
     reason: Reason | None
     """None for a direct path that works."""
     next_hop: NodeKey | None = None
@@ -71,7 +71,10 @@ class ChosenPath(Struct, frozen=True):
     @property
     def works(self) -> bool:
         """Whether nothing shows that packets are lost."""
-        return self.kind is not Way.NONE and self.reason not in (Reason.NEXT_HOP_SILENT, Reason.SILENT_THROUGH_RELAY)
+        return self.kind is not PathType.NONE and self.reason not in (
+            Reason.NEXT_HOP_SILENT,
+            Reason.SILENT_THROUGH_RELAY,
+        )
 
 
 def choose_path(
@@ -82,7 +85,9 @@ def choose_path(
     endpoint = first.chosen_tcp or (first.roamed_to if member in hops.relayed else None) or candidate
     next_hop, used = _next_hop(member, view, hops, observed), observed(member)
     if next_hop is None or member in view.pruned:
-        return ChosenPath(Way.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY, None, endpoint, used)
+        return ChosenPath(
+            PathType.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY, None, endpoint, used
+        )
     kind, reason = _unrelayed_kind(member, view, used) if next_hop == member else _relayed_kind(member, view)
     if view.state_of(next_hop).silence is not None:
         reason = Reason.NEXT_HOP_SILENT
@@ -106,17 +111,17 @@ def _next_hop(member: NodeKey, view: View, hops: Hops, observed: Observed) -> No
     return view.neighbours_by_endpoint.get(used, member if view.state_of(member).silence is None else planned)
 
 
-def _unrelayed_kind(member: NodeKey, view: View, used: Endpoint | None) -> tuple[Way, Reason | None]:
+def _unrelayed_kind(member: NodeKey, view: View, used: Endpoint | None) -> tuple[PathType, Reason | None]:
     state = view.state_of(member)
     if state.tcp is not None and (used or state.chosen_tcp) == state.tcp:
         answers_small_packets = state.agreement.is_udp_mtu_low or state.diagnosis == Diagnosis(Cause.ANSWERED)
-        return Way.TCP, Reason.UDP_MTU_LOW if answers_small_packets else Reason.NO_ANSWER_BY_UDP
-    return Way.THROUGH_NAT if state.agreement.udp is AgreedPath.DIRECT else Way.PUBLISHED, None
+        return PathType.TCP, Reason.UDP_MTU_LOW if answers_small_packets else Reason.NO_ANSWER_BY_UDP
+    return PathType.THROUGH_NAT if state.agreement.udp is AgreedPath.DIRECT else PathType.PUBLISHED, None
 
 
-def _relayed_kind(member: NodeKey, view: View) -> tuple[Way, Reason]:
+def _relayed_kind(member: NodeKey, view: View) -> tuple[PathType, Reason]:
     if view.is_client:
-        return Way.RELAY, Reason.OWN_IS_CLIENT
+        return PathType.RELAY, Reason.OWN_IS_CLIENT
     if view.members.rings.is_peer(member):
-        return Way.THIRD_PEER, Reason.NO_DIRECT_ANSWER
-    return Way.RELAY, Reason.MEMBER_IS_CLIENT
+        return PathType.THIRD_PEER, Reason.NO_DIRECT_ANSWER
+    return PathType.RELAY, Reason.MEMBER_IS_CLIENT

@@ -93,7 +93,7 @@ class MemberEndpoints:
         """The endpoints at which an adopted interface reached its peers, by WireGuard key."""
         self._code_endpoints: Mapping[bytes, Endpoint] = {}
         """The endpoints at which short codes of members were answered, by CURVE key."""
-        self._dialled: dict[NodeKey, Endpoint] = {}
+        self._direct_choices: dict[NodeKey, Endpoint] = {}
         """The endpoint that is tried for each member with a tunnel by agreement."""
 
     # New information about the endpoints of members.
@@ -103,10 +103,12 @@ class MemberEndpoints:
         work."""
         self._inherited = dict(endpoints)
 
-    def keep_dialled(self, dialled: Container[NodeKey]) -> None:
+    def keep_direct_choices(self, direct_candidates: Container[NodeKey]) -> None:
         """The agreements on direct paths with all other members have ended."""
-        self._moved.update(key for key in self._dialled if key not in dialled)
-        self._dialled = {key: endpoint for key, endpoint in self._dialled.items() if key in dialled}
+        self._moved.update(key for key in self._direct_choices if key not in direct_candidates)
+        self._direct_choices = {
+            key: endpoint for key, endpoint in self._direct_choices.items() if key in direct_candidates
+        }
 
     def set_code_endpoints(self, endpoints: Mapping[bytes, Endpoint], members: Members) -> bool:
         """Short codes of members were answered at these endpoints, by CURVE key. Returns whether any has changed."""
@@ -137,10 +139,10 @@ class MemberEndpoints:
 
     def use(self, member: Member, endpoint: Endpoint, view: View) -> None:
         """Use this endpoint for the member from now on."""
-        if member.key not in view.dialled:
+        if member.key not in view.direct_candidates:
             self.answers_at(member, endpoint)
-        elif self._dialled.get(member.key) != endpoint:
-            self._dialled[member.key] = endpoint
+        elif self._direct_choices.get(member.key) != endpoint:
+            self._direct_choices[member.key] = endpoint
             self._moved.add(member.key)
 
     def note_working(
@@ -161,7 +163,7 @@ class MemberEndpoints:
         """The members that may have another endpoint than at the last call, for another reason than a new record."""
         moved, self._moved = self._moved, set()
         # The names in an agreement may have been resolved since.
-        return moved | (view.dialled.keys() - self._dialled.keys())
+        return moved | (view.direct_candidates.keys() - self._direct_choices.keys())
 
     def of(self, members: Sequence[Member], view: View, now: float) -> list[Endpoint | None]:
         """The endpoint for each of these members."""
@@ -173,11 +175,11 @@ class MemberEndpoints:
         if choice is None or choice.published != member.direct_endpoints:
             choice = self._choose(member, now)
             self._store_choice(key, choice)
-        if key in view.dialled and key not in self._dialled:
+        if key in view.direct_candidates and key not in self._direct_choices:
             candidates = self.all_resolved(member, view, now)
             if candidates:
-                self._dialled[key] = candidates[0]
-        return self._dialled.get(key, choice.endpoint)
+                self._direct_choices[key] = candidates[0]
+        return self._direct_choices.get(key, choice.endpoint)
 
     def _choose(self, member: Member, now: float) -> _Choice:
         endpoints = outside_overlay(self._published_and_code(member), self._overlay)
@@ -217,7 +219,7 @@ class MemberEndpoints:
     def _all(self, member: Member, view: View, now: float) -> tuple[Endpoint, ...]:
         """All endpoints at which a member may be. Names are not resolved."""
         learned = (at for at in view.state_of(member.key).agreement.endpoints if self.may_use(member, at, now))
-        published = () if member.key in view.dialled else self._published_and_code(member)
+        published = () if member.key in view.direct_candidates else self._published_and_code(member)
         return outside_overlay((*published, *learned), self._overlay)
 
     def may_use(self, member: Member, endpoint: Endpoint, now: float) -> bool:
@@ -261,7 +263,7 @@ class MemberEndpoints:
         if endpoint is None:
             self._resolver.resolve_again(endpoints, now)
             return False
-        if member.key in view.dialled or by_tcp is None:
+        if member.key in view.direct_candidates or by_tcp is None:
             self.use(member, endpoint, view)
         return True
 

@@ -61,12 +61,12 @@ class View(Struct, frozen=True, dict=True):
         return member is not None and self.own in self.members and self.members[self.own].waits_for(member)
 
     @cached_property
-    def detours(self) -> Mapping[NodeKey, NodeKey]:
+    def agreed_hops(self) -> Mapping[NodeKey, NodeKey]:
         """Member → the neighbour that gets its packets by agreement. For a direct path that is the member itself."""
         return {key: hop for key, state in self.states.items() if (hop := state.agreement.hop_to(key))}
 
     @cached_property
-    def dialled(self) -> Mapping[NodeKey, tuple[Endpoint, ...]]:
+    def direct_candidates(self) -> Mapping[NodeKey, tuple[Endpoint, ...]]:
         """Members with which a direct path is being tried or used, and the endpoints where they may be."""
         agreements = ((key, state.agreement) for key, state in self.states.items())
         return {key: each.endpoints for key, each in agreements if each.has_candidates}
@@ -96,7 +96,9 @@ class View(Struct, frozen=True, dict=True):
     def paths(self) -> DerivedPaths:
         """This node has to be a member."""
         own = self.members[self.own]
-        return DerivedPaths(own, self.members, self.pruned, self.detours, self.dialled, self.silent_peers, self.down)
+        return DerivedPaths(
+            own, self.members, self.pruned, self.agreed_hops, self.direct_candidates, self.silent_peers, self.down
+        )
 
     @cached_property
     def hops(self) -> Hops:

@@ -17,8 +17,8 @@ from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.member_states import MemberState, StateUpdate
+from smeg.liveness.monitored_member import STAGGER
 from smeg.liveness.refresh import FIRST_EPOCH, GRACE, MAX_JUMP, SILENT_EPOCHS
-from smeg.liveness.watched_member import STAGGER
 from smeg.model.membership.members import Members
 from smeg.wire import PayloadKind, pack
 from tests.liveness.liveness_bench import (

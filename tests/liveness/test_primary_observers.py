@@ -9,7 +9,7 @@ import pytest
 
 from smeg.liveness.beat import BEAT_EVERY
 from smeg.liveness.heartbeat_schedule import TO_ALL_EVERY, TO_ALL_FOR
-from smeg.liveness.watched_member import FIRST_PING_AHEAD, MISSED_AFTER, PRIMARY_OBSERVERS, STAGGER, WatchedMember
+from smeg.liveness.monitored_member import FIRST_PING_AHEAD, MISSED_AFTER, PRIMARY_OBSERVERS, STAGGER, MonitoredMember
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import RINGS
 from smeg.replacing import replace
@@ -111,14 +111,14 @@ def test_a_primary_observer_whose_ping_is_answered_alerts_nobody() -> None:
 
 
 def test_a_member_is_pinged_before_half_of_its_timeout_is_over() -> None:
-    member = WatchedMember(0.0, TIMEOUT)
+    member = MonitoredMember(0.0, TIMEOUT)
     assert member.ping_at == MISSED_AFTER * TIMEOUT - FIRST_PING_AHEAD
     member.reset(2.0)
     assert member.ping_at == 2.0 + MISSED_AFTER * TIMEOUT - FIRST_PING_AHEAD
 
 
 def test_an_observer_that_is_not_primary_counts_silence_only_after_an_alert() -> None:
-    member = WatchedMember(0.0, TIMEOUT, is_primary=False)
+    member = MonitoredMember(0.0, TIMEOUT, is_primary=False)
     assert member.silence(100.0) == 0.0
     member.expect_answer(2.9, 100.0)
     assert member.silence(100.0) == MISSED_AFTER * TIMEOUT, "it has the other half to answer"
@@ -131,7 +131,7 @@ def test_an_observer_that_is_not_primary_counts_silence_only_after_an_alert() ->
 
 
 def test_a_newcomer_keeps_the_time_until_its_first_beat() -> None:
-    member = WatchedMember(10.0, TIMEOUT, is_primary=False)
+    member = MonitoredMember(10.0, TIMEOUT, is_primary=False)
     member.expect_answer(60.0, 1.0)
     assert member.silence(9.0) == 0.0
     member.set_primary(True, 2.0)

@@ -12,7 +12,7 @@ from smeg.liveness.anti_entropy import EMPTY_ROOT
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.heartbeat_schedule import EARLY_SECONDS
-from smeg.liveness.watched_member import FIRST_PING_AHEAD, STAGGER
+from smeg.liveness.monitored_member import FIRST_PING_AHEAD, STAGGER
 from smeg.wire import PayloadKind
 from tests.liveness.liveness_bench import CLIENT, EVERYBODY, FIRST, SECOND, OneCore, refresh
 

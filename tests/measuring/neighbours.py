@@ -34,8 +34,8 @@ from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.liveness.beat import BEAT_BYTES, BEAT_EVERY, Beat
 from smeg.liveness.leader import CALM_AFTER_INTERVALS, CALM_INTERVALS
 from smeg.liveness.member_states import MemberState, StateUpdate
+from smeg.liveness.monitored_member import PRIMARY_OBSERVERS
 from smeg.liveness.refresh import read
-from smeg.liveness.watched_member import PRIMARY_OBSERVERS
 from smeg.messages import Channel
 from smeg.model.membership.members import Ranks
 from smeg.model.membership.rings import Rings

@@ -21,12 +21,12 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
 from smeg.model.tracked_map import changed_keys
 from smeg.model.tunnels.interface import PeerStats
-from smeg.paths.choice import ChosenPath, Reason, Way, choose_path
+from smeg.paths.choice import ChosenPath, PathType, Reason, choose_path
 from smeg.paths.view import View
 
 KINDS: tuple[PathKind, ...] = ("direct", "relay", "tcp", "none")
-_KIND_OF: Mapping[Way, PathKind] = {
-    Way.PUBLISHED: "direct", Way.THROUGH_NAT: "direct", Way.RELAY: "relay", Way.THIRD_PEER: "relay", Way.TCP: "tcp",
+_KIND_OF: Mapping[PathType, PathKind] = {
+    PathType.PUBLISHED: "direct", PathType.THROUGH_NAT: "direct", PathType.RELAY: "relay", PathType.THIRD_PEER: "relay", PathType.TCP: "tcp",
 }  # fmt: skip
 STARTUP_GRACE_SECONDS = 10
 """Seconds after a start in which a missing handshake is no sign of a fault. Other hosts may be booting, too."""
@@ -66,7 +66,7 @@ class PathReport:
     def chosen(self, member: NodeKey) -> ChosenPath:
         view, mesh = self._view, self._mesh
         if self._own not in view.table or member not in view.table:
-            return ChosenPath(Way.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY)
+            return ChosenPath(PathType.NONE, Reason.DEAD if member in view.pruned else Reason.NO_RELAY)
         planned = view.plan.peers.get(view.table[member].certified.wireguard) if view.plan is not None else None
         return choose_path(member, mesh, mesh.hops, planned.endpoint if planned else None, self._endpoint)
 
@@ -208,7 +208,7 @@ class PathReport:
             rows.append({"endpoint": str(endpoint), "by": protocol, "result": result, "age": age})
 
         used = self._endpoint(key) if key not in view.silent_tunnels else None
-        if used is not None and self.chosen(key).kind is not Way.TCP:
+        if used is not None and self.chosen(key).kind is not PathType.TCP:
             add(used, "wireguard", "answered", view.handshakes[member.certified.wireguard].age)
         failed = view.history.wireguard.get(key, {})
         for endpoint, attempt in failed.items():

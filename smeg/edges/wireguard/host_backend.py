@@ -56,7 +56,7 @@ class OpenInterface(Struct):
 
 
 class HostBackend(ABC):
-    """Implements most of `Backend` and `HostBackedMethods` (`smeg/model/tunnels/interface.py`). Subclasses add
+    """Implements most of `Backend` and `BackendOnHost` (`smeg/model/tunnels/interface.py`). Subclasses add
     WireGuard itself."""
 
     link_kind: str

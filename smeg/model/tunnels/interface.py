@@ -188,7 +188,7 @@ class InterfaceSpec(Struct, frozen=True):
 
 
 @runtime_checkable
-class HostBackedMethods(Protocol):
+class BackendOnHost(Protocol):
     """The additional methods of a `Backend` with a real interface, on a host that other programs change, too."""
 
     notes: tuple[Problem, ...]

@@ -47,7 +47,7 @@ class PendingRequest(Struct):
 
 
 class Detour(Struct):
-    state: State = State.DERIVED
+    state: State = State.DEFAULT
     relay: NodeKey | None = None
     """The member through which packets go. None for the path that every node derives."""
     last_request: PendingRequest | None = None

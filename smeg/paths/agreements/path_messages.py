@@ -33,7 +33,7 @@ class Kind(bytes, Enum):
     """Asks that packets take the direct path between the two, which has answered."""
     DIAL = b"p"
     """Asks to try a direct path. The author may be reached at the endpoints in the message."""
-    DERIVED = b"x"
+    DEFAULT = b"x"
     """Asks that packets take the path that every node derives, because the direct path is given up."""
     AVOID = b"a"
     """Asks a client to choose another relay, because packets between the two do not get through with the present

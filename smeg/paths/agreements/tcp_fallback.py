@@ -89,12 +89,12 @@ class TcpFallback:
         tunnel = self._tunnels.get(key)
         if tunnel is not None:
             tunnel.state = tunnel.state.after(event)
-            if tunnel.state is State.DERIVED:
+            if tunnel.state is State.DEFAULT:
                 del self._tunnels[key]
 
     def _step_with_request(self, key: NodeKey, event: Event, request: PathMessage) -> _Tunnel:
         """A request of either end replaces what was known about the tunnel."""
-        state = self._tunnels[key].state if key in self._tunnels else State.DERIVED
+        state = self._tunnels[key].state if key in self._tunnels else State.DEFAULT
         self._tunnels[key] = _Tunnel(state.after(event), request.number, is_udp_mtu_low=request.body == SMALL)
         return self._tunnels[key]
 

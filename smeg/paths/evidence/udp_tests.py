@@ -148,7 +148,7 @@ class UdpTests:
     ) -> dict[NodeKey, bytes]:
         """The test packets to send now, by member. `silent`: the WireGuard keys of the tunnels that do not answer."""
         # Direct paths that have never worked say nothing about UDP, and neither do tunnels by TCP.
-        unproven = {key for key in view.dialled if view.detours.get(key) != key}
+        unproven = {key for key in view.direct_candidates if view.agreed_hops.get(key) != key}
         ignored = (view.members.get(key) for key in unproven | self._by_tcp)
         silent = silent - {member.certified.wireguard for member in ignored if member is not None}
         tested = []

@@ -28,7 +28,7 @@ ARRIVAL_PRECISION = 0.05
 """Seconds. The kernel counts in ticks, so two readings of one arrival may differ by this much."""
 
 
-class WatchedMember:
+class MonitoredMember:
     __slots__ = (
         *("host_last_seen", "is_primary", "last_seen", "ping_at", "ping_left_at", "pings", "silent_since", "lag"),
         *("is_silent", "timed_out", "timeout", "was_heard"),
