@@ -31,7 +31,7 @@ def install(settings: CliSettings, api: bool) -> None:
     """
     result = ensure_running(settings)
     if api:
-        result["changed"] |= not ((running := api_service()) and running.runs)
+        result["changed"] |= not ((running := api_service()) and running.is_running)
         result["api"] = serve_api(settings)
     settings.show(result, _show_installed)
 
@@ -44,7 +44,7 @@ def restart(settings: CliSettings) -> None:
     restarts = not is_down()
     if restarts:
         restart_daemon(settings)
-    if (api := api_service()) and api.runs:
+    if (api := api_service()) and api.is_running:
         api.restart()
     done = "smeg-node was restarted" if restarts else "this machine stays down until `smeg-cli up`"
     show_done(settings, {"restarted": restarts, "changed": restarts}, done)

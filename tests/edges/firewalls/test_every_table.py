@@ -43,7 +43,7 @@ for name in ("web", "ada"):
     access = signed.access(ENTITIES)
     allowed, sending = targets(access, key(name), [MESH]), senders(access, key(name), [MESH, RANGE])
     error = tables.ensure_rules("smeg-x", rules_filter("smeg-x", allowed, 51800, "smeg-y", [MESH], sending))
-    assert not error and not tables.held.error, (error, tables.held.error)
+    assert not error and not tables.owned.error, (error, tables.owned.error)
 """
 RELAY = """
 import sys
