@@ -42,7 +42,7 @@ from smeg.host.plan import plan_host
 from smeg.host.replies import ROUTE_TIMEOUT, PendingCommands
 from smeg.host.rule_conflicts import RulePreemption
 from smeg.model.host_setup.host_plan import HostFacts, HostSettings
-from smeg.model.settings.enforced_rules import Instead
+from smeg.model.settings.enforced_rules import FallbackPolicy
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -240,7 +240,7 @@ class HostActor(Actor):
             error = self._keeper.tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
             yield m.InterfaceFirewalled(wanted.mesh, wanted.interface)
             if wanted.filter is not None:
-                instead = fallback_filtering(wanted.interface) if error else Instead.OPEN
+                instead = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
                 yield m.FilterLoaded(wanted.mesh, wanted.number, wanted.version, error, instead)
         self._new_filters.clear()
 

@@ -30,7 +30,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
 from smeg.model.storage.manifest import Manifest
-from smeg.model.storage.stored_mesh import Ended, StoredMesh
+from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -55,7 +55,7 @@ class Disk(Protocol):
 
     def take_problems(self) -> tuple[Problem, ...]: ...
 
-    def forget_mesh(self, mesh: str, ended: Ended | None = None) -> Path | None: ...
+    def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> Path | None: ...
 
     def set_aside(self) -> Path: ...
 
@@ -198,7 +198,7 @@ class StoreActor(Actor):
         except LocalError as error:
             return [m.DiskFailed(mesh, error.problem)]
 
-    def _forget(self, mesh: str, ended: Ended | None) -> Iterable[Message]:
+    def _forget(self, mesh: str, ended: EndedMesh | None) -> Iterable[Message]:
         self._pending.pop(mesh, None)
         try:
             kept = self.disk.forget_mesh(mesh, ended)

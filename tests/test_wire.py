@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from smeg import messages as m
 from smeg.core import Message
-from smeg.documents.keys import NodeKey, possession, x25519_public
+from smeg.documents.keys import NodeKey, possession_proof, x25519_public
 from smeg.errors import RemoteError
 from smeg.membership.address_book import AddressBook
 from smeg.membership.core import Membership
@@ -290,7 +290,7 @@ def test_a_refused_joiner_is_told_why_and_an_admitted_one_gets_its_whole_chain()
     membership.begin(0.0)
     keys = MESH._bare("guest", 1)
     raw = MESH.certificate("guest", INVITE).raw
-    proof = possession(keys.wireguard, x25519_public(FOUNDER.curve), raw)
+    proof = possession_proof(keys.wireguard, x25519_public(FOUNDER.curve), raw)
     for items, kind in (
         ([MESH.admin.raw, INVITE.document.raw, raw, bytes(32)], PayloadKind.REFUSED),
         ([MESH.admin.raw, INVITE.document.raw, raw, proof], PayloadKind.ADMITTED),

@@ -18,7 +18,7 @@ from smeg.core import Message
 from smeg.documents.tokens import Token
 from smeg.errors import Problem
 from smeg.local.startup import Origin
-from smeg.model.storage.stored_mesh import Ended, StoredMesh
+from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 
 
 class MeshProgress(Enum):
@@ -98,7 +98,7 @@ class MeshEntry(Struct):
     """The UDP port of its interface, or the one that the interface will try first. 0 if there is none yet."""
     problem: Problem | None = None
     """Why the mesh has ended. None if this node has left it."""
-    ended: Ended | None = None
+    ended: EndedMesh | None = None
     """The same reason, if the Store has to save it for `status`."""
 
     def advance(self, event: MeshEvent) -> bool:

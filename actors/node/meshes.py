@@ -29,7 +29,7 @@ from smeg.interface.interface_names import interface_name
 from smeg.local import authority
 from smeg.local.startup import Keys, Origin
 from smeg.model.addressing.ipv4 import derived_network
-from smeg.model.storage.stored_mesh import Ended, StoredMesh
+from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.problems.members import AUTHORITY_KEPT
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -227,7 +227,7 @@ class Meshes(dict[str, MeshEntry]):
         entry.deadline = now + STOP_TIMEOUT
         entry.problem = problem
         if problem is not None and entry.origin is Origin.RESUMED:
-            entry.ended = Ended(mesh, problem, self._runtime.wall())
+            entry.ended = EndedMesh(mesh, problem, self._runtime.wall())
             self.show_ended(entry.ended, now)
         elif problem is not None and (earlier := self._problems.why_ended(mesh)) is not None:
             # This node tried to return to the mesh. The refusal of its old token does not explain what happened before.
@@ -244,7 +244,7 @@ class Meshes(dict[str, MeshEntry]):
         """The meshes in which this node is ephemeral, and that still run."""
         return [entry for entry in self.values() if entry.is_ephemeral and entry.phase is MeshPhase.RUNNING]
 
-    def show_ended(self, ended: Ended, now: float) -> None:
+    def show_ended(self, ended: EndedMesh, now: float) -> None:
         """Let `status` show why a mesh has ended on this node."""
         remaining = ended.at + END_SHOWN_FOR - self._runtime.wall()
         if all(entry.is_ending for entry in self.values()):

@@ -50,7 +50,7 @@ def populate(
         certificate, credential = signer.admit(
             host.key, x25519_public(wireguard), x25519_public(host.curve), role, expires
         )
-        via = rings.favourites(host.key)[:1] if role is NodeRole.CLIENT else ()
+        via = rings.preferred_peers(host.key)[:1] if role is NodeRole.CLIENT else ()
         more = (extra or {}).get(host)
         record = signer.record(host.name, host.address, credential.hash, host.identity, role, via, more)
         documents += [certificate.raw, credential.raw, record]

@@ -20,7 +20,7 @@ from smeg.documents.keys import Entropy, Secret
 from smeg.documents.signing import document_hash
 from smeg.errors import LocalError, Problem
 from smeg.model.storage.manifest import Manifest
-from smeg.model.storage.stored_mesh import Ended, StoredMesh
+from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, PUBLIC_BYTES, SHARED_BYTES
 from smeg.relaying.local_addresses import ROUTED, LocalAddresses
 from smeg.relaying.port import OffloadResult, WireGuardPort
@@ -63,7 +63,7 @@ class MemoryDisk:
         self._meshes: dict[str, StoredMesh] = {}
         self._documents: dict[str, dict[bytes, bytes]] = {}
         self._manifests: dict[str, Manifest] = {}
-        self._ended: tuple[Ended, ...] = ()
+        self._ended: tuple[EndedMesh, ...] = ()
         self.is_full = False
 
     def load(self) -> m.Loaded:
@@ -100,7 +100,7 @@ class MemoryDisk:
     def take_problems(self) -> tuple[Problem, ...]:
         return ()
 
-    def forget_mesh(self, mesh: str, ended: Ended | None = None) -> None:
+    def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> None:
         self._ended += (ended,) if ended is not None else ()
         self._meshes.pop(mesh, None)
         self._documents.pop(mesh, None)

@@ -26,7 +26,7 @@ from smeg.documents.pasted_tokens import bare_token
 from smeg.documents.profile import MAX_DESCRIPTION_BYTES, MAX_TEXT, MAX_TEXTS
 from smeg.errors import LocalError
 from smeg.local.codes.short_codes import is_code
-from smeg.model.addressing.ipv4 import read_range
+from smeg.model.addressing.ipv4 import parse_mesh_network
 from smeg.model.routes.local_shares import read_network
 from smeg.model.settings.tags import MAX_TAGS
 from smeg.replacing import replace
@@ -104,7 +104,7 @@ def _alias(text: str) -> str:
 
 
 def _range(text: str) -> str:
-    return str(read_range(notation.single_spaced(text)))
+    return str(parse_mesh_network(notation.single_spaced(text)))
 
 
 def _prefix(text: str) -> str:

@@ -9,7 +9,7 @@ from smeg.cli.output import confirm, name_and_id
 from smeg.cli.settings import CliSettings, DaemonClient
 from smeg.commands.members import IDENTIFY
 from smeg.errors import LocalError
-from smeg.model.membership.name_resolution import MIN_BEGINNING
+from smeg.model.membership.name_resolution import MIN_ID_PREFIX
 
 
 def confirm_id_prefix(
@@ -18,7 +18,7 @@ def confirm_id_prefix(
     """The text to send to the daemon: after a question, the whole id. Scripts are not asked. `action` has `{}` in place
     of the member. With `devices`, the text can be the name of a device. Raises `click.Abort` and `LocalError`."""
     is_terminal = settings.machine_format is None and sys.stdin.isatty() and sys.stderr.isatty()
-    if len(text) >= MIN_BEGINNING or not is_terminal:
+    if len(text) >= MIN_ID_PREFIX or not is_terminal:
         return text
     try:
         found = (daemon or settings).ask(IDENTIFY({"mesh": mesh, "node": text, "devices": devices}))["by_prefix"]

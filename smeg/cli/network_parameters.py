@@ -12,7 +12,7 @@ from smeg.config import values
 from smeg.dns_labels import LABEL_RULE
 from smeg.edges.system.argument_types import parse_argument
 from smeg.errors import LocalError
-from smeg.model.addressing.ipv4 import read_range
+from smeg.model.addressing.ipv4 import parse_mesh_network
 from smeg.model.routes.local_shares import read_network
 
 
@@ -53,6 +53,6 @@ def member_ipv4(text: str) -> str:
 def mesh_ipv4_network(text: str) -> str:
     """The IPv4 network of a mesh."""
     try:
-        return str(read_range(text))
+        return str(parse_mesh_network(text))
     except ValueError as error:
         raise click.BadParameter(f"{error}; choose one such as 10.20.0.0/16") from None

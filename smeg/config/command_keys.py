@@ -16,7 +16,7 @@ from smeg.commands.shares import ShareRequest
 from smeg.config.values import boolean, integer, label, normalised_text
 from smeg.documents.profile import NodeProfile, Service
 from smeg.errors import LocalError
-from smeg.model.routes.local_shares import SharedHere, read_network
+from smeg.model.routes.local_shares import LocalShares, read_network
 from smeg.notation import short_repr
 
 Options = Mapping[str, str | list[str] | None]
@@ -81,7 +81,7 @@ def _network(value: str | None) -> IPv4Network | IPv6Network:
 def _validated(entry: ConfiguredShare) -> ConfiguredShare:
     """Dry-run the `share` command on an empty state, so that the file and the command accept the same entries."""
     try:
-        SharedHere().shared(entry.request("node"))
+        LocalShares().shared(entry.request("node"))
     except LocalError as error:
         raise ValueError(error.problem.message) from None
     return entry

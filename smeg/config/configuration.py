@@ -24,9 +24,9 @@ from smeg.documents.keys import Secret
 from smeg.errors import LocalError
 from smeg.model.host_setup.hooks import Hook, HookPolicy, Hooks
 from smeg.model.per_mesh_config import of_mesh
-from smeg.model.routes.exit_choice import WHICHEVER, ExitOverride
+from smeg.model.routes.exit_choice import ANY_EXIT_USE, ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import MeshPolicy, PrefixFilter, RoutePolicy
 from smeg.replacing import replace
 
@@ -45,7 +45,7 @@ class Config(FileConfig):
     exit: ExitOverride = field(default_factory=ExitOverride)
     """The runtime override of `smeg-cli exit`. It overrides `accept_defaults` and `advertise_defaults`. `exit_in_force`
     merges it with the other keys."""
-    shared: SharedHere = field(default_factory=SharedHere)
+    shared: LocalShares = field(default_factory=LocalShares)
     """The subnets shared with `smeg-cli share`, in addition to `advertise`. `shared_in_force` adds the key `share`."""
     token: Secret | None = field(default=None, repr=False, kw_only=True)
     """The text in `SMEG_TOKEN`. It takes precedence over `token_file`."""
@@ -75,7 +75,7 @@ class Config(FileConfig):
     @property
     def is_exit_turned_off(self) -> bool:
         """Whether `smeg-cli exit off` overrides `exit_use`."""
-        return self.exit_use not in ("", NO_EXIT) and self.exit.turned_off in (self.exit_use, WHICHEVER)
+        return self.exit_use not in ("", NO_EXIT) and self.exit.turned_off in (self.exit_use, ANY_EXIT_USE)
 
     @property
     def exit_in_force(self) -> ExitOverride:
@@ -89,7 +89,7 @@ class Config(FileConfig):
         return ExitOverride(True, node, self.exit_or_direct, offer, self.exit_local_names, self.exit.paused_until)
 
     @property
-    def shared_in_force(self) -> SharedHere:
+    def shared_in_force(self) -> LocalShares:
         """All shared subnets. The key `share` takes precedence. Raises `LocalError` if there are too many."""
         shared = self.shared
         for each in self.share:

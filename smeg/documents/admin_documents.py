@@ -17,7 +17,7 @@ from smeg.documents.certificates import (
     new_admin,
 )
 from smeg.documents.keys import NodeKey, Secret, node_key
-from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES, Record
+from smeg.documents.records import MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES, Record
 from smeg.documents.remove_keys import (
     admin_change_key,
     cancellation_key,
@@ -37,7 +37,7 @@ from smeg.documents.removes import (
     key_prefixes,
 )
 from smeg.documents.signing import Document, Kind, encode, seal
-from smeg.documents.token_facts import PERIOD_SECONDS, TokenFacts, token_fields
+from smeg.documents.token_facts import PERIOD_SECONDS, TokenSummary, token_fields
 
 
 def root_certificate(root: Secret) -> Document:
@@ -73,7 +73,7 @@ def seal_admin_removal(
 ) -> list[Document]:
     """Remove an admin, in as many documents as `still_valid` needs: at most `MAX_PARTS`."""
     hashes = sorted(still_valid)
-    chunks = [hashes[at : at + MAX_ADMITTED] for at in range(0, max(1, len(hashes)), MAX_ADMITTED)]
+    chunks = [hashes[at : at + MAX_LIST_ENTRIES] for at in range(0, max(1, len(hashes)), MAX_LIST_ENTRIES)]
     return [
         seal_admin_change(mesh, about, by, seed, serial, chunk, part=part, parts=len(chunks))
         for part, chunk in enumerate(chunks)
@@ -121,7 +121,7 @@ def seal_invite_end(
     seed: Secret,
     staying: Iterable[NodeKey],
     at: int,
-    token: TokenFacts | None = None,
+    token: TokenSummary | None = None,
 ) -> Document:
     """End the invitation with this hash. Of the nodes that have joined with it, only `staying` stay."""
     subject = cancellation_key(invite)
@@ -133,14 +133,14 @@ def seal_invite_end(
 def seal_expired_tokens(
     mesh: str, by: Document, seed: Secret, serial: int, before: int, in_use: Iterable[bytes], at: int
 ) -> Document:
-    """Sign an `ExpiredTokens`. `in_use` has at most `MAX_ADMITTED` entries."""
+    """Sign an `ExpiredTokens`. `in_use` has at most `MAX_LIST_ENTRIES` entries."""
     subject = expired_tokens_key(by.hash, (before - 1) // PERIOD_SECONDS)
     fields = admin_fields(lasting_key(subject, b"", node_key(seed)), serial, by, in_use)
     return seal(Kind.REMOVE, mesh, {"expired": before, "evicted": encode(subject), "at": at, **fields}, seed)
 
 
 def seal_forgetting(mesh: str, by: Document, seed: Secret, records: Iterable[Record], at: int) -> Document:
-    """Forget the nodes of these records, at most `MAX_ADMITTED`."""
+    """Forget the nodes of these records, at most `MAX_LIST_ENTRIES`."""
     listed = {record.hash[:PREFIX_BYTES] for record in records}
     subject = forgetting_key(listed)
     fields = admin_fields(lasting_key(subject, b"", node_key(seed)), at, by, listed)

@@ -123,7 +123,7 @@ def shared_secret(secret: Secret, other: bytes) -> bytes:
         raise RemoteError("bad-key", "the X25519 key has a small order, so it proves nothing") from error
 
 
-def possession(secret: Secret, other: bytes, message: bytes) -> bytes:
+def possession_proof(secret: Secret, other: bytes, message: bytes) -> bytes:
     """Make a proof that this node holds `secret`, bound to `message`. Only the holder of the X25519 key `other` can
     check it.
 

@@ -36,7 +36,7 @@ MAX_VIA = 40
 """Peers in `Record.via`."""
 MAX_NAMESAKES = 8
 """Members in `Record.earlier_holders`."""
-MAX_ADMITTED = 4000
+MAX_LIST_ENTRIES = 4000
 """The most nodes that one eviction can list as staying. The other lists that admins sign have the same limit."""
 MAX_CLIENT_REASON = 16
 """Bytes of `Record.client`."""

@@ -13,7 +13,7 @@ from hashlib import blake2b
 from smeg.documents.keys import NodeKey, Secret, node_key
 
 HISTORY_LISTS = 16
-"""Lists of history entries that an admin keeps. Each has at most `MAX_ADMITTED` entries."""
+"""Lists of history entries that an admin keeps. Each has at most `MAX_LIST_ENTRIES` entries."""
 
 
 def lasting_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
@@ -28,7 +28,7 @@ def cancellation_key(invite: bytes) -> NodeKey:
 
 
 def forgetting_key(records: Iterable[bytes]) -> NodeKey:
-    """The subject of a `Forgetting`. It depends on the list, so no other list replaces it."""
+    """The subject of a `ForgottenRecords`. It depends on the list, so no other list replaces it."""
     return _derive_key("smeg-forget", b"".join(sorted(records)))
 
 

@@ -10,7 +10,7 @@
 | `AdminChange` | A node becomes an admin, or is one no longer. | `admin_change_key` |
 | `Confirmation` | These members stay, whatever others do with their invitations. | `confirmation_key` |
 | `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `lasting_key` |
-| `Forgetting` | The nodes of these records are dead, and no longer members. | `lasting_key` |
+| `ForgottenRecords` | The nodes of these records are dead, and no longer members. | `lasting_key` |
 | `HistoryList` | These entries belong to the history of the mesh. | `history_list_key` |
 
 They share one format so that release 1, which knows only the first two, stores the others and passes them on. To it,
@@ -30,7 +30,7 @@ from msgspec import Struct
 
 from smeg.documents.certificates import MAX_SERIAL, MAX_TIME
 from smeg.documents.keys import NodeKey, Secret
-from smeg.documents.records import MAX_ADMITTED, MAX_COUNTER, MAX_PARTS, PREFIX_BYTES, CertifiedNode
+from smeg.documents.records import MAX_COUNTER, MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES, CertifiedNode
 from smeg.documents.remove_keys import (
     cancellation_key,
     confirmation_key,
@@ -41,7 +41,7 @@ from smeg.documents.remove_keys import (
     setting_key,
 )
 from smeg.documents.signing import MAX_DOCUMENT, Document, Fields, Kind, encode, lower_hash_wins, seal
-from smeg.documents.token_facts import PERIOD_SECONDS, TokenFacts, read_token_facts
+from smeg.documents.token_facts import PERIOD_SECONDS, TokenSummary, read_token_summary
 from smeg.documents.version_vectors import CausalContext, read_causal_context
 from smeg.errors import RemoteError
 
@@ -93,7 +93,7 @@ class AdminDocument(Remove, frozen=True, kw_only=True):
     """Hash of the certificate of the admin that signed it."""
     subject: NodeKey
     """The evicted node. In other documents than evictions, a key that no node should have."""
-    token: TokenFacts | None = None
+    token: TokenSummary | None = None
     """The token with which the document is dropped. Only its tags and its `InviteEnd` have one."""
 
     @property
@@ -215,7 +215,7 @@ class Confirmation(AdminDocument, frozen=True, kw_only=True):
         return confirmation_key(signer, self.part)
 
 
-class Forgetting(AdminDocument, frozen=True, kw_only=True):
+class ForgottenRecords(AdminDocument, frozen=True, kw_only=True):
     records: frozenset[bytes]
     """The first 8 bytes of the hashes of the records."""
 
@@ -252,7 +252,7 @@ def seal_evict(
     closed: bool = False,
     at: int = 0,
 ) -> Document:
-    """Sign a `NodeEviction`. `staying` has at most `MAX_ADMITTED` entries."""
+    """Sign a `NodeEviction`. `staying` has at most `MAX_LIST_ENTRIES` entries."""
     fields = admin_fields(node, serial, admin, staying, reason) | invite_fields(invite, closed)
     return seal(Kind.REMOVE, mesh, {"at": at, **fields} if at else fields, seed)
 
@@ -297,7 +297,7 @@ def read_as_eviction(document: Document, fields: Fields | None = None) -> NodeEv
     """Parse any document of an admin as a release does that does not know its type. Raises `RemoteError`."""
     fields = fields or document.fields()
     common = _remove_attributes(document, fields)
-    listed = fields.blob("admitted", MAX_ADMITTED * PREFIX_BYTES)
+    listed = fields.blob("admitted", MAX_LIST_ENTRIES * PREFIX_BYTES)
     subject = fields.signer("evicted") if "evicted" in fields else common["node"]
     eviction_type = NodeEviction if subject == common["node"] else LastingEviction
     return eviction_type(
@@ -350,12 +350,12 @@ def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
         return Confirmation(**base, members=listed, part=confirms)
     if not isinstance(eviction, LastingEviction):
         return eviction
-    base["token"] = read_token_facts(fields.unchecked("token"))
+    base["token"] = read_token_summary(fields.unchecked("token"))
     if eviction.invite:
         is_end = eviction.subject == cancellation_key(eviction.invite)
         return InviteEnd(**base, invite=eviction.invite, staying=listed, closed=eviction.closed) if is_end else eviction
     if "forgets" in fields and eviction.subject == forgetting_key(listed):
-        return Forgetting(**base, records=listed)
+        return ForgottenRecords(**base, records=listed)
     try:
         setting = fields.text("setting", MAX_SETTING, default="")
         value = fields.blob("value", MAX_DOCUMENT)

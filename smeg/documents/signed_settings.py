@@ -16,12 +16,12 @@ from smeg.documents.records import MAX_PARTS
 from smeg.documents.remove_keys import lasting_key, setting_key
 from smeg.documents.removes import AdminDocument, SettingPart, admin_fields
 from smeg.documents.signing import Document, Kind, encode, seal
-from smeg.documents.token_facts import TokenFacts, token_fields
+from smeg.documents.token_facts import TokenSummary, token_fields
 from smeg.documents.version_vectors import CausalContext, causal_context_as_json
 
-PART = 5400
+PART_BYTES = 5400
 """Bytes of a value that fit into one document."""
-LONGEST = PART * MAX_PARTS
+MAX_VALUE_BYTES = PART_BYTES * MAX_PARTS
 """Bytes of a value."""
 
 
@@ -55,11 +55,11 @@ def seal_setting(
     seed: Secret,
     at: int,
     causal_context: CausalContext | None = None,
-    token: TokenFacts | None = None,
+    token: TokenSummary | None = None,
 ) -> list[Document]:
-    """Sign a version of a setting. The value has at most `LONGEST` bytes. Without a `causal_context`, the documents are
-    those of release 3. With a `token`, they are dropped when it is retired."""
-    chunks = [value[start : start + PART] for start in range(0, max(1, len(value)), PART)]
+    """Sign a version of a setting. The value has at most `MAX_VALUE_BYTES` bytes. Without a `causal_context`, the
+    documents are those of release 3. With a `token`, they are dropped when it is retired."""
+    chunks = [value[start : start + PART_BYTES] for start in range(0, max(1, len(value)), PART_BYTES)]
     documents = []
     for part, chunk in enumerate(chunks):
         subject = setting_key(name, version, part)

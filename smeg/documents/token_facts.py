@@ -19,7 +19,7 @@ PERIOD_SECONDS = 90 * DAY
 _PACKED = struct.Struct(f">{PREFIX_BYTES}s{PREFIX_BYTES}sQ")
 
 
-class TokenFacts(NamedTuple):
+class TokenSummary(NamedTuple):
     invite: bytes
     """The first 8 bytes of the invitation's hash."""
     issuer: bytes
@@ -28,7 +28,7 @@ class TokenFacts(NamedTuple):
     """In seconds since 1970."""
 
     @classmethod
-    def of(cls, invite: InviteCertificate) -> TokenFacts:
+    def of(cls, invite: InviteCertificate) -> TokenSummary:
         return cls(invite.document.hash[:PREFIX_BYTES], invite.issuer[:PREFIX_BYTES], invite.deadline)
 
     @property
@@ -36,13 +36,13 @@ class TokenFacts(NamedTuple):
         return self.deadline // PERIOD_SECONDS
 
 
-def token_fields(token: TokenFacts | None) -> dict[str, object]:
+def token_fields(token: TokenSummary | None) -> dict[str, object]:
     return {} if token is None else {"token": encode(_PACKED.pack(*token))}
 
 
-def read_token_facts(value: object) -> TokenFacts | None:
+def read_token_summary(value: object) -> TokenSummary | None:
     """None if they are missing or malformed: older releases accept such a document, and members must agree."""
     try:
-        return TokenFacts(*_PACKED.unpack(from_base64(value))) if isinstance(value, str) else None
+        return TokenSummary(*_PACKED.unpack(from_base64(value))) if isinstance(value, str) else None
     except (ValueError, struct.error):
         return None

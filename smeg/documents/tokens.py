@@ -29,7 +29,7 @@ from smeg.untrusted_json import parse_json
 CHECKSUM_BYTES = 6
 MAX_TOKEN_CHARACTERS = 16384
 MAX_CONTACTS = 8
-MAX_PLACES = 4
+MAX_BOOTSTRAP_ENDPOINTS = 4
 """Entries of `Token.via`."""
 MESH_NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z")
 """A mesh's name is a DNS label."""
@@ -116,7 +116,7 @@ def read_token(text: str, given_at: str = "") -> Token:
     try:
         fields = parse_json(content)
         contacts = tuple(_contact(entry) for entry in fields["dial"][:MAX_CONTACTS])
-        via = tuple(map(parse_endpoint, fields.get("via", [])[:MAX_PLACES]))
+        via = tuple(map(parse_endpoint, fields.get("via", [])[:MAX_BOOTSTRAP_ENDPOINTS]))
         admin = read_certificate(read(from_base64(fields["admin"])))
         invite = read_certificate(read(from_base64(fields["invite"])))
         seed = Secret(from_base64(fields["seed"]))

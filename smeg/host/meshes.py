@@ -197,12 +197,12 @@ def _with_routes(mesh: MeshOnHost, chosen: m.RoutesChanged) -> MeshOnHost:
     return replace(
         mesh,
         address=chosen.address,
-        has_ipv4_exit=any(route.prefix == ipv4.EVERYTHING for route in chosen.ipv4),
+        has_ipv4_exit=any(route.prefix == ipv4.ALL_IPV4 for route in chosen.ipv4),
         shared=(*chosen.beyond, *collapsed(networks - {stand_in}, 6)),
         has_dns_stand_in=stand_in in networks,
         bridged=tuple(sorted(bridged)),
         shares=chosen.shares,
-        forbidden=tuple(map(ipv4.plain, sorted(chosen.forbidden))),
+        forbidden=tuple(map(ipv4.unmapped, sorted(chosen.forbidden))),
     )
 
 
@@ -216,7 +216,7 @@ def _with_phones(mesh: MeshOnHost, clients: Collection[StaticClient], chosen: m.
         mesh = replace(mesh, phones=ipv4.last_quarter(mesh.address.network))
     if chosen is None:
         return mesh
-    numbered = map(ipv4.plain, sorted(chosen.device_ipv4.values()))
+    numbered = map(ipv4.unmapped, sorted(chosen.device_ipv4.values()))
     return replace(mesh, numbered=tuple(numbered), older=chosen.older_ipv4)
 
 

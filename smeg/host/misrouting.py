@@ -136,11 +136,11 @@ def _meets_other_rules(packet: Packet, facts: HostFacts) -> bool:
 
 def _source_problem(culprit: _Culprit, fate: str, samples: Sequence[ExpectedRoute]) -> Problem:
     rule, route, packet = culprit.rule, culprit.route, samples[0].packet
-    sender = rule.source if rule.source and not rule.is_inverted else packet.arrives_by or packet.source
+    sender = rule.source if rule.source and not rule.is_inverted else packet.iif or packet.source
     subjects = {each.network: each.subject for each in samples}
     seen = f"packets from {sender} for {' and for '.join(islice(subjects.values(), _MAX_SUBJECTS))} {fate}"
     is_refused = route is None or route.kind != "unicast"
-    is_inside = all(each.packet.arrives_by and each.goal is not Goal.OWN_NETWORK for each in samples)
+    is_inside = all(each.packet.iif and each.goal is not Goal.OWN_NETWORK for each in samples)
     kind = REFUSED_BY_SOURCE if is_refused and is_inside else MISROUTED_BY_SOURCE
     if route is None or None in subjects or not route.is_wide or route.table == MAIN_TABLE:
         return _blame(kind, seen, packet, culprit)
@@ -220,7 +220,7 @@ def _blame(kind: ProblemKind, seen: str, packet: Packet, culprit: _Culprit | Non
     if culprit is None or _is_ordinary(culprit):
         return kind.problem(seen, "unknown", ip=ip)
     rule, route = culprit.rule, culprit.route
-    if route is None or (route.is_wide and not (route.table == MAIN_TABLE and rule.is_general)):
+    if route is None or (route.is_wide and not (route.table == MAIN_TABLE and rule.is_catch_all)):
         sender = f"from {rule.source} " if rule.source and not rule.is_inverted else ""
         to = f"to {rule.destination} " if rule.destination and not rule.is_inverted else ""
         command = f"{ip} rule delete priority {rule.priority} {sender}{to}{_action(rule)}"
@@ -243,4 +243,4 @@ def _is_ordinary(culprit: _Culprit) -> bool:
     """Every packet ends at the host's default route if nothing else takes it. Removing that route is no remedy."""
     route = culprit.route
     is_default = route is not None and route.kind == "unicast" and not route.prefix.prefixlen
-    return is_default and culprit.rule.table == MAIN_TABLE and culprit.rule.is_general
+    return is_default and culprit.rule.table == MAIN_TABLE and culprit.rule.is_catch_all

@@ -33,7 +33,7 @@ from smeg.model.host_setup.kernel_routing import (
     own_table,
 )
 from smeg.model.routes.exit_choice import GOSSIP_DSCP
-from smeg.model.routes.shares import WIDEST
+from smeg.model.routes.shares import MIN_PREFIX_LENGTH
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
 from smeg.replacing import replace
 
@@ -149,7 +149,9 @@ def _share_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
         # On a host without a default route, `rp_filter` needs this to find the way back.
         yield RoutingRule(_LAST, UNMARKED_TABLE, suppress=0, unmarked=True)
     for sender in senders:
-        yield replace(sender, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=WIDEST - 1 if family == 4 else 0)
+        yield replace(
+            sender, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=MIN_PREFIX_LENGTH - 1 if family == 4 else 0
+        )
         yield replace(sender, priority=_SHARED, table=UNMARKED_TABLE, suppress=0)
 
 

@@ -31,7 +31,7 @@ from smeg.host.dry_run import DryRunRulesTable
 from smeg.host.rules_filter import open_filter, rules_filter
 from smeg.model.addressing.ipv4 import static_client_network
 from smeg.model.mesh_facts import MeshFacts
-from smeg.model.settings.enforced_rules import Instead, equal_but_for_reports, not_enforced
+from smeg.model.settings.enforced_rules import FallbackPolicy, equal_but_for_reports, not_enforced
 from smeg.rules.access import Targets, targets
 from smeg.rules.entities import Entity, KnownEntities, Network
 from smeg.rules.named_members import NamedMembers
@@ -71,9 +71,9 @@ class _Mesh(Struct):
     """The values from which the last `FilterWanted` was made."""
     loading: tuple[int, float] | None = None
     """The number of that message and the time of its update, until the answer has come."""
-    enforced: tuple[int, str, Instead] = (0, "", Instead.OPEN)
+    enforced: tuple[int, str, FallbackPolicy] = (0, "", FallbackPolicy.OPEN)
     """The version of the rules. If they could not be written, also the error, and what the table does instead."""
-    reported: tuple[int, str, Instead] = (0, "", Instead.OPEN)
+    reported: tuple[int, str, FallbackPolicy] = (0, "", FallbackPolicy.OPEN)
     """The value of `enforced` that the other members know."""
     report_at: float | None = None
 
@@ -81,7 +81,7 @@ class _Mesh(Struct):
         before, self.facts, self.has_facts = self.facts, facts, True
         if facts.settings is not before.settings:
             self.changed, self.paused_until = True, 0.0
-        is_same = facts.members is before.members and before.hold_at(facts.wall)
+        is_same = facts.members is before.members and before.is_valid_at(facts.wall)
         self.changed = self.changed or not is_same or not equal_but_for_reports(before.annexes, facts.annexes)
 
     @property

@@ -33,7 +33,7 @@ def ipv4_route_mtus(
         return ()
     members = (Route(view.ipv4_addresses[key], key) for key in sizes if key in view.ipv4_addresses)
     routes = (route for route in (*members, *ipv4_routes(view), *devices) if route.via in sizes)
-    mtus = {ipv4.plain(route.prefix): sizes[route.via] for route in routes}
+    mtus = {ipv4.unmapped(route.prefix): sizes[route.via] for route in routes}
     return tuple(sorted((network, mtu) for network, mtu in mtus.items() if isinstance(network, IPv4Network)))
 
 

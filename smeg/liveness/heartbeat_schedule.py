@@ -114,7 +114,7 @@ class HeartbeatSchedule:
         elif now > self._to_all_until + TO_ALL_EVERY and not is_metered:
             self._to_all_until = now
         # Observers that run release 1 expect every heartbeat.
-        return now > self._to_all_until and not self._recipients.members.with_release_1
+        return now > self._to_all_until and not self._recipients.members.has_release_1_member
 
     def next_clients(self) -> list[NodeKey]:
         """The clients whose turn it is. When their heartbeats become rarer, all clients first get the longer stall."""

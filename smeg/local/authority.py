@@ -35,7 +35,7 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.exchange_proofs import prove_keys
 from smeg.documents.keys import Entropy, Secret, new_secret, node_key, x25519_public
 from smeg.documents.signing import MAX_PREFIXES
-from smeg.documents.tokens import MAX_PLACES, MESH_NAME, Contact, write_token
+from smeg.documents.tokens import MAX_BOOTSTRAP_ENDPOINTS, MESH_NAME, Contact, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import LocalError
 from smeg.model.addressing import ipv4
@@ -201,8 +201,8 @@ class Authority:
 
 def _places(texts: Collection[str], contacts: tuple[Contact, ...]) -> tuple[Endpoint, ...]:
     """The places for a token. Without a port they get the one that most of its contacts have. Raises `LocalError`."""
-    if len(texts) > MAX_PLACES:
-        raise LocalError("bad-argument", f"a token can name at most {MAX_PLACES} places", _SEE_HELP)
+    if len(texts) > MAX_BOOTSTRAP_ENDPOINTS:
+        raise LocalError("bad-argument", f"a token can name at most {MAX_BOOTSTRAP_ENDPOINTS} places", _SEE_HELP)
     ports = Counter(contact.endpoints[0].port for contact in contacts if contact.endpoints)
     usual = max(ports, key=ports.__getitem__, default=DEFAULT_GOSSIP_PORT)
     places = []

@@ -31,7 +31,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.certificates import Certificate, Countersignature, Grant, new_node
 from smeg.documents.endpoints import Endpoint, is_private
 from smeg.documents.exchange_proofs import prove_keys
-from smeg.documents.keys import NodeKey, Secret, possession, x25519_public
+from smeg.documents.keys import NodeKey, Secret, possession_proof, x25519_public
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import AdminDocument, Leave, Remove, SettingPart
 from smeg.documents.signing import Document
@@ -44,7 +44,7 @@ from smeg.local.contacts import StoredContacts, introduce
 from smeg.local.context import MeshContext
 from smeg.local.identity.membership_alarms import MembershipAlarms
 from smeg.membership.chain import Chain, MissingDocuments
-from smeg.model.addressing.ipv4 import plain
+from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.settings.tags import merged_tags, tags_of_invitation
 from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
 from smeg.replacing import replace
@@ -272,7 +272,7 @@ class JoinHandshake:
     def _ask(self, contact: Contact, now: float) -> list[Message]:
         token, certificate = self._token, self.certificate.raw
         try:
-            proof = possession(self._keys.wireguard, contact.curve, certificate)
+            proof = possession_proof(self._keys.wireguard, contact.curve, certificate)
         except RemoteError:
             self._attempts.skip_contact("its key is not valid", now)
             return []
@@ -401,7 +401,7 @@ def join_again(
 
 def _check_same_rights(mesh: str, present: Grant, offered: Grant) -> None:
     """Raise `LocalError` (`already-joined`) if a token would change the rights of this node: that takes a new join."""
-    new = [str(plain(prefix)) for prefix in offered.prefixes if not any(map(prefix.subnet_of, present.prefixes))]
+    new = [str(unmapped(prefix)) for prefix in offered.prefixes if not any(map(prefix.subnet_of, present.prefixes))]
     changes = [f"become a {offered.role.value}"] if offered.role is not present.role else []
     changes += [f"advertise {' '.join(new)}"] if new else []
     changes += ["be an exit node"] if offered.exit and not present.exit else []

@@ -26,7 +26,7 @@ from smeg.local.annexes import OwnAnnexes
 from smeg.local.changes import Change, Committer
 from smeg.local.directory import MemberDirectory
 from smeg.local.record import OwnRecordWriter
-from smeg.membership.double_counters import TWIN_MARGIN
+from smeg.membership.double_counters import COUNTER_SKIP
 from smeg.membership.name_conflicts import NameConflictCheck
 from smeg.problems.members import SECOND_DAEMON
 from smeg.schedule import Schedule
@@ -104,7 +104,7 @@ class Publisher:
                     self._conflicts.note_conflict(now)
             case m.DuplicatePaused() if self._writer is not None:
                 # Members that have the twin's record dial the twin, so that record may never arrive here.
-                self._writer.raise_counter(message.counter + TWIN_MARGIN)
+                self._writer.raise_counter(message.counter + COUNTER_SKIP)
                 self._writer.supersede(self.record)
                 self._conflicts.end()
             case m.RecordUpkeep() if self._writer is not None:

@@ -12,8 +12,8 @@ from msgspec import Struct
 
 from smeg.documents.keys import node_key
 from smeg.documents.remove_keys import lasting_key, setting_key
-from smeg.documents.signed_settings import PART, seal_setting
-from smeg.documents.token_facts import TokenFacts
+from smeg.documents.signed_settings import PART_BYTES, seal_setting
+from smeg.documents.token_facts import TokenSummary
 from smeg.documents.version_vectors import CausalContext, SettingChange
 from smeg.local.authority import Authority
 from smeg.local.directory import MemberDirectory
@@ -65,7 +65,7 @@ class SettingSigner:
         causal_context = CausalContext(seen, disputed=state.disputed, in_future=state.in_future)
         return self._sign(state.name, number, value(number), causal_context, trial_begins)
 
-    def for_token(self, name: str, value: bytes, token: TokenFacts) -> tuple[bytes, ...]:
+    def for_token(self, name: str, value: bytes, token: TokenSummary) -> tuple[bytes, ...]:
         """Sign the only version of a setting about a new token."""
         admin, seed = self._authority.admin()
         signed = seal_setting(self._mesh, name, 1, value, admin.document, seed, self.time(), CausalContext({}), token)
@@ -99,12 +99,12 @@ class SettingSigner:
 
     def forget_replicated(self, merged_states: Mapping[str, MergedState]) -> None:
         """Forget the numbers of the versions that the replica has now."""
-        tops = {name: merged_states[name].top for name in self._last if name in merged_states}
+        tops = {name: merged_states[name].highest_number for name in self._last if name in merged_states}
         self._last = {name: number for name, number in self._last.items() if tops.get(name, 0) < number}
 
     def _next_number(self, state: MergedState, lasts: bool = False, repeats: SettingChange | None = None) -> int:
         signer = node_key(self._authority.admin()[1])
-        first = max(state.top, self._last.get(state.name, 0)) + 1
+        first = max(state.highest_number, self._last.get(state.name, 0)) + 1
 
         def loss(number: int) -> tuple[int, int]:
             key = lasting_key(setting_key(state.name, number, 0), b"", signer)
@@ -128,7 +128,7 @@ def _loss(state: MergedState, replaced: Version, lasts: bool, repeats: SettingCh
         return (2, 0) if gives_up_own and not lasts and not is_repeated else (0, 0)
     if is_repeated:
         # While the parts of a long copy arrive, neither version is complete.
-        return (2, 0) if len(replaced.setting.value) > PART else (0, 0)
+        return (2, 0) if len(replaced.setting.value) > PART_BYTES else (0, 0)
     if is_rival:
         return 3, 0
     # An earlier change counts again if the later ones are undone.

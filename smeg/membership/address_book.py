@@ -58,7 +58,7 @@ class AddressBook:
         """The dialled keys that have yet to show that they belong to the mesh."""
         self._code_endpoints: dict[str, Mapping[bytes, Endpoint]] = {}
         """By mesh and CURVE key: the endpoint at which a short code of the member was answered."""
-        self._witnesses: dict[str, set[bytes]] = {}
+        self._reflectors: dict[str, set[bytes]] = {}
         """By mesh: the keys to which greetings were sent while no members were known."""
         self.curves = MemberCurveKeys(self._members)
         """Always shows the current members."""
@@ -67,12 +67,12 @@ class AddressBook:
 
     def members_changed(self, message: m.MembersChanged) -> None:
         self._members[message.mesh] = message.with_hidden
-        self._witnesses.pop(message.mesh, None)
+        self._reflectors.pop(message.mesh, None)
 
     def mesh_stopped(self, mesh: str) -> None:
         self._members.pop(mesh, None)
         self._code_endpoints.pop(mesh, None)
-        self._witnesses.pop(mesh, None)
+        self._reflectors.pop(mesh, None)
         self._dialled = {key: endpoints for key, endpoints in self._dialled.items() if key[0] != mesh}
         self._untrusted &= self._dialled.keys()
 
@@ -88,7 +88,7 @@ class AddressBook:
     def greeted(self, message: m.SendToKeyHolders) -> None:
         """A daemon that has given way to its twin knows no members, but has to hear the answers to its calls."""
         if message.mesh not in self._members:
-            self._witnesses.setdefault(message.mesh, set()).add(message.curve)
+            self._reflectors.setdefault(message.mesh, set()).add(message.curve)
 
     def found_at(self, message: m.MembersFoundAt) -> None:
         self._code_endpoints[message.mesh] = message.endpoints
@@ -209,5 +209,5 @@ class AddressBook:
     def _may_stranger_send(self, curve: bytes, mesh: str, channel: Channel) -> bool:
         may_answer = channel in FROM_THE_DIALLED and (mesh, curve) in self._dialled
         may_answer &= channel is Channel.WELCOME or (mesh, curve) not in self._untrusted
-        may_answer |= channel is Channel.TWINS and curve in self._witnesses.get(mesh, ())
+        may_answer |= channel is Channel.TWINS and curve in self._reflectors.get(mesh, ())
         return may_answer or channel is Channel.JOIN

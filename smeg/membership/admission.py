@@ -21,11 +21,11 @@ from smeg.documents.certificates import (
     Role,
     new_countersignature,
 )
-from smeg.documents.keys import NodeKey, Secret, possession, verify, x25519_public
+from smeg.documents.keys import NodeKey, Secret, possession_proof, verify, x25519_public
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import Remove, SettingPart
 from smeg.documents.tallies import INVITE_PREFIX_BYTES, uses_by_invite
-from smeg.documents.token_facts import TokenFacts
+from smeg.documents.token_facts import TokenSummary
 from smeg.documents.tokens import token_proof_message
 from smeg.documents.verifier import check_mesh
 from smeg.errors import RemoteError
@@ -159,7 +159,7 @@ class Admission:
     def _check_keys(self, certificate: NodeCertificate, proof: bytes, curve: bytes) -> None:
         if certificate.curve != curve:
             raise RemoteError("key-mismatch", "the certificate names another CURVE key than this connection uses")
-        if proof != possession(self._curve, certificate.wireguard, certificate.document.raw):
+        if proof != possession_proof(self._curve, certificate.wireguard, certificate.document.raw):
             raise RemoteError("no-possession", "the holder of the WireGuard key did not sign this request")
         if certificate.proof and not certificate.proven:
             raise RemoteError("no-possession", "the certificate does not prove that its holder has both of its keys")
@@ -174,7 +174,7 @@ class Admission:
         if wall < invite.serial - MAX_CLOCK_LAG:
             message = "the clock of the node that was asked is behind, so it cannot tell whether this token has expired"
             raise RemoteError("no-authority", message, "ask another member, or set that clock")
-        if invite.deadline < wall or TokenFacts.of(invite) in self._roster.removals.retired:
+        if invite.deadline < wall or TokenSummary.of(invite) in self._roster.removals.retired:
             raise RemoteError("token-expired", "this token has expired", _GET_NEW_TOKEN)
         if certificate.grant.expires <= wall:
             raise RemoteError("grant-expired", "the membership that this token grants has ended", _GET_NEW_TOKEN)

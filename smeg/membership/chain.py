@@ -31,7 +31,7 @@ from smeg.errors import RemoteError
 from smeg.membership.certificate_store import CertificateStore, parents
 from smeg.replacing import replace
 
-USES_SLACK = 64
+EXTRA_CREDENTIALS = 64
 """At most twice as many credentials of an invitation are stored as it has uses, plus this many. In a partitioned mesh
 an invitation may be used too often, but nobody may flood the mesh with it. The first credentials by `_drop_order`
 stay. So all replicas store the same ones, in whatever order they arrived."""
@@ -60,7 +60,7 @@ class Chain(CertificateStore):
         """Node certificates that the current call has verified. Each is stored only with its countersignature."""
         self._displaced: list[CertifiedNode] = []
         self.is_confirmed: Callable[[NodeKey], bool] = lambda _: False
-        """Whether an admin has confirmed a node. `USES_SLACK` does not apply to confirmed nodes."""
+        """Whether an admin has confirmed a node. `EXTRA_CREDENTIALS` does not apply to confirmed nodes."""
 
     def copy_from(self, other: Self) -> None:
         super().copy_from(other)
@@ -73,7 +73,7 @@ class Chain(CertificateStore):
         return dropped
 
     def pop_displaced(self) -> list[CertifiedNode]:
-        """The credentials that were dropped since the last call because of `USES_SLACK`."""
+        """The credentials that were dropped since the last call because of `EXTRA_CREDENTIALS`."""
         displaced, self._displaced = self._displaced, []
         return displaced
 
@@ -235,7 +235,7 @@ class Chain(CertificateStore):
 
 
 def _max_credentials(invite: InviteCertificate) -> int:
-    return 2 * invite.uses + USES_SLACK
+    return 2 * invite.uses + EXTRA_CREDENTIALS
 
 
 def _drop_order(certified: CertifiedNode) -> list[tuple[int, bytes]]:

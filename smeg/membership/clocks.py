@@ -1,7 +1,7 @@
 """A check of this host's clock against those of other members, which send their time when they begin a repair.
 
 Certificates and tokens expire by the clock. If this host's clock is wrong, its user is warned. Only the times of
-settings are corrected (`settings_watch.py`).
+settings are corrected (`setting_timers.py`).
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class ClockError(Struct, frozen=True):
 
     likely: int = 0
     """By the median that is nearer to this host's clock."""
-    most: int = 0
+    upper: int = 0
     """By the slower one."""
     is_checked: bool = False
     """Whether other members have told their times, and leave no doubt that further ones could settle."""

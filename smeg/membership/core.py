@@ -4,14 +4,14 @@
 2. `document_store.py` verifies and stores it, and `roster.py` works out who is a member now.
 3. If the document is new, it goes to the Store actor (`DocumentsLearned`), and to the neighbours on the rings
    (`rumours.py`). An eviction also goes directly to the evicted node.
-4. When the inbox is empty, `announcements.py` sends the other actors a snapshot of all that has changed. After an
+4. When the inbox is empty, `snapshots.py` sends the other actors a snapshot of all that has changed. After an
    eviction, `MembersChanged` lacks the member: the WireGuard device actor then removes its tunnel, and the Gossip actor
    treats it as a stranger. The other actors get `FactsChanged`, which contains that message. On the evicted node
    itself, `own_verdict` makes the Mesh actor drop the mesh. During a burst of news, the snapshots come in
    batches (`join_bursts.py`).
 
 A rumour can get lost, so replicas are also compared: at intervals (`repair_rounds.py`), and when heartbeats show that
-they differ (`DigestDiffers`). `repair.py` exchanges the differences, within `answer_limits.py`. A node that is not
+they differ (`DigestDiffers`). `repair.py` exchanges the differences, within `response_limits.py`. A node that is not
 known as a member may ask to join (`admission.py`) or introduce itself (`introductions.py`). A node that knows nobody
 yet gets all documents at once (`state_transfer.py`). One whose database has lost documents fails closed
 (`recovery.py`).
@@ -37,8 +37,6 @@ from smeg.documents.removes import NodeEviction, Revocation
 from smeg.errors import Problem, RemoteError
 from smeg.membership import history
 from smeg.membership.admission import Admission, refusal_payloads
-from smeg.membership.announcements import Announcements
-from smeg.membership.answer_limits import MAX_ASKERS, AnswerLimits
 from smeg.membership.clocks import Clocks, time_payload
 from smeg.membership.document_store import DocumentStore
 from smeg.membership.double_counters import DoubleCounterAlarm
@@ -48,15 +46,17 @@ from smeg.membership.introductions import (
     current_records,
     introduced_member,
     notice_of_eviction,
-    proof_of_end,
+    proof_of_collection,
     proof_of_removal,
 )
-from smeg.membership.join_bursts import JoinBursts
+from smeg.membership.join_bursts import BurstDetector
 from smeg.membership.range_digest import DIGEST_BYTES, EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.repair_rounds import RepairRounds
+from smeg.membership.response_limits import MAX_ASKERS, ResponseLimits
 from smeg.membership.rumours import ClientRumours, Rumours, goes_to_peers
-from smeg.membership.state_transfer import Part, StateTransfer, read_numbers, read_part
+from smeg.membership.snapshots import SnapshotPublisher
+from smeg.membership.state_transfer import PartHeader, StateTransfer, read_numbers, read_part
 from smeg.membership.store_changes import StoreChanges
 from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule, Scheduled
@@ -95,17 +95,17 @@ class Membership(Scheduled):
         self._admission = Admission(store, identity, curve, wall)
         self._clocks = Clocks()
         self._is_overloaded = False
-        self._peer_limits = AnswerLimits(self._count_refusal)
-        self._client_limits = AnswerLimits(self._count_refusal)
-        self._introduction_limits = AnswerLimits(self._count_refusal)
+        self._peer_limits = ResponseLimits(self._count_refusal)
+        self._client_limits = ResponseLimits(self._count_refusal)
+        self._introduction_limits = ResponseLimits(self._count_refusal)
         self._flood_answers = TokenBuckets(1 / FLOOD_ANSWER_INTERVAL, 1.0, None, MAX_ASKERS)
         self._has_others = has_others
-        self._first_state = StateTransfer(own, store)
+        self._transfer = StateTransfer(own, store)
         self._peer_rumours = Rumours(store)
         self._client_rumours = ClientRumours(store)
-        self._do_own_documents_wait = False
+        self._has_own_documents_queued = False
         """Whether the next batch for the clients has documents that this node has published."""
-        self._bursts = JoinBursts()
+        self._bursts = BurstDetector()
         self._rounds = RepairRounds(own, store, random, repair_interval)
         self._offline: frozenset[NodeKey] = frozenset()
         """Members that are thought dead, or whose daemons are down."""
@@ -113,7 +113,7 @@ class Membership(Scheduled):
         """In days since 1970, as of the last repair round."""
         self._double_counters = DoubleCounterAlarm()
         self._gc_driver = GcDriver(own, store, self._clocks, wall, random)
-        self._announced = Announcements(own, store, self._first_state, self._recovery, self._clocks, wall)
+        self._snapshots = SnapshotPublisher(own, store, self._transfer, self._recovery, self._clocks, wall)
 
     def begin(self, now: float) -> list[Message]:
         """Load the documents from disk. They are verified again, but not passed on."""
@@ -125,7 +125,7 @@ class Membership(Scheduled):
         # A member with an expired certificate stays if others have seen it. Only now are all their records known.
         self.store.roster.expire(self._wall())
         if self._has_others and all(node == self._own for node in self.store.replica.records):
-            self._first_state.expect()
+            self._transfer.expect()
         self._rounds.start(now)
         return list(self.settle(now))
 
@@ -138,13 +138,13 @@ class Membership(Scheduled):
                     self.store.refused[error.problem.code] += 1
             case m.Publish():
                 return self._publish(message, now)
-            case m.DigestDiffers(_, member) if member in self._announced.members:
+            case m.DigestDiffers(_, member) if member in self._snapshots.members:
                 return self._open_repair(member, now)
             case m.MayAdmit(_, credential):
                 self._admission.credential = credential
                 self._recovery.save_again()
             case m.LivenessChanged():
-                self._offline, self._announced.hidden = message.offline, message.hidden
+                self._offline, self._snapshots.hidden = message.offline, message.hidden
                 self._rounds.changed_at = now
             case m.OverloadChanged():
                 self._is_overloaded = message.is_overloaded
@@ -162,7 +162,7 @@ class Membership(Scheduled):
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        self._first_state.act(schedule)
+        self._transfer.act(schedule)
         out = self._send_rumours(schedule)
         is_round_due = schedule.is_due(self._rounds.due_at)  # This timer also serves to poll the wall clock.
         if (dropped := self._gc_driver.follow_horizon(schedule.now, is_round_due)) is not None:
@@ -171,21 +171,19 @@ class Membership(Scheduled):
             out += self._react(dropped, None, schedule.now)
         if is_round_due:
             out += self._poll_wall_clock()
-            out += (
-                [] if self._first_state.initial_sync.is_awaited else self._gc_driver.poll(self._offline, schedule.now)
-            )
-            members = self._announced.members
-            out += self._rounds.begin_round(members, self._offline, self._wall(), schedule.now, self._announced.hidden)
+            out += [] if self._transfer.initial_sync.is_awaited else self._gc_driver.poll(self._offline, schedule.now)
+            members = self._snapshots.members
+            out += self._rounds.begin_round(members, self._offline, self._wall(), schedule.now, self._snapshots.hidden)
         self._double_counters.act(self.store.replica.records, schedule)
         if certificates := self.store.chain.pop_new():
             # These come from requests to join. `_react` sends all other documents to the Store actor.
             out.append(m.DocumentsLearned(self._mesh, tuple(certificates)))
         out += self._recovery.update()
-        self._announced.has_ended = self._gc_driver.has_ended
+        self._snapshots.has_ended = self._gc_driver.has_ended
         # If heartbeats showed news that the clients have yet to get, all clients would begin repairs. But a command
         # that waits until all members have this node's documents must not see the old digest.
-        self._announced.lagging_digest = None if self._do_own_documents_wait else self._client_rumours.lagging_digest
-        return out + self._announced.announce(schedule) if self._bursts.may_announce(schedule) else out
+        self._snapshots.lagging_digest = None if self._has_own_documents_queued else self._client_rumours.lagging_digest
+        return out + self._snapshots.announce(schedule) if self._bursts.may_announce(schedule) else out
 
     def problems(self) -> list[Problem]:
         return list(filter(None, (self._double_counters.problem, self._clocks.problem, self._recovery.problem)))
@@ -203,11 +201,11 @@ class Membership(Scheduled):
     def _publish(self, message: m.Publish, now: float) -> list[Message]:
         self._bursts.hurry()
         if message.answer is not None:
-            self._announced.replies.append(message.answer)
+            self._snapshots.replies.append(message.answer)
         if message.number:
-            self._announced.replies.append(m.Published(self._mesh, message.number))
+            self._snapshots.replies.append(m.Published(self._mesh, message.number))
         changes = self.store.accept_documents(message.documents, self._wall())
-        if self._announced.have_admins_signed():
+        if self._snapshots.have_admins_signed():
             documents = self.store.replica.admin_documents.values()
             revoked = {document.invite for document in documents if isinstance(document, Revocation)}
             changes.obsolete += self.store.chain.drop_expired_invites(self._wall(), revoked)
@@ -223,13 +221,13 @@ class Membership(Scheduled):
                 return self._answer_introduction(message, items[0], items[1:MAX_INTRODUCTION_ITEMS], now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
         if kind is PayloadKind.TAKEN_NUMBERS:
-            self._first_state.add_numbers(read_numbers(items), now)
+            self._transfer.add_numbers(read_numbers(items), now)
             return []
         if kind is PayloadKind.STATE_PART:
             return self._receive_state(message, read_part(items), items[1:], now)
         if kind is PayloadKind.FULL_STATE:
             return self._receive_state(message, None, items, now)
-        self._first_state.add_other_message(message.curve)
+        self._transfer.add_other_message(message.curve)
         if kind is PayloadKind.DOCUMENTS:
             return self._receive_documents(items, message.sender, now)
         if message.sender is None:
@@ -252,12 +250,18 @@ class Membership(Scheduled):
             out += self._send(sender, self._limits_for(sender).answer(sender, credentials, now))
         return out + self._announce_first_members(now)
 
-    def _receive_state(self, message: m.Received, part: Part | None, items: list[bytes], now: float) -> list[Message]:
+    def _receive_state(
+        self, message: m.Received, part: PartHeader | None, items: list[bytes], now: float
+    ) -> list[Message]:
         """These documents are not passed on, because the neighbours have them already."""
-        state, sender = self._first_state, message.curve
+        state, sender = self._transfer, message.curve
         self._bursts.hurry()
         # The members so far are certain, and the next ones will be held back.
-        out = self._announced.announce(Schedule(now)) if state.may_mislead(part) and not state.is_misleading else []
+        out = (
+            self._snapshots.announce(Schedule(now))
+            if state.may_contain_former_members(part) and not state.may_lack_removals
+            else []
+        )
         early = state.pop_early(sender, part) if part is not None else []
         changes = self.store.accept_documents([*items, *early], self._wall(), now)
         out += self._react(changes, message.sender, now)
@@ -271,8 +275,8 @@ class Membership(Scheduled):
         """If a node that was alone waited until thousands of documents are read, it would ask for all of them again in
         the meantime."""
         return (
-            self._announced.announce(Schedule(now))
-            if len(self._announced.members) < 2 <= len(self._announced.certain_members())
+            self._snapshots.announce(Schedule(now))
+            if len(self._snapshots.members) < 2 <= len(self._snapshots.certain_members())
             else []
         )
 
@@ -297,36 +301,36 @@ class Membership(Scheduled):
         if not changes.changed and not changes.annexes:
             return []
         self._rounds.changed_at = now
-        if goes_to_peers(changes, self._own, sender, self._announced.members.rings):
+        if goes_to_peers(changes, self._own, sender, self._snapshots.members.rings):
             self._peer_rumours.add(changes, sender, now)
         self._client_rumours.add(changes, sender, now, 0.0 if is_own else self._bursts.add(changes, now))
-        self._do_own_documents_wait |= is_own
+        self._has_own_documents_queued |= is_own
         return self._send_rumours(Schedule(now))
 
     def _send_rumours(self, schedule: Schedule) -> list[Message]:
         out: list[Message] = []
-        members, own = self._announced.members, self._own
+        members, own = self._snapshots.members, self._own
         if schedule.is_due(self._peer_rumours.due_at):
             out += self._peer_rumours.send(members.rings.neighbouring_peers(own, self._offline), schedule.now)
         if schedule.is_due(self._client_rumours.due_at):
             out += self._client_rumours.send(members.rings.clients_of(own, self._offline), schedule.now)
-            self._do_own_documents_wait = False
+            self._has_own_documents_queued = False
         return out
 
     # Repairs.
 
-    def _limits_for(self, member: NodeKey) -> AnswerLimits:
+    def _limits_for(self, member: NodeKey) -> ResponseLimits:
         """Thousands of clients must not keep the peers from their repairs."""
-        return self._peer_limits if self._announced.members.rings.is_peer(member) else self._client_limits
+        return self._peer_limits if self._snapshots.members.rings.is_peer(member) else self._client_limits
 
     def _count_refusal(self) -> None:
         self.store.refused["answer-rate"] += 1
 
     def _open_repair(self, member: NodeKey, now: float) -> list[Message]:
         """Heartbeats have shown that the replica of a member differs."""
-        is_peer = self._announced.members.rings.is_peer(member)
+        is_peer = self._snapshots.members.rings.is_peer(member)
         awaits_batch = not is_peer and self._client_rumours.lagging_digest is not None
-        if awaits_batch or not self._limits_for(member).may_begin_repair(member, now):
+        if awaits_batch or not self._limits_for(member).try_begin_repair(member, now):
             return []
         # The member may not believe the horizon, because its clock is behind.
         time = [time_payload(self._wall())] if self.store.gc.horizon.before else []
@@ -339,11 +343,11 @@ class Membership(Scheduled):
         if kind is PayloadKind.ROOT_DIGEST:
             (digest,) = expect(items, DIGEST_BYTES)
             if digest == self.store.replica.digest.of():
-                if not self._first_state.initial_sync.is_awaited:
-                    self._first_state.completed()
+                if not self._transfer.initial_sync.is_awaited:
+                    self._transfer.completed()
                 return []
             awaits_batch = limits is self._client_limits and digest == self._client_rumours.lagging_digest
-            if awaits_batch or not limits.may_begin_repair(member, now):
+            if awaits_batch or not limits.try_begin_repair(member, now):
                 return []
         return self._send(member, limits.answer(member, lambda: self.store.repair.answer(kind, items), now))
 
@@ -352,7 +356,7 @@ class Membership(Scheduled):
     def _answer_joiner(self, kind: PayloadKind, curve: bytes, items: list[bytes], now: float) -> list[Message]:
         self._admission.clock_error = self._wall() - self._gc_driver.likely_time(now)
         try:
-            if self._first_state.initial_sync.is_awaited:
+            if self._transfer.initial_sync.is_awaited:
                 # It may not know yet that the token is cancelled or used up.
                 raise RemoteError("no-authority", "the node that was asked is still catching up", "try again soon")
             self._admission.tokens_since = self._recovery.admits_tokens_since()
@@ -378,13 +382,13 @@ class Membership(Scheduled):
         records = current_records(self.store, documents)
         answer = proof_of_removal(self.store, records, curve, self._wall())
         if changes.has_ended:
-            answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_end(self.store)], now)
+            answer += limits.answer(curve, lambda: [time_payload(self._wall()), *proof_of_collection(self.store)], now)
         member, replica = introduced_member(self.store, records, curve), self.store.replica
         if member is not None and digest == EMPTY:
-            state = limits.answer(curve, lambda: self._first_state.payloads_for(member), now)
+            state = limits.answer(curve, lambda: self._transfer.payloads_for(member), now)
             # Making the list reads all annexes, so the limit for repairs applies to it, too.
-            if not state and limits.may_begin_repair(curve, now):
-                state = self._first_state.taken_numbers(member)
+            if not state and limits.try_begin_repair(curve, now):
+                state = self._transfer.taken_numbers(member)
             answer += state
         elif member is not None and known is None and digest != replica.digest.of():
             answer += limits.answer(curve, lambda: self.store.repair.documents(replica), now)

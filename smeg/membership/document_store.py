@@ -35,7 +35,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Record
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, Leave, Remove, recognise_history_list
 from smeg.documents.signing import MAX_DOCUMENT
-from smeg.documents.token_facts import TokenFacts
+from smeg.documents.token_facts import TokenSummary
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain, InviteFlooded, MissingDocuments
@@ -147,7 +147,7 @@ class DocumentStore:
         changes.annexes = [annex for annex in reversed(changes.annexes) if self.replica.has_annex(annex)]
         return changes
 
-    def drop_past(self, own: NodeKey, wall: int) -> StoreChanges:
+    def collect_garbage(self, own: NodeKey, wall: int) -> StoreChanges:
         """Drop the documents that lie behind the horizon (`garbage_collection.py`), except those of the node `own`."""
         changes = StoreChanges(changed={node: [] for node in self.gc.ended() if node != own})
         for node in changes.changed:
@@ -165,11 +165,11 @@ class DocumentStore:
         for key in changes.changed:
             self.replica.drop_admin_document(key)
         self.roster.update(changes.changed, wall)
-        invites = self.chain.drop_unused_invites(lambda invite: self._is_dropped(TokenFacts.of(invite)))
+        invites = self.chain.drop_unused_invites(lambda invite: self._is_dropped(TokenSummary.of(invite)))
         changes.obsolete += [*invites, *self.replica.pop_obsolete()]
         return changes
 
-    def _is_dropped(self, token: TokenFacts | None) -> bool:
+    def _is_dropped(self, token: TokenSummary | None) -> bool:
         return token in self.roster.removals.retired and self.roster.members.all_support_retiring
 
     def _drop_unneeded_credentials(self, changes: StoreChanges) -> None:

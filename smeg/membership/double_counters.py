@@ -13,7 +13,7 @@ from smeg.schedule import Schedule
 
 ALARM_LASTS = 600.0
 """Seconds from a node's last double counter until the alarm is over."""
-TWIN_MARGIN = 1000
+COUNTER_SKIP = 1000
 """Counters that a daemon skips when its twin has stopped. The twin may have used some after its last report."""
 
 
@@ -37,6 +37,6 @@ class DoubleCounterAlarm:
 
     def act(self, records: Mapping[NodeKey, Record], schedule: Schedule) -> None:
         for node, (found, seen_at) in list(self._latest.items()):
-            has_twin_stopped = node in records and records[node].counter >= found.counter + TWIN_MARGIN // 2
+            has_twin_stopped = node in records and records[node].counter >= found.counter + COUNTER_SKIP // 2
             if has_twin_stopped or schedule.is_due(seen_at + ALARM_LASTS):
                 del self._latest[node]

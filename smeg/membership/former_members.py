@@ -8,7 +8,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model.membership.members import Members
-from smeg.model.membership.name_resolution import MIN_BEGINNING, Named, Naming
+from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Named, Naming
 
 MAX_REMEMBERED = 256
 """Former members that are remembered."""
@@ -49,7 +49,7 @@ class FormerMembers:
         """The error for a command that names a former member; None if there is no such member. `mesh` is the name of
         the mesh."""
         named = (Named(node, node_id(node), (name,)) for node, (name, _) in self._former.items())
-        found = Naming(named, MIN_BEGINNING).meanings(text)
+        found = Naming(named, MIN_ID_PREFIX).meanings(text)
         if not found:
             return None
         name, reason = self._former[found[-1]]

@@ -78,7 +78,7 @@ class GarbageCollector:
             node: tally for node, tally in self.published.items() if tally.before <= time and self._may_sign(node, time)
         }
         # An older release would send the dropped documents back.
-        candidates = () if self._roster.members.with_older_release else self.believed.values()
+        candidates = () if self._roster.members.has_member_without_gc else self.believed.values()
         horizon = max(candidates, key=lambda tally: (tally.before, tally.pack()), default=NO_TALLY)
         if horizon == self.horizon:
             return False

@@ -74,16 +74,16 @@ class GcDriver:
     def follow_horizon(self, now: float, has_polled: bool) -> StoreChanges | None:
         """Drop the documents that lie behind the horizon. None if the horizon is the same as before."""
         store, gc = self._store, self._gc
-        inputs = gc.published, store.roster.members.with_older_release
+        inputs = gc.published, store.roster.members.has_member_without_gc
         if not (gc.published or gc.tallies) or (inputs == self._followed and not has_polled):
             return None
         self._followed = inputs
         error = self._error(now)
-        if error.is_checked and abs(error.most - error.likely) <= KEPT_SECONDS:
+        if error.is_checked and abs(error.upper - error.likely) <= KEPT_SECONDS:
             gc.clocks_agree_on(self._wall() - error.likely)
-        if not gc.choose_horizon(self._wall() - error.most):
+        if not gc.choose_horizon(self._wall() - error.upper):
             return None
-        return store.drop_past(self._own, self._wall())
+        return store.collect_garbage(self._own, self._wall())
 
     def follow_retired_tokens(self) -> StoreChanges | None:
         """Drop the documents of retired tokens. None if nothing has changed since the last call."""
@@ -140,9 +140,14 @@ class GcDriver:
     def _next_tally(self, own: Member, offline: frozenset[NodeKey], now: float) -> bytes | None:
         """The tally that this node's record should have. None if the record can stay as it is."""
         members, error = self._store.roster.members, self._error(now)
-        if own.role is not Role.PEER or self._own not in members or members.with_older_release or not error.is_checked:
+        if (
+            own.role is not Role.PEER
+            or self._own not in members
+            or members.has_member_without_gc
+            or not error.is_checked
+        ):
             return None
-        latest = _step_before(self._wall() - max(error.most, 0) - KEPT_SECONDS)
+        latest = _step_before(self._wall() - max(error.upper, 0) - KEPT_SECONDS)
         inputs = latest, self._gc.believed
         if self._check_at is None and inputs != self._checked:
             spread = min(MAX_DELAY_SECONDS, MIN_DELAY_SECONDS + len(members))

@@ -34,7 +34,7 @@ from smeg.documents.signed_settings import versions
 from smeg.documents.signing import document_hash
 from smeg.membership.admins import is_founder
 from smeg.membership.document_store import DocumentStore
-from smeg.model.addressing.ipv4 import plain
+from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.settings.setting_kinds import kind_of_setting
 
 
@@ -154,7 +154,7 @@ def _setting_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
 
 def _describe_grant(grant: Grant) -> str:
     exit_right = ["exit"] if grant.exit else []
-    return ", ".join([grant.role.value, *exit_right, *(str(plain(each)) for each in grant.prefixes)])
+    return ", ".join([grant.role.value, *exit_right, *(str(unmapped(each)) for each in grant.prefixes)])
 
 
 def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:

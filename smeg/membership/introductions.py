@@ -52,8 +52,8 @@ def proof_of_removal(store: DocumentStore, records: Iterable[Record], curve: byt
     for record in records:
         for document in store.roster.proof_of_removal(record.node, curve):
             documents += store.chain.with_issuers(document)
-        for witness in store.roster.proof_of_absence(record.node, wall):
-            documents += [*store.chain.ancestry([witness.credential]), witness.raw]
+        for reporter in store.roster.proof_of_absence(record.node, wall):
+            documents += [*store.chain.ancestry([reporter.credential]), reporter.raw]
     return list(chunks(PayloadKind.DOCUMENTS, dict.fromkeys(documents)))
 
 
@@ -66,7 +66,7 @@ def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.S
     return [m.SendNonMember(store.mesh, m.Channel.MEMBERSHIP, certified.curve, payload)]
 
 
-def proof_of_end(store: DocumentStore) -> list[bytes]:
+def proof_of_collection(store: DocumentStore) -> list[bytes]:
     """The payloads that show an ephemeral member why it was dropped: a record with the horizon
     (`garbage_collection.py`)."""
     signers = store.gc.signers(store.gc.horizon)[:1]

@@ -12,9 +12,9 @@ from smeg.membership.store_changes import StoreChanges
 from smeg.rate_limits import TokenBucket
 from smeg.schedule import Schedule
 
-SINGLE_JOINS = 4.0
+JOIN_BUCKET_CAPACITY = 4.0
 """Joins in quick succession that do not count as a burst."""
-SINGLE_CHANGES = 12.0
+CHANGE_BUCKET_CAPACITY = 12.0
 CHANGE_RATE = 2.0
 """The same for the documents of known members, and how many may follow each second."""
 BATCH_SECONDS = 1.0
@@ -25,10 +25,10 @@ QUIET_SECONDS = 3 * LONGEST_BATCH_SECONDS
 """A burst ends so long after its last news. Joins arrive in batches, and each newcomer soon updates its record."""
 
 
-class JoinBursts:
+class BurstDetector:
     def __init__(self) -> None:
-        self._single_joins = TokenBucket(1 / LONGEST_BATCH_SECONDS, SINGLE_JOINS)
-        self._single_changes = TokenBucket(CHANGE_RATE, SINGLE_CHANGES)
+        self._single_joins = TokenBucket(1 / LONGEST_BATCH_SECONDS, JOIN_BUCKET_CAPACITY)
+        self._single_changes = TokenBucket(CHANGE_RATE, CHANGE_BUCKET_CAPACITY)
         self._began_at = self._ends_at = -inf
         self._pause = BATCH_SECONDS
         self._announced_at = -inf

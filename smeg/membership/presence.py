@@ -78,8 +78,8 @@ class Presence:
         """Some of the records that prove why a node does not stay."""
         if self._sightings is None:
             return []
-        witnesses = self._sightings.witnesses_of_absence(certified.node, certified.expires, wall)
-        return [self._replica.records[node] for node in witnesses if node in self._replica.records]
+        reporters = self._sightings.reporters_of_absence(certified.node, certified.expires, wall)
+        return [self._replica.records[node] for node in reporters if node in self._replica.records]
 
     def _read_reports(self, ignored: Collection[NodeKey], wall: int) -> Sightings:
         records = self._replica.records
@@ -97,16 +97,16 @@ class Presence:
 
 
 class _Sighting(Struct, frozen=True):
-    """A member has seen a node on `day`. That member has been up since the day `witness_up_since`."""
+    """A member has seen a node on `day`. That member has been up since the day `reporter_up_since`."""
 
     day: int
-    witness_up_since: int
+    reporter_up_since: int
 
 
 class _Absence(Struct, frozen=True):
-    """The member `witness` was up from the day `since` to the day `until`, and did not see a node."""
+    """The member `reporter` was up from the day `since` to the day `until`, and did not see a node."""
 
-    witness: NodeKey
+    reporter: NodeKey
     since: int
     until: int
 
@@ -128,24 +128,24 @@ class Sightings:
         self._absences: defaultdict[NodeKey, list[_Absence]] = defaultdict(list)
         nodes = sorted(records)
         report_days: list[int] = []
-        for index, witness in enumerate(nodes):
-            report = self._report_of(witness)
-            if report is None or witness in ignored:
+        for index, reporter in enumerate(nodes):
+            report = self._report_of(reporter)
+            if report is None or reporter in ignored:
                 continue
             report_days.append(report.day)
             for node in _reported_nodes(nodes, index, report):
                 if node in expired or node in admins:
-                    self._add_report(witness, report, node)
+                    self._add_report(reporter, report, node)
         self._agreed_day = sorted(report_days)[-2] if len(report_days) > 1 else 0
         """The latest day that the reports of two nodes have reached. It does not depend on this host's clock."""
 
     def _report_of(self, node: NodeKey) -> PresenceReport | None:
         return read_presence_report(self._records[node].presence_report)
 
-    def _add_report(self, witness: NodeKey, report: PresenceReport, node: NodeKey) -> None:
+    def _add_report(self, reporter: NodeKey, report: PresenceReport, node: NodeKey) -> None:
         day = report.seen.get(node[:KEY_PREFIX_BYTES], 0)
         if day < report.day:
-            self._absences[node].append(_Absence(witness, max(day, report.since), report.day))
+            self._absences[node].append(_Absence(reporter, max(day, report.since), report.day))
         if day:
             own_report = self._report_of(node)
             agreed = day if own_report is None else min(day, own_report.day)
@@ -160,26 +160,26 @@ class Sightings:
         if min(wall // DAY, self._agreed_day) - self._last_day_up(node, expires) >= MAX_ABSENCE:
             return False
         # An admin stays, because it can give itself a certificate when it is back.
-        return node in self._admins or not self.witnesses_of_absence(node, expires, wall)
+        return node in self._admins or not self.reporters_of_absence(node, expires, wall)
 
-    def witnesses_of_absence(self, node: NodeKey, expires: int, wall: int) -> list[NodeKey]:
+    def reporters_of_absence(self, node: NodeKey, expires: int, wall: int) -> list[NodeKey]:
         """Some of the members that have reported a node missing for a year."""
-        witnesses = []
+        reporters = []
         for absence in self._absences.get(node, ()):
             # A member that came up a year after the absence began may not know that the node was out by then.
-            since = max(absence.since, self._last_day_up(node, expires, witnesses_up_before=absence.since + YEAR))
+            since = max(absence.since, self._last_day_up(node, expires, reporters_up_before=absence.since + YEAR))
             # The newest report of a member may be a month old.
             if wall // DAY - since >= YEAR and absence.until - since >= YEAR - MONTH:
-                witnesses.append(absence.witness)
-        return witnesses[:MAX_NAMED_UP]
+                reporters.append(absence.reporter)
+        return reporters[:MAX_NAMED_UP]
 
-    def _last_day_up(self, node: NodeKey, expires: int, witnesses_up_before: float = inf) -> int:
+    def _last_day_up(self, node: NodeKey, expires: int, reporters_up_before: float = inf) -> int:
         """The last day on which a node was certainly up."""
         certified_on = expires // DAY - YEAR
         if any(self._could_have_renewed(admin, expires // DAY) for admin in self._admins):
             # The admin has not seen the node, or does not want it. Other members cannot overrule that.
             return certified_on
-        days = [each.day for each in self._sightings.get(node, ()) if each.witness_up_since < witnesses_up_before]
+        days = [each.day for each in self._sightings.get(node, ()) if each.reporter_up_since < reporters_up_before]
         return max([certified_on, *days])
 
     def _could_have_renewed(self, admin: NodeKey, expiry_day: int) -> bool:

@@ -105,7 +105,7 @@ class Recovery:
         self._manifest = replace(
             manifest,
             entries=None if is_unknown else (*self._missing, *present),
-            rules_version=max(manifest.rules_version, rules.top),
+            rules_version=max(manifest.rules_version, rules.highest_number),
             has_rules=has_rules,
         )
         # A tag that was taken away counts again if only the document that gave it is left.

@@ -15,8 +15,8 @@ from smeg.documents.admin_documents import is_expiry
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import PREFIX_BYTES, CertifiedNode, Record
-from smeg.documents.removes import AdminDocument, Confirmation, ExpiredTokens, Forgetting, Revocation
-from smeg.documents.token_facts import TokenFacts
+from smeg.documents.removes import AdminDocument, Confirmation, ExpiredTokens, ForgottenRecords, Revocation
+from smeg.documents.token_facts import TokenSummary
 from smeg.membership.admins import Admins
 from smeg.membership.chain import Chain
 from smeg.membership.replica import Replica
@@ -33,7 +33,7 @@ class Removals:
         """The documents of admins at the last `update`."""
         self._confirmed: frozenset[bytes] = frozenset()
         """The first 8 bytes of the keys of all nodes that admins have confirmed."""
-        self._forgettings: Map[bytes, Forgetting] = Map()
+        self._forgettings: Map[bytes, ForgottenRecords] = Map()
         """By the first 8 bytes of the hash of a record: a document that lists it."""
         self._closing: Map[bytes, Map[NodeKey, Revocation]] = Map()
         """By invitation and key: the revocations that orphan all users of the invitation that they do not list."""
@@ -86,7 +86,7 @@ class Removals:
             affected |= self._update_retired()
         if any(isinstance(document, Confirmation) for document in (*old, *new)):
             affected |= self._update_confirmed()
-        if any(isinstance(document, Forgetting) for document in (*old, *new)):
+        if any(isinstance(document, ForgottenRecords) for document in (*old, *new)):
             affected |= self._update_forgotten(old, new)
         # Descendants are found by their certificates, because a node between two of them may have no record.
         return affected | self._chain.descendants(affected)
@@ -97,9 +97,9 @@ class Removals:
         tokens = ((each.node, self._token(each)) for each in self._chain.credentials.values())
         return {node for node, token in tokens if (token in before) != (token in self.retired)}
 
-    def _token(self, certified: CertifiedNode) -> TokenFacts | None:
+    def _token(self, certified: CertifiedNode) -> TokenSummary | None:
         invite = self._chain.issuer(certified.invite or b"")
-        return TokenFacts.of(invite) if isinstance(invite, InviteCertificate) else None
+        return TokenSummary.of(invite) if isinstance(invite, InviteCertificate) else None
 
     def _retirement(self, certified: CertifiedNode) -> ExpiredTokens | None:
         """The document that has retired the token of a node. A confirmed permanent node stays: see `_excludes`."""
@@ -119,14 +119,14 @@ class Removals:
 
     def _update_forgotten(self, old: list[AdminDocument], new: list[AdminDocument]) -> set[NodeKey]:
         """Returns the nodes whose records these documents list."""
-        listed = {entry for each in (*old, *new) if isinstance(each, Forgetting) for entry in each.records}
-        if any(isinstance(each, Forgetting) for each in old):
+        listed = {entry for each in (*old, *new) if isinstance(each, ForgottenRecords) for entry in each.records}
+        if any(isinstance(each, ForgottenRecords) for each in old):
             self._forgettings, new = Map(), list(self._applied.values())
-        added = {entry: each for each in new if isinstance(each, Forgetting) for entry in each.records}
+        added = {entry: each for each in new if isinstance(each, ForgottenRecords) for entry in each.records}
         self._forgettings = self._forgettings.update(added)
         return {node for node, record in self._replica.records.items() if record.hash[:PREFIX_BYTES] in listed}
 
-    def forgetting(self, record: Record) -> Forgetting | None:
+    def forgetting(self, record: Record) -> ForgottenRecords | None:
         """The document by which an admin has forgotten a node with this record. None if there is none."""
         return self._forgettings.get(record.hash[:PREFIX_BYTES])
 

@@ -16,7 +16,7 @@ from collections.abc import Iterable
 
 from smeg.documents.records import PREFIX_BYTES
 from smeg.documents.removes import AdminDocument, ExpiredTokens
-from smeg.documents.token_facts import TokenFacts
+from smeg.documents.token_facts import TokenSummary
 
 
 class RetiredTokens:
@@ -25,11 +25,11 @@ class RetiredTokens:
             (each.by[:PREFIX_BYTES], each.period): each for each in documents if isinstance(each, ExpiredTokens)
         }
 
-    def list_for(self, token: TokenFacts) -> ExpiredTokens | None:
+    def list_for(self, token: TokenSummary) -> ExpiredTokens | None:
         """The document that decides about a token."""
         return self._lists.get((token.issuer, token.period))
 
-    def __contains__(self, token: TokenFacts | None) -> bool:
+    def __contains__(self, token: TokenSummary | None) -> bool:
         if token is None or (listed := self.list_for(token)) is None:
             return False
         return token.deadline < listed.before and token.invite not in listed.in_use

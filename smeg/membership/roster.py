@@ -137,13 +137,13 @@ class Roster:
 
     def _usurps_a_key(self, certified: CertifiedNode) -> bool:
         """Proofs take time to check, so they are only checked if two nodes claim the same key."""
-        rivals = self._claimants(_exchange_keys(certified)) - {certified.node}
-        if not rivals or self._chain.node_certificate(certified).proven:
+        others = self._claimants(_exchange_keys(certified)) - {certified.node}
+        if not others or self._chain.node_certificate(certified).proven:
             return False
         return any(
-            self._chain.node_certificate(rival).proven
-            for rival in map(self.certified, rivals)
-            if rival is not None and not self.is_removed(rival.node) and not self.removals.is_orphaned(rival)
+            self._chain.node_certificate(other).proven
+            for other in map(self.certified, others)
+            if other is not None and not self.is_removed(other.node) and not self.removals.is_orphaned(other)
         )
 
     def _is_overdrawn(self, invite: bytes | None) -> bool:

@@ -2,7 +2,7 @@
 
 They fill many payloads, and a part of them can mislead: a node seems to be a member until its eviction arrives, and an
 IPv4 address seems to be free. So the sender puts the present members first, and says in each payload which part of the
-state it is (`Part`). The receiver uses these members at once. It holds all others back until it has everything.
+state it is (`PartHeader`). The receiver uses these members at once. It holds all others back until it has everything.
 
 Releases 1 to 3 do not number the parts, and send removals after all records. Of their state only the sender itself
 counts at once, and the others when the removals are over.
@@ -40,7 +40,7 @@ _FULL_PAYLOAD = MAX_PAYLOAD - 3 * MAX_DOCUMENT
 """In bytes. A smaller payload had room for another record with its certificates, so it is the last one."""
 
 
-class Part(Struct, frozen=True):
+class PartHeader(Struct, frozen=True):
     """The first item of `STATE_PART`."""
 
     state: bytes
@@ -57,9 +57,9 @@ class Part(Struct, frozen=True):
         return pack(PayloadKind.STATE_PART, [header]) + payload[1:]
 
 
-def read_part(items: list[bytes]) -> Part:
+def read_part(items: list[bytes]) -> PartHeader:
     """Raises `RemoteError`."""
-    return Part(*_PART.unpack(*expect(items[:1], _PART.size)))
+    return PartHeader(*_PART.unpack(*expect(items[:1], _PART.size)))
 
 
 def read_numbers(items: list[bytes]) -> frozenset[int]:
@@ -86,7 +86,7 @@ class StateTransfer:
         self._own = own
         self._store = store
         self.initial_sync = InitialSync.COMPLETE
-        self.is_misleading = False
+        self.may_lack_removals = False
         """Whether the roster may have members whose removals are still to come."""
         self.numbers: frozenset[int] | None = None
         """The IPv4 numbers that a sender has listed, until the state is complete."""
@@ -103,9 +103,9 @@ class StateTransfer:
         payloads = [*of_members, *others]
         if asker.record.protocol < Since.STATE_PARTS or len(payloads) > _MOST_PARTS:
             return payloads
-        counts = 0 if self.is_misleading else len(of_members), 0 if self.initial_sync.is_awaited else len(payloads)
+        counts = 0 if self.may_lack_removals else len(of_members), 0 if self.initial_sync.is_awaited else len(payloads)
         state = store.replica.digest.of()
-        parts = [Part(state, index, *counts).with_documents(payload) for index, payload in enumerate(payloads)]
+        parts = [PartHeader(state, index, *counts).with_documents(payload) for index, payload in enumerate(payloads)]
         return [*self.taken_numbers(asker), *parts] if len(parts) > 1 else parts
 
     def taken_numbers(self, asker: Member) -> list[bytes]:
@@ -115,7 +115,7 @@ class StateTransfer:
         A sender that is too busy to send the state sends only this list, so that the asker goes on waiting."""
         if self.initial_sync is not InitialSync.COMPLETE or asker.record.protocol < Since.STATE_PARTS:
             return []
-        published = ipv4.published(self._store.replica.annexes)
+        published = ipv4.published_numbers(self._store.replica.annexes)
         if asker.key in published or len(published) > _MOST_NUMBERS:
             return []
         return [pack(PayloadKind.TAKEN_NUMBERS, [struct.pack(f">{len(published)}H", *sorted(published.values()))])]
@@ -128,7 +128,7 @@ class StateTransfer:
 
     def completed(self) -> None:
         self.initial_sync = InitialSync.COMPLETE
-        self.is_misleading = False
+        self.may_lack_removals = False
         self.numbers = None
         self._transfers.clear()
 
@@ -143,11 +143,11 @@ class StateTransfer:
             self._overdue_at = None
             self._note_progress(now)
 
-    def may_mislead(self, part: Part | None) -> bool:
+    def may_contain_former_members(self, part: PartHeader | None) -> bool:
         """Whether a part may have records of nodes that are not members. Those of earlier releases are None."""
         return self.initial_sync.is_awaited and (part is None or part.index >= part.of_members)
 
-    def pop_early(self, sender: bytes, part: Part) -> list[bytes]:
+    def pop_early(self, sender: bytes, part: PartHeader) -> list[bytes]:
         """The documents of later parts that may have waited for this one."""
         transfer = self._transfers.get(sender)
         if transfer is None or part.index > max(transfer.received):
@@ -155,7 +155,7 @@ class StateTransfer:
         early, transfer.early = transfer.early, []
         return early
 
-    def add_part(self, sender: bytes, part: Part, waiting: list[bytes], now: float) -> None:
+    def add_part(self, sender: bytes, part: PartHeader, waiting: list[bytes], now: float) -> None:
         """The ledger has taken a part, except for the documents in `waiting`."""
         if self.initial_sync is InitialSync.COMPLETE:
             return
@@ -176,7 +176,7 @@ class StateTransfer:
             self.completed()
             return False
         if has_annexes:
-            self.is_misleading = False
+            self.may_lack_removals = False
         return len(transfer.received) == 1
 
     def add_other_message(self, sender: bytes) -> None:
@@ -185,8 +185,8 @@ class StateTransfer:
         if transfer is not None and transfer.state is None:
             self.completed()
 
-    def _continue(self, sender: bytes, part: Part | None, now: float) -> _Transfer:
-        self.is_misleading |= self.may_mislead(part)
+    def _continue(self, sender: bytes, part: PartHeader | None, now: float) -> _Transfer:
+        self.may_lack_removals |= self.may_contain_former_members(part)
         self._note_progress(now)
         state = part.state if part is not None else None
         if sender not in self._transfers or self._transfers[sender].state != state:
@@ -208,4 +208,4 @@ class StateTransfer:
                 self._overdue_at = self._overdue_at or schedule.now + OVERDUE_AFTER
         if self.initial_sync is InitialSync.INTERRUPTED and schedule.is_due(self._overdue_at):
             self.initial_sync = InitialSync.OVERDUE
-            self.is_misleading = False
+            self.may_lack_removals = False

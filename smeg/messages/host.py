@@ -10,7 +10,7 @@ from msgspec import Struct
 from smeg.errors import Problem
 from smeg.model.host_setup.host_plan import Filter, HostSettings
 from smeg.model.host_setup.kernel_routing import Network
-from smeg.model.settings.enforced_rules import Instead
+from smeg.model.settings.enforced_rules import FallbackPolicy
 
 
 class HostConfigured(Struct, frozen=True):
@@ -57,7 +57,7 @@ class FilterLoaded(Struct, frozen=True):
     number: int
     version: int
     error: str = ""
-    instead: Instead = Instead.OPEN
+    instead: FallbackPolicy = FallbackPolicy.OPEN
     """The way the host filters after the error."""
 
 

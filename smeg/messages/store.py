@@ -8,7 +8,7 @@ from smeg.documents.keys import Secret
 from smeg.errors import Problem
 from smeg.messages.people import Reply
 from smeg.model.storage.manifest import Manifest
-from smeg.model.storage.stored_mesh import Ended, StoredMesh
+from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 
 
 class Loaded(Struct, frozen=True):
@@ -19,7 +19,7 @@ class Loaded(Struct, frozen=True):
     meshes: tuple[StoredMesh, ...]
     problems: tuple[Problem, ...] = ()
     """The files that were damaged, and what was done about them."""
-    ended: tuple[Ended, ...] = ()
+    ended: tuple[EndedMesh, ...] = ()
     """Meshes that have ended on this node since it last entered one."""
 
 
@@ -55,7 +55,7 @@ class ForgetMesh(Struct, frozen=True):
     """Delete the keys and documents of a mesh. The answer is `MeshForgotten`."""
 
     mesh: str
-    ended: Ended | None = None
+    ended: EndedMesh | None = None
     """Why the mesh has ended, for `status`. None if this node has left it, or has never got into it."""
 
 

@@ -146,9 +146,9 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         coming = (each for each in expiries if self.wall < each < static_clients.NEVER)
         return max(past, default=-inf), min(coming, default=inf)
 
-    def hold_at(self, wall: int) -> bool:
+    def is_valid_at(self, wall: int) -> bool:
         return self.period[0] <= wall < self.period[1]
 
     def at(self, wall: int) -> MeshFacts:
         """The facts at this time. Usually that is the same object."""
-        return self if self.hold_at(wall) else replace(self, wall=wall)
+        return self if self.is_valid_at(wall) else replace(self, wall=wall)

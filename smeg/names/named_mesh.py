@@ -8,7 +8,7 @@ from smeg import messages as m
 from smeg.config.keys import MAX_SHARDS
 from smeg.documents.addresses import overlay_prefix
 from smeg.documents.keys import NodeKey
-from smeg.model.addressing.ipv4 import EVERYTHING, mapped
+from smeg.model.addressing.ipv4 import ALL_IPV4, mapped
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.settings.dns_records import DnsRecord, DnsRecords, Machine
 from smeg.names.index import MeshNames
@@ -124,7 +124,7 @@ class NamedMesh:
     def routes_to(self, address: IPv4Address | IPv6Address) -> bool:
         """Whether the mesh leads to an address by another route than that of an exit."""
         if isinstance(address, IPv4Address):
-            shared = (each.prefix for each in self.routes.ipv4 if each.prefix != EVERYTHING)
+            shared = (each.prefix for each in self.routes.ipv4 if each.prefix != ALL_IPV4)
             return any(map(mapped(IPv4Network(address)).subnet_of, shared))
         prefixes = (each.prefix for each in self.routes.routes if each.prefix.prefixlen > _SHARD_BITS)
         return any(address in each for each in (overlay_prefix(self.id), *prefixes))

@@ -1,7 +1,8 @@
 """Derives the relay and the standby relay of each client, and chooses the relay that a client's own record names.
 
 Every node derives the same relays from the members and from who is alive. The peer that a client's record names first
-is its relay for as long as that peer lives. Otherwise the relay is the client's best living peer (`Rings.favourites`).
+is its relay for as long as that peer lives. Otherwise the relay is the client's best living peer
+(`Rings.preferred_peers`).
 
 When a relay dies, nobody has to be asked:
 
@@ -77,14 +78,14 @@ def relays_of(
     Without these two arguments, all living peers relay, as older versions assume."""
     unable = pruned if unable is None else unable
     rings = members.rings
-    favourites = rings.favourites(client.key, unable if avoided is None else avoided)
-    if not favourites:
+    preferred_peers = rings.preferred_peers(client.key, unable if avoided is None else avoided)
+    if not preferred_peers:
         return None
     via = client.record.via
     named = [key for key in via if key not in pruned and rings.is_peer(key)]
     keeps_named_relay = bool(via) and via[0] in named and via[0] not in unable
-    relay = via[0] if keeps_named_relay else favourites[0]
-    standby = next((key for key in favourites if key != relay), None)
+    relay = via[0] if keeps_named_relay else preferred_peers[0]
+    standby = next((key for key in preferred_peers if key != relay), None)
     return ClientRelays(relay, standby, frozenset(named) - {relay})
 
 
@@ -173,7 +174,7 @@ class RelayChoice:
         `silent`: peers whose tunnels do not answer. `unfit`: peers that another member asked this client to avoid.
         `lag`: the seconds by which the client's peers are late.
         """
-        best = next(iter(members.rings.favourites(self._own, Relays(members, pruned, down).avoided)), None)
+        best = next(iter(members.rings.preferred_peers(self._own, Relays(members, pruned, down).avoided)), None)
         if best is None:
             self._better = None
             self._end_search()
@@ -219,7 +220,7 @@ class RelayChoice:
         if not schedule.is_due(self._next_try_at):
             return
         self._tried |= silent
-        untried = members.rings.favourites(self._own, offline | self._tried)
+        untried = members.rings.preferred_peers(self._own, offline | self._tried)
         if untried and len(self._tried) < MAX_TRIED:
             self.relay = untried[0]
             self._next_try_at = schedule.now + RELAY_TIMEOUT

@@ -105,7 +105,7 @@ class OwnClaims:
             return True
         if held.outranked_since is None:
             held.outranked_since = now
-        return not seniority.knows_only_keys(members[conflict.holder]) and now < held.outranked_since + YIELD_TIMEOUT
+        return not seniority.ignores_seniority(members[conflict.holder]) and now < held.outranked_since + YIELD_TIMEOUT
 
     def contested(self) -> dict[str, int]:
         """The seconds to publish, by claim, and the start of each chosen claim."""

@@ -29,7 +29,7 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem, RemoteError
-from smeg.model.addressing.ipv4 import mapped, plain
+from smeg.model.addressing.ipv4 import mapped, unmapped
 from smeg.model.routes.load_balancing import DEFAULT, part_of
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import reached
@@ -356,7 +356,7 @@ class RoutingTable(Scheduled):
         name = own.record.name if own is not None else "NODE"
         for prefix in (*sorted(routed.refused), *map(mapped, sorted(routed.ipv4.refused))):
             is_offered = any(other.may_offer(prefix) for other in self._meshes.values() if other is not routed)
-            found.append((offer_limited if is_offered else advertise_refused)(plain(prefix), routed.name, name))
+            found.append((offer_limited if is_offered else advertise_refused)(unmapped(prefix), routed.name, name))
         found += [
             self._bridge_problem(apart, other) for apart, other in sorted(self._bridged_by_others) if apart == mesh
         ]

@@ -8,7 +8,7 @@ from ipaddress import IPv4Network, IPv6Network
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.gossip_versions import Since
-from smeg.model.addressing.ipv4 import plain
+from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.membership.members import Members
 from smeg.model.tracked_map import changed_keys
 
@@ -36,7 +36,7 @@ class LegacyDestinations:
         self._members, self._addresses, self._routes = members, addresses, routes
         if is_same:
             return False
-        networks = map(plain, sorted((*self._older.values(), *self._shared())))
+        networks = map(unmapped, sorted((*self._older.values(), *self._shared())))
         last, self.networks = self.networks, tuple(each for each in networks if isinstance(each, IPv4Network))
         return last != self.networks
 

@@ -149,7 +149,7 @@ class MeshIpv4:
 
     def _resume(self, members: Members, annexes: Annexes, published: Collection[Share], wall: int, now: float) -> None:
         """Go on with the number and the ranges in this node's annexes. They may be from before its start."""
-        number = ipv4.published({self._own: annexes.get(self._own, {})}).get(self._own, 0)
+        number = ipv4.published_numbers({self._own: annexes.get(self._own, {})}).get(self._own, 0)
         claims = _claims(number, published)
         self._given_up &= claims
         for claim in claims - self._given_up:
@@ -245,8 +245,8 @@ class MeshIpv4:
             self._former_number, self.number = self.number, self.chosen.number
             self._claims.begin(number_claim(self.number), wall)
         if knows_taken and not self.number:
-            drawn = ipv4.choose(self._own, self._former_number, self._taken(facts))
-            self.number = drawn or ipv4.choose(self._own, 0, {*kept.values()})
+            drawn = ipv4.choose_number(self._own, self._former_number, self._taken(facts))
+            self.number = drawn or ipv4.choose_number(self._own, 0, {*kept.values()})
             self._lacks += [] if self.number else [problems.ipv4_full(self._network)]
         # A rival that has the number for the moment gets no route, because the address is still this host's.
         self._numbers = kept.change(dict.fromkeys((self._own, *self._competitors(facts))))
@@ -296,7 +296,7 @@ class MeshIpv4:
         """The IPv4 networks that lie behind other members, as mapped IPv6 prefixes. `exits` are the exits in use."""
         return (
             *(Route(ipv4.mapped(network), node) for network, node in sorted(self._gateways.items())),
-            *(Route(ipv4.EVERYTHING, node) for node in exits if node in self._numbers),
+            *(Route(ipv4.ALL_IPV4, node) for node in exits if node in self._numbers),
         )
 
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 from smeg.errors import Problem
-from smeg.model.addressing.ipv4 import free_range, plain
+from smeg.model.addressing.ipv4 import free_range, unmapped
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.exits import EXIT_GONE, EXIT_LOOP
 from smeg.problems.routes import (
@@ -47,7 +47,7 @@ def _grant_option(prefix: IPv4Network | IPv6Network) -> str:
 
 
 def networks_lost(networks: Iterable[IPv6Network]) -> Problem:
-    which = ", ".join(str(plain(network)) for network in sorted(networks))
+    which = ", ".join(str(unmapped(network)) for network in sorted(networks))
     message = f"this host has no route to {which}, which it is set to advertise, so other members do not use it"
     return NETWORK_LOST.problem(message)
 

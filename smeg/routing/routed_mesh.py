@@ -12,7 +12,7 @@ from smeg.documents.certificates import Grant
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.documents.verifier import Verifier
-from smeg.model.addressing.ipv4 import mapped_host, plain
+from smeg.model.addressing.ipv4 import mapped_host, unmapped
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.advertised_routes import Advertisement, may_advertise
 from smeg.model.routes.exit_chains import ExitChain
@@ -191,7 +191,7 @@ class RoutedMesh:
 
     def may_offer(self, prefix: IPv6Network) -> bool:
         granted = self.grant(self._own)
-        is_exported = prefix == DEFAULT or self.policy.exports.passes(plain(prefix))
+        is_exported = prefix == DEFAULT or self.policy.exports.passes(unmapped(prefix))
         return is_exported and granted is not None and may_advertise(granted, prefix)
 
     def may_advertise(self, advertisement: Advertisement) -> bool:

@@ -20,7 +20,7 @@ from msgspec import Struct, field
 from smeg.config.foreign_files import detect_foreign_file
 from smeg.config.yaml_diagnostics import LINE_BREAK
 from smeg.dns_labels import label_or_text, readable
-from smeg.documents.signed_settings import LONGEST, Setting
+from smeg.documents.signed_settings import MAX_VALUE_BYTES, Setting
 from smeg.errors import LocalError
 from smeg.model.settings.rules_value import end_of_trial
 from smeg.public_addresses import has_public
@@ -83,7 +83,7 @@ class SignedRules(Struct, frozen=True, dict=True):
 NO_RULES = SignedRules(None)
 
 
-def pack(signed: SignedRules, longest: int = LONGEST) -> bytes:
+def pack(signed: SignedRules, longest: int = MAX_VALUE_BYTES) -> bytes:
     """The value of the setting. Raises `LocalError` (`rules-too-long`)."""
     if signed.text is None:
         return b""
@@ -136,7 +136,7 @@ def check_proposal(
         raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {longest} are read")
     checked = check(text, entities, meshes, present, former)
     if not checked.mistakes:
-        pack(checked.signed, LONGEST - _RESERVE)
+        pack(checked.signed, MAX_VALUE_BYTES - _RESERVE)
     return checked
 
 

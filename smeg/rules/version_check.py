@@ -17,7 +17,7 @@ def objection_to_base(state: MergedState, version: int | None) -> str | None:
         return None
     present = state.setting.version if state.setting is not None else 0
     has = f"version {present}" if present else "no rules"
-    if version > state.top:
+    if version > state.highest_number:
         return f"the text names `# version: {version}`, but the mesh has no such version: it has {has}"
     if 0 < version <= state.disputed:
         return f"another admin has changed the rules at the time of version {version} or since: the mesh has {has}"

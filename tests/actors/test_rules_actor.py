@@ -10,7 +10,7 @@ from smeg import messages as m
 from smeg.documents.addresses import overlay_address
 from smeg.documents.keys import wireguard_text
 from smeg.host.rules_filter import open_filter
-from smeg.membership.announcements import CLOCK_CHECK_SECONDS
+from smeg.membership.snapshots import CLOCK_CHECK_SECONDS
 from smeg.model.membership.members import Members
 from tests.helpers.builders import MadeMesh
 from tests.helpers.mesh_facts import facts_changed

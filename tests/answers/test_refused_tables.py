@@ -10,7 +10,7 @@ import pytest
 from scenarios.simulated.simulation import World
 from smeg import messages as m
 from smeg.errors import Problem
-from smeg.model.settings.enforced_rules import Instead, not_enforced
+from smeg.model.settings.enforced_rules import FallbackPolicy, not_enforced
 from smeg.relaying.port import OffloadResult
 from smeg.relaying.table import MOVE_GRACE, OFFLOAD_PACKETS, Flow
 from tests.relaying.packets import ALICE, BOB, KEYS, ONE, B, data
@@ -37,25 +37,27 @@ def status_with(world: World, problems: Iterable[Problem]) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("version", "instead", "code", "words"),
     [
-        (3, Instead.OPEN, "rules-open", "allows all members"),
-        (3, Instead.CLOSED, "rules-closed", "blocks all members"),
-        (3, Instead.EARLIER_RULES, "rules-outdated", "earlier rules"),
-        (3, Instead.UNKNOWN, "rules-open", "may allow all members"),
-        (0, Instead.CLOSED, "rules-closed", "blocks all members"),
+        (3, FallbackPolicy.OPEN, "rules-open", "allows all members"),
+        (3, FallbackPolicy.CLOSED, "rules-closed", "blocks all members"),
+        (3, FallbackPolicy.EARLIER_RULES, "rules-outdated", "earlier rules"),
+        (3, FallbackPolicy.UNKNOWN, "rules-open", "may allow all members"),
+        (0, FallbackPolicy.CLOSED, "rules-closed", "blocks all members"),
     ],
 )
-def test_status_says_whom_the_host_lets_in(world: World, version: int, instead: Instead, code: str, words: str) -> None:
+def test_status_says_whom_the_host_lets_in(
+    world: World, version: int, instead: FallbackPolicy, code: str, words: str
+) -> None:
     (problem,) = status_with(world, not_enforced(version, "Error: refused", instead))["problems"]
     assert problem["code"] == code
     assert words in problem["message"]
     assert problem["message"].endswith("Error: refused")
     assert "install" not in problem["hint"]
-    assert status_with(world, not_enforced(version, "", Instead.OPEN))["healthy"]
+    assert status_with(world, not_enforced(version, "", FallbackPolicy.OPEN))["healthy"]
 
 
 def test_a_host_without_nftables_is_healthy_until_the_mesh_has_rules(world: World) -> None:
-    assert status_with(world, not_enforced(0, "nft is not installed", Instead.OPEN))["healthy"]
-    (problem,) = status_with(world, not_enforced(1, "nft is not installed", Instead.OPEN))["problems"]
+    assert status_with(world, not_enforced(0, "nft is not installed", FallbackPolicy.OPEN))["healthy"]
+    (problem,) = status_with(world, not_enforced(1, "nft is not installed", FallbackPolicy.OPEN))["problems"]
     assert "apt install nftables" in problem["hint"]
 
 

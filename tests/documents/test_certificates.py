@@ -23,7 +23,7 @@ from smeg.documents.keys import NodeKey, node_key, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.documents.signing import Document
 from smeg.errors import RemoteError
-from smeg.membership.chain import USES_SLACK, Chain, MissingDocuments
+from smeg.membership.chain import EXTRA_CREDENTIALS, Chain, MissingDocuments
 from smeg.replacing import replace
 from tests.helpers.builders import DAY, QUICK, VERIFIER, WALL, Invite, MadeMesh, Node, advertised, grant, secret
 
@@ -258,7 +258,7 @@ def test_an_invite_cannot_be_countersigned_without_end() -> None:
     invite = MESH.invite("flood", uses=1)
     chain.verify_credential(FOUNDER.credential, advertised(FOUNDER.certificates))
     codes: list[str] = []
-    for serial in range(2 + USES_SLACK + 5):
+    for serial in range(2 + EXTRA_CREDENTIALS + 5):
         node = MESH.joined("same" if serial % 2 else f"other {serial}", invite, FOUNDER, serial)
         credentials: dict[bytes, Certificate] = advertised(node.certificates)
         try:
@@ -266,7 +266,7 @@ def test_an_invite_cannot_be_countersigned_without_end() -> None:
         except RemoteError as error:
             codes.append(error.problem.code)
     assert codes == ["invite-flooded"] * 5
-    assert len(chain.documents()) == 3 + 2 * (2 + USES_SLACK)
+    assert len(chain.documents()) == 3 + 2 * (2 + EXTRA_CREDENTIALS)
 
 
 def test_the_documents_of_a_chain_let_another_chain_verify_it() -> None:

@@ -14,8 +14,8 @@ from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import SIGNATURE_BYTES, NodeKey, sign
 from smeg.documents.profile import MAX_PROFILE, NodeProfile, Service
 from smeg.documents.records import (
-    MAX_ADMITTED,
     MAX_COUNTER,
+    MAX_LIST_ENTRIES,
     MAX_RECORD_BYTES,
     MAX_VIA,
     OwnRecord,
@@ -230,7 +230,7 @@ def test_an_endpoint_that_nobody_can_dial_is_refused(host: str) -> None:
 
 
 def test_the_largest_eviction_is_read_and_fits_into_a_gossip_message() -> None:
-    admitted = frozenset(index.to_bytes(8, "big") for index in range(MAX_ADMITTED))
+    admitted = frozenset(index.to_bytes(8, "big") for index in range(MAX_LIST_ENTRIES))
     document = seal_evict(MESH.id, JOINED.key, 1, MESH.admin, MESH.admin_seed, admitted, "r" * 200)
     assert len(document.raw) <= MAX_REMOVE
     assert read_remove(read(document.raw)).staying == admitted

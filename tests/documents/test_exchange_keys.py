@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 
-from smeg.documents.keys import Secret, node_key, possession, sign, x25519_public
+from smeg.documents.keys import Secret, node_key, possession_proof, sign, x25519_public
 from smeg.errors import RemoteError
 from tests.helpers.builders import secret
 
@@ -26,14 +26,14 @@ def test_a_proof_rests_on_the_value_that_rfc_7748_says() -> None:
     other = bytes.fromhex("e6db6867583030db3594c1a424b15f7c726624ec26b3353b10a903a6d0ab1c4c")
     shared = bytes.fromhex("c3da55379de9c6908e94ea4df28d084f32eccf03491c71f754b4075577a28552")
     proof = hashlib.blake2b(b"message", key=shared, digest_size=32, person=b"smeg-possession").digest()
-    assert possession(own, other, b"message") == proof
+    assert possession_proof(own, other, b"message") == proof
 
 
 def test_both_ends_make_the_same_proof_and_nobody_else_does() -> None:
-    proof = possession(ONE, x25519_public(OTHER), b"message")
-    assert proof == possession(OTHER, x25519_public(ONE), b"message")
-    assert proof != possession(OTHER, x25519_public(ONE), b"another")
-    assert proof != possession(secret("third"), x25519_public(ONE), b"message")
+    proof = possession_proof(ONE, x25519_public(OTHER), b"message")
+    assert proof == possession_proof(OTHER, x25519_public(ONE), b"message")
+    assert proof != possession_proof(OTHER, x25519_public(ONE), b"another")
+    assert proof != possession_proof(secret("third"), x25519_public(ONE), b"message")
 
 
 SMALL_ORDER = (bytes(32), b"\1" + bytes(31))
@@ -44,12 +44,17 @@ SMALL_ORDER = (bytes(32), b"\1" + bytes(31))
 )
 def test_an_invalid_key_proves_nothing(other: bytes) -> None:
     with pytest.raises(RemoteError):
-        possession(ONE, other, b"message")
+        possession_proof(ONE, other, b"message")
 
 
 @pytest.mark.parametrize(
     "use",
-    [node_key, x25519_public, lambda part: sign(part, b""), lambda part: possession(part, x25519_public(ONE), b"")],
+    [
+        node_key,
+        x25519_public,
+        lambda part: sign(part, b""),
+        lambda part: possession_proof(part, x25519_public(ONE), b""),
+    ],
 )
 @pytest.mark.parametrize("length", [0, 31, 33, 64])
 def test_a_secret_of_the_wrong_length_is_never_used(use: Callable[[Secret], bytes], length: int) -> None:

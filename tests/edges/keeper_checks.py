@@ -24,7 +24,7 @@ from smeg.host.packet_path import KILL_SWITCH_CHAIN, TABLE
 from smeg.model.host_setup.forwarding import Mode
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from tests.edges.crowded import crowded
@@ -50,7 +50,7 @@ SERVING = replace(
 )
 EVERYTHING = Case(
     ExitOverride(use=True, offer=True),
-    SharedHere((Share(LAN, "oslo"),), {LAN_6: True}, both_ways=frozenset({LAN, LAN_6})),
+    LocalShares((Share(LAN, "oslo"),), {LAN_6: True}, both_ways=frozenset({LAN, LAN_6})),
     meshes=(replace(SERVING, has_ipv4_exit=True, shared=(FAR_LAN, FAR_LAN_6)), WORK),
     answers_containers=True,
 )
@@ -156,7 +156,7 @@ def tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_w
 
 def the_next_daemon_knows_which_forwarding_is_the_owners(folder: Path) -> None:
     sh(NETWORKS)
-    sharing = Case(shared=SharedHere((Share(LAN, "oslo"),)))
+    sharing = Case(shared=LocalShares((Share(LAN, "oslo"),)))
     for owner_turns_it_on in (False, True):
         with closing(Keeper(folder)) as keeper:
             keeper.set_up(sharing)
@@ -222,7 +222,7 @@ def an_offer_is_open_only_to_the_meshes_in_which_the_node_may_make_it(folder: Pa
         sh(f"""{add_namespace(name)}; ip link add {name} up master {bridge} type veth peer eth0 netns {name}
             ip -n {name} link set eth0 up; ip -n {name} address add {address} dev eth0
             ip -n {name} route add default via {router}""")
-    offering = Case(ExitOverride(offer=True), SharedHere((Share(LAN, "oslo"),)))
+    offering = Case(ExitOverride(offer=True), LocalShares((Share(LAN, "oslo"),)))
     with closing(Keeper(folder)) as keeper:
         for forbidden, expected in (((), "yes yes"), ((LAN,), "no yes"), ((DEFAULT,), "yes no")):
             keeper.set_up(replace(offering, meshes=(replace(HOME, forbidden=forbidden), WORK)))
@@ -245,7 +245,7 @@ def a_share_is_set_up_on_a_full_disk_and_the_next_daemon_turns_its_forwarding_of
     sh(NETWORKS + f"mkdir {full}; mount -t tmpfs -o size=4k none {full}; head -c 4096 /dev/zero >{full}/log")
     before = state()
     with closing(Keeper(full)) as keeper:
-        assert keeper.set_up(Case(shared=SharedHere((Share(LAN, "oslo"),)))).sysctls["ipv4/conf/lan/forwarding"] == "1"
+        assert keeper.set_up(Case(shared=LocalShares((Share(LAN, "oslo"),)))).sysctls["ipv4/conf/lan/forwarding"] == "1"
     with closing(Keeper(full)) as keeper:
         keeper.set_up(NOTHING)
         keeper.set_up(NOTHING)

@@ -21,7 +21,7 @@ from smeg.host.misrouting import routing_problems
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.host_setup.kernel_routing import UNMARKED_TABLE
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -100,7 +100,7 @@ HARMFUL_BY_SOURCE = {
     "ip rule add priority 9 from 10.0.0.0/8 table 7": "misrouted.*from 10.0.0.0/8 for members",
     "ip rule add priority 9 from 192.168.1.0/24 prohibit": "refused-by-source.*are not sent.*rule 9",
 }
-SHARING = Case(shared=SharedHere((Share(LAN, "oslo"),)))
+SHARING = Case(shared=LocalShares((Share(LAN, "oslo"),)))
 HARMFUL_FOR_SHARING = {
     "ip rule add priority 9 from 192.168.1.0/24 table 7": "misrouted.*from 192.168.1.0/24 for members",
     "ip rule add priority 9 iif smeg-home table 7": "misrouted.*from smeg-home for the shared subnet 192.168.1.0/24",

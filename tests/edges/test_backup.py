@@ -21,14 +21,14 @@ from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
 from smeg.local.authority import create_mesh
 from smeg.messages import Loaded
-from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.model.storage.manifest import Manifest
-from smeg.model.storage.stored_mesh import Ended
+from smeg.model.storage.stored_mesh import EndedMesh
 from smeg.replacing import replace
 from tests.helpers.builders import WALL, secret
 
-SHARED = SharedHere((Share(IPv4Network("192.168.1.0/24"), "office"),))
+SHARED = LocalShares((Share(IPv4Network("192.168.1.0/24"), "office"),))
 PASSPHRASE = Secret("häuser".encode())
 
 
@@ -74,7 +74,7 @@ def test_a_backup_is_restored_beside_the_keys_of_meshes_that_were_left(tmp_path:
     old, new = tmp_path / "old", tmp_path / "new"
     backed_up(new)
     with closing(Store(new, os.urandom)) as store:
-        kept = store.forget_mesh(store.load().meshes[0].id, Ended("gone", Problem("evicted", "evicted", ""), WALL))
+        kept = store.forget_mesh(store.load().meshes[0].id, EndedMesh("gone", Problem("evicted", "evicted", ""), WALL))
     backed_up(old)
     shutil.copytree(kept, old / "meshes" / kept.name)
     with closing(Store(old, os.urandom)) as store:

@@ -15,7 +15,7 @@ from smeg.documents.keys import Secret, wireguard_text
 from smeg.documents.tokens import Contact
 from smeg.edges.disk.store import Store
 from smeg.errors import LocalError, Problem
-from smeg.model.storage.stored_mesh import Ended, StoredMesh
+from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.replacing import replace
 from tests.edges.stores import ID, OTHER, digest, everything, keep, load, mesh, opened, refused, seed
 
@@ -116,10 +116,10 @@ def test_why_a_mesh_has_ended_is_remembered_until_the_node_enters_one(tmp_path: 
         for name in (ID, OTHER):
             store.save_mesh(mesh(name))
         for name in (ID, OTHER, ID):
-            store.forget_mesh(name, Ended(name, why, 7))
+            store.forget_mesh(name, EndedMesh(name, why, 7))
     for _ in range(2):
         with opened(tmp_path) as store:
-            assert store.load().ended == (Ended(OTHER, why, 7), Ended(ID, why, 7))
+            assert store.load().ended == (EndedMesh(OTHER, why, 7), EndedMesh(ID, why, 7))
     with opened(tmp_path) as store:
         store.save_mesh(mesh(ID))
         assert store.load().ended == ()

@@ -40,7 +40,7 @@ from smeg.model.devices import details as device_details
 from smeg.model.devices import evictions as device_evictions
 from smeg.model.devices import sightings as device_sightings
 from smeg.model.devices import static_clients
-from smeg.model.devices.files import FileFacts
+from smeg.model.devices.files import FileInputs
 from smeg.model.membership import key_rotation
 from smeg.model.routes import exit_chains, shares, withheld_offers
 from smeg.model.routes.advertised_routes import AdvertisedRoute, Advertisement, Hop
@@ -162,7 +162,7 @@ class MeshWithLiar(World):
 
     def _examples(self) -> dict[str, bytes]:
         liar, phone, new_key = self.liar, x25519_public(secret("phone")), secret("new key")
-        file = FileFacts("demo.smeg", ("192.168.1.0/24",), "192.0.2.1:51820", "192.0.2.2:51820", "fd00::1")
+        file = FileInputs("demo.smeg", ("192.168.1.0/24",), "192.0.2.1:51820", "192.0.2.2:51820", "fd00::1")
         details = device_details.DeviceDetails(
             phone, "10.20.192.5", WALL_START, True, self.victim.key, bytes(range(32)), bytes(96), file
         )

@@ -13,7 +13,7 @@ from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan, HostSettings, MeshOnHost
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
@@ -51,7 +51,7 @@ class Case:
     """The arguments of `plan_host`."""
 
     exit: ExitOverride = field(default_factory=ExitOverride)
-    shared: SharedHere = field(default_factory=SharedHere)
+    shared: LocalShares = field(default_factory=LocalShares)
     advertised: frozenset[IPv6Network] = frozenset()
     mode: Mode = Mode.MESH
     meshes: tuple[MeshOnHost, ...] = (HOME,)
@@ -117,7 +117,7 @@ def random_case(random: Random) -> Case:
     )
     return Case(
         ExitOverride(maybe() or None, "", maybe() and maybe(), maybe(), maybe()),
-        SharedHere(ipv4, ipv6, both_ways=frozenset(some(*(each.network for each in ipv4), *ipv6))),
+        LocalShares(ipv4, ipv6, both_ways=frozenset(some(*(each.network for each in ipv4), *ipv6))),
         frozenset(some(ADVERTISED)),
         random.choice(list(Mode)),
         tuple({mesh.id: mesh for mesh in meshes}.values()),

@@ -25,7 +25,7 @@ OTHER = NodeKey(bytes(32))
 ACCEPTING = RoutePolicy(general=MeshPolicy(accept_defaults=True))
 READY = m.InterfaceReady(HOME, "smeg-home", "kernel", 51820, former_interface="smeg-home-1")
 ADDRESS = IPv4Interface("10.7.0.1/16")
-WITH_EXIT = m.RoutesChanged(HOME, (Route(DEFAULT, OTHER),), (), (Route(ipv4.EVERYTHING, OTHER),), ADDRESS)
+WITH_EXIT = m.RoutesChanged(HOME, (Route(DEFAULT, OTHER),), (), (Route(ipv4.ALL_IPV4, OTHER),), ADDRESS)
 WITHOUT_EXIT = m.RoutesChanged(HOME, (), address=ADDRESS)
 
 

@@ -11,13 +11,13 @@ from smeg.errors import Problem
 from smeg.model.addressing.ipv4 import mapped
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from tests.host.hosts import ADVERTISED, HOME, INSIDE, LAN, LAN_6, SEED_RANGES, UPLINK, Case, random_case
 from tests.host.outcomes import NO_NFT, judged, outcome
 
-OFFERING = Case(ExitOverride(offer=True), SharedHere((Share(LAN, "oslo"),), {LAN_6: True}))
+OFFERING = Case(ExitOverride(offer=True), LocalShares((Share(LAN, "oslo"),), {LAN_6: True}))
 ALL = {DEFAULT, mapped(LAN), LAN_6}
 
 

@@ -15,7 +15,7 @@ from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostFacts, HostLink, HostPlan
 from smeg.model.host_setup.kernel_routing import MAIN_TABLE, METRIC
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from tests.host.hosts import (
@@ -33,7 +33,7 @@ from tests.host.hosts import (
     sysctls,
 )
 
-SHARING = Case(shared=SharedHere((Share(LAN, "oslo"),)))
+SHARING = Case(shared=LocalShares((Share(LAN, "oslo"),)))
 USING = Case(exit=ExitOverride(use=True))
 
 
@@ -97,7 +97,7 @@ def test_a_share_opens_single_interfaces_and_leaves_the_switch_of_the_whole_host
 
 
 def test_an_older_kernel_keeps_its_router_advertisements_when_ipv6_forwarding_is_turned_on() -> None:
-    plan = Case(shared=SharedHere(ipv6={LAN_6: True})).with_facts(sysctls=sysctls(is_old=True)).plan()
+    plan = Case(shared=LocalShares(ipv6={LAN_6: True})).with_facts(sysctls=sysctls(is_old=True)).plan()
     *first, last = plan.sysctls.items()
     assert last == (GLOBAL_FORWARDING[6], "1")
     assert ("ipv6/conf/wan/accept_ra", "2") in first

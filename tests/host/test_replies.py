@@ -10,14 +10,14 @@ from smeg.host.outcome import ApplyResult, Outcome
 from smeg.host.replies import OFFER_TIMEOUT, ROUTE_TIMEOUT, PendingCommands
 from smeg.model.host_setup.host_plan import HostSettings
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import MeshPolicy, RoutePolicy
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 from tests.host.hosts import HOME, LAN, Case
 
-OFFERING = Case(ExitOverride(offer=True), SharedHere((Share(LAN, "oslo"),)))
+OFFERING = Case(ExitOverride(offer=True), LocalShares((Share(LAN, "oslo"),)))
 USING = HostSettings(RoutePolicy(general=MeshPolicy(accept_defaults=True)), ExitOverride(use=True))
 DONE = {"changed": True}
 SHARE = m.Request(1, "share", {"network": str(LAN)}, DONE)

@@ -10,7 +10,7 @@ import pytest
 from smeg.host.nft_text import contents
 from smeg.host.packet_path import TABLE
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.shares import Share
 from smeg.replacing import replace
 from tests.host.hosts import FAR_LAN, HOME, LAN, UPLINK, Case
@@ -20,7 +20,7 @@ WITH_EXIT = replace(HOME, has_ipv4_exit=True, shared=(FAR_LAN,))
 HOSTS = {
     "member.nft": Case().with_facts(links=(UPLINK,)),
     "user-of-exit-and-share.nft": Case(ExitOverride(use=True), meshes=(WITH_EXIT,)).with_facts(links=(UPLINK,)),
-    "exit-with-share.nft": Case(ExitOverride(offer=True), SharedHere((Share(LAN, "office"),))),
+    "exit-with-share.nft": Case(ExitOverride(offer=True), LocalShares((Share(LAN, "office"),))),
 }
 
 

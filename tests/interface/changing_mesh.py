@@ -113,7 +113,7 @@ class ChangingMesh:
 
     def _via(self, key: NodeKey) -> tuple[NodeKey, ...]:
         if self.random.random() < 0.7 or not self.members:
-            return self.members.rings.favourites(key)[:1]
+            return self.members.rings.preferred_peers(key)[:1]
         return tuple({self._anybody(): None for _ in range(self.random.randrange(3))})
 
     def newcomer(self, role: Role) -> Member:
@@ -145,7 +145,7 @@ class ChangingMesh:
         """Every client names its best peer, as in a mesh that has settled."""
         rings = self.members.rings
         for key in rings.clients:
-            self._set_record(key, via=rings.favourites(key)[:1])
+            self._set_record(key, via=rings.preferred_peers(key)[:1])
 
     def _leave(self) -> None:
         if len(self.members) > self._size // 2:
@@ -171,7 +171,7 @@ class ChangingMesh:
             for key in self.members.decrypting_relays:
                 self._set_record(key, relays=True, protocol=members(2)[OTHER.key].record.protocol)
             for key, each in self.members.items():
-                if key != self.own and self.members.has_rivals:
+                if key != self.own and self.members.has_key_collisions:
                     self.set_member(key, self._with_key(each, self.random.randbytes(32)))
         elif kind == 0:
             self._set_record(member.key, protocol=self.random.choice((1, 5)))
@@ -214,7 +214,7 @@ class ChangingMesh:
         self.planner.handle(self._paths)
 
     def _fall_silent(self) -> None:
-        keys = [self._other(), *self.members.rings.favourites(self.own)]
+        keys = [self._other(), *self.members.rings.preferred_peers(self.own)]
         silent = dict.fromkeys(self.random.sample(keys, 1), m.Silence(0.0, ()))
         roamed = dict.fromkeys(self.random.sample(keys, 1), Endpoint("198.51.100.9", self.random.randint(1, 2)))
         self.planner.handle(m.TunnelsPolled(MESH, silent, roamed_relays=roamed))
@@ -249,7 +249,7 @@ class ChangingMesh:
             )
             return tuple(Route(prefix, self._anybody(), prefix == FAR_MESH) for prefix in prefixes)
 
-        exits = (Route(ipv4.EVERYTHING, self._other()),)[: self.random.randrange(2)]
+        exits = (Route(ipv4.ALL_IPV4, self._other()),)[: self.random.randrange(2)]
         self._routes = replace(self._routes, routes=routes(), own_routes=routes(), ipv4=exits)
         self.planner.handle(self._routes)
 

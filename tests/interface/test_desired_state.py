@@ -197,7 +197,7 @@ def test_a_peer_that_decrypts_has_tunnels_with_all_peers_and_with_those_clients_
     peers = {key for key, member in known.items() if member.role is Role.PEER}
     for node in nodes():
         if node.key in peers:
-            chose = {key for key in known.keys() - peers if node.key in known.rings.favourites(key)}
+            chose = {key for key in known.keys() - peers if node.key in known.rings.preferred_peers(key)}
             expected = {known[key].certified.wireguard for key in (peers - {node.key}) | chose}
             assert set(device(node, known).peers) == expected
 
@@ -212,7 +212,7 @@ def test_a_client_sends_all_of_the_overlay_through_a_relay_that_decrypts_and_kee
     pruned = frozenset(nodes()[index].key for index in dead) - {me.key}
     state = device(me, known, pruned)
     live = tuple(key for key in known.rings.peers if key not in pruned)
-    chosen = Rings.of(live).favourites(me.key)
+    chosen = Rings.of(live).preferred_peers(me.key)
     assert set(state.peers) == {known[key].certified.wireguard for key in chosen}
     owners = allowed(state)
     assert [(OVERLAY, known[key].certified.wireguard) for key in chosen[:1]] == list(owners.items())

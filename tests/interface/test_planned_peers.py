@@ -64,7 +64,7 @@ def test_a_client_is_decrypted_as_soon_as_its_relay_cannot_pass_on_encrypted_pac
     mesh = ChangingMesh(1, Role.CLIENT, 60)
     mesh.name_relays()
     before, rings = apply(mesh), mesh.members.rings
-    relay = min({rings.favourites(key)[0] for key in rings.clients} - {*rings.favourites(mesh.own)})
+    relay = min({rings.preferred_peers(key)[0] for key in rings.clients} - {*rings.preferred_peers(mesh.own)})
     member = mesh.members[relay]
     mesh.set_member(relay, replace(member, record=replace(member.record, relays=False)))
     state = apply(mesh)

@@ -92,7 +92,7 @@ WITH_IPV4 = replace(
     ipv4=(
         Route(ipv4.read("10.7.130.0/24"), ROUTER),
         Route(ipv4.read("192.168.1.0/24"), ROUTER),
-        Route(ipv4.EVERYTHING, EXIT),
+        Route(ipv4.ALL_IPV4, EXIT),
     ),
     routes=(Route(address_of(FAR_PHONE), PEER, True),),
     static_clients=(StaticClient("phone", OWN_PHONE, NEVER, DeviceDetails(OWN_PHONE)),),

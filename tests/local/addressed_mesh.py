@@ -84,7 +84,7 @@ class AddressedMesh(World):
         self.mesh = populate(self, self.members, self.members[members - off :])
         self.holders: dict[int, WatchedHost] = {}
         for host in self.members:
-            self.holders[ipv4.choose(host.key, 0, self.holders)] = host
+            self.holders[ipv4.choose_number(host.key, 0, self.holders)] = host
         self.add_documents(
             seal_annex(self.mesh, host.key, ipv4.LABEL, 2, ipv4.body(number), host.identity).raw
             for number, host in self.holders.items()
@@ -97,7 +97,7 @@ class AddressedMesh(World):
         self.know(self.mesh, [*self.store(self.mesh).documents(), *documents])
 
     def _would_take_an_address(self, key: NodeKey) -> bool:
-        holder = self.holders.get(ipv4.choose(key, 0, ()))
+        holder = self.holders.get(ipv4.choose_number(key, 0, ()))
         return holder is not None and key < holder.key
 
     def begin(self) -> str:

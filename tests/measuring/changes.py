@@ -100,11 +100,11 @@ class _Founder:
         """A client names the relay that it would choose among the `peers`."""
         key, wireguard = node_key(identity), new_secret(os.urandom)
         certificate, credential = self._signer.admit(key, x25519_public(wireguard), x25519_public(curve), role)
-        via = self.peers.favourites(key)[:1] if role is Role.CLIENT else ()
+        via = self.peers.preferred_peers(key)[:1] if role is Role.CLIENT else ()
         record = self._signer.record(name, address, credential.hash, identity, role, via)
         annexes: tuple[bytes, ...] = ()
         if self._kind.has_ipv4_and_rules:
-            number = ipv4.choose(key, 0, self._numbers)
+            number = ipv4.choose_number(key, 0, self._numbers)
             self._numbers.add(number)
             annexes = (seal_annex(self.mesh, key, ipv4.LABEL, 1, ipv4.body(number), identity).raw,)
         return _Admitted(

@@ -10,7 +10,7 @@ import pytest
 
 from smeg.documents.admin_documents import root_certificate, seal_admin_change
 from smeg.documents.certificates import AdminCertificate, Grant, Role, new_node
-from smeg.documents.keys import possession, x25519_public
+from smeg.documents.keys import possession_proof, x25519_public
 from smeg.documents.records import CertifiedNode
 from smeg.documents.signing import Document, read
 from smeg.errors import RemoteError
@@ -46,7 +46,7 @@ class Joiner:
 
     def request(self) -> tuple[list[bytes], bytes, bytes]:
         raw = self.certificate.raw
-        proof = possession(self.keys.wireguard, x25519_public(self.peer.curve), raw)
+        proof = possession_proof(self.keys.wireguard, x25519_public(self.peer.curve), raw)
         return [MESH.admin.raw, self.invite.document.raw, raw], proof, x25519_public(self.keys.curve)
 
 
@@ -277,7 +277,7 @@ def test_a_proof_of_other_keys_is_refused_although_the_node_holds_its_own() -> N
     public = keys.wireguard_key, x25519_public(keys.curve)
     certificate = new_node(INVITE.document, INVITE.seed, keys.key, *public, 1, grant(), PEER.proof)
     (admin, invite, _), _, curve = joiner.request()
-    proof = possession(keys.wireguard, x25519_public(FOUNDER.curve), certificate.raw)
+    proof = possession_proof(keys.wireguard, x25519_public(FOUNDER.curve), certificate.raw)
     assert code(store().admission(FOUNDER), [admin, invite, certificate.raw], proof, curve) == "no-possession"
 
 

@@ -10,9 +10,9 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.signed_settings import seal_setting
-from smeg.membership.announcements import CLOCK_CHECK_SECONDS
 from smeg.membership.core import Membership
 from smeg.membership.document_store import DocumentStore
+from smeg.membership.snapshots import CLOCK_CHECK_SECONDS
 from smeg.model.addressing import ipv4
 from smeg.model.devices import evictions, static_clients
 from smeg.model.devices.static_clients import NEVER, StaticClient

@@ -14,7 +14,7 @@ from smeg import messages as m
 from smeg.documents.admin_documents import confirmation_part
 from smeg.documents.verifier import Verifier
 from smeg.membership import chain
-from smeg.membership.chain import USES_SLACK
+from smeg.membership.chain import EXTRA_CREDENTIALS
 from smeg.membership.document_store import RECORDS_BURST
 from smeg.membership.roster import Verdict
 from smeg.wire import PayloadKind, pack, unpack
@@ -23,7 +23,7 @@ from tests.membership import cores
 
 MESH = MadeMesh("flood")
 FOUNDER = MESH.founder()
-MOST = 2 + USES_SLACK
+MOST = 2 + EXTRA_CREDENTIALS
 
 
 @cache
@@ -84,7 +84,7 @@ def test_replicas_become_equal_whoever_vouches_for_whom(plan: list[tuple[int, in
     messages = [*(node.documents() for node in nodes), *([MESH.admin.raw, *(d.raw for d in each)] for each in lists)]
     ledgers = NodeLedger(MESH.id), NodeLedger(MESH.id), NodeLedger(MESH.id)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(chain, "USES_SLACK", 1)
+        patch.setattr(chain, "EXTRA_CREDENTIALS", 1)
         for store in ledgers:
             for documents in random.sample(messages, random.randint(0, len(messages))):
                 store.take(documents)

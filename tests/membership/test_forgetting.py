@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from smeg.documents.admin_documents import seal_forgetting
-from smeg.documents.records import MAX_ADMITTED
+from smeg.documents.records import MAX_LIST_ENTRIES
 from smeg.liveness.member_states import MemberState, MemberStates, StateUpdate
 from smeg.membership.roster import Verdict
 from tests.helpers.builders import WALL, MadeMesh, NodeLedger, record_of, secret
@@ -40,7 +40,7 @@ def test_only_an_admin_can_forget() -> None:
 
 @pytest.mark.long
 def test_a_full_list_fits_into_a_document() -> None:
-    records = [record_of(DEAD.record(counter)) for counter in range(1, MAX_ADMITTED + 1)]
+    records = [record_of(DEAD.record(counter)) for counter in range(1, MAX_LIST_ENTRIES + 1)]
     store = NodeLedger(MESH.id)
     store.take([*DEAD.documents(), seal_forgetting(MESH.id, MESH.admin, MESH.admin_seed, records, WALL).raw])
     assert list(store.roster.forgotten) == [DEAD.key]

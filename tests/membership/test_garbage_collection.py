@@ -8,7 +8,7 @@ import pytest
 
 from smeg import messages as m
 from smeg.documents.certificates import Role
-from smeg.documents.keys import possession, x25519_public
+from smeg.documents.keys import possession_proof, x25519_public
 from smeg.documents.records import MAX_RECORD_BYTES, OwnRecord
 from smeg.documents.tallies import MAX_COUNTS, Count, Tally, read_tally, uses_by_invite
 from smeg.gossip_versions import Since
@@ -37,7 +37,7 @@ def refusal(fleet: Fleet, peer: Peer) -> str:
     """The code with which a peer refuses a new node. Empty if it admits the node."""
     node = fleet.mesh.joined("latecomer", fleet.token, peer.node, fleet.wall)
     certificate = node.credentials[-2].raw
-    proof = possession(node.wireguard, x25519_public(peer.node.curve), certificate)
+    proof = possession_proof(node.wireguard, x25519_public(peer.node.curve), certificate)
     request = pack(PayloadKind.JOIN_REQUEST, [fleet.mesh.admin.raw, fleet.token.document.raw, certificate, proof])
     peer.tell(m.MayAdmit(node.mesh, peer.node.credential))
     answers = peer.core.handle(
@@ -328,7 +328,7 @@ def test_the_order_in_which_old_and_new_documents_arrive_does_not_matter(seed: i
         for number, documents in enumerate(random.sample(snapshots, len(snapshots)) * 2):
             store.accept_documents(random.sample(documents, len(documents)), fleet.wall, 100.0 * number)
             if store.gc.choose_horizon(fleet.wall):
-                store.drop_past(peer.node.key, fleet.wall)
+                store.collect_garbage(peer.node.key, fleet.wall)
         assert store.replica == peer.store.replica
         assert uses_by_invite(store.chain.credentials.values(), store.gc.tallies).total() == len(fleet.jobs)
 

@@ -11,14 +11,14 @@ import pytest
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.annexes import seal_annex
-from smeg.documents.keys import possession, x25519_public
+from smeg.documents.keys import possession_proof, x25519_public
 from smeg.documents.records import OwnRecord, read_record
 from smeg.documents.signing import Document
-from smeg.membership import answer_limits
 from smeg.membership import core as membership
+from smeg.membership import response_limits
 from smeg.membership.core import Membership
 from smeg.membership.document_store import DocumentStore
-from smeg.membership.double_counters import ALARM_LASTS, TWIN_MARGIN
+from smeg.membership.double_counters import ALARM_LASTS, COUNTER_SKIP
 from smeg.membership.introductions import introduction_payload
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.rumours import RUMOUR_WINDOW
@@ -104,8 +104,8 @@ def repair_request_of(node: Node) -> m.Received:
 def test_the_answers_to_one_member_are_rate_limited(
     request_of: Callable[[Node], m.Received], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(answer_limits, "ANSWER_BURST", 40_000.0)
-    monkeypatch.setattr(answer_limits, "ANSWER_RATE", 100.0)
+    monkeypatch.setattr(response_limits, "ANSWER_BURST", 40_000.0)
+    monkeypatch.setattr(response_limits, "ANSWER_RATE", 100.0)
     made = core()
 
     def answer_bytes(sender: Node, now: float) -> int:
@@ -144,7 +144,7 @@ def test_a_countersignature_is_saved_before_the_admitted_node_has_a_record() -> 
     made.handle(m.MayAdmit(MESH.id, OWN.credential), 1.0)
     joiner = MESH.joined("joiner", invite, OWN)
     certificate = joiner.credentials[-2].raw
-    proof = possession(joiner.wireguard, x25519_public(OWN.curve), certificate)
+    proof = possession_proof(joiner.wireguard, x25519_public(OWN.curve), certificate)
     request = pack(PayloadKind.JOIN_REQUEST, [invite.document.raw, certificate, proof])
     made.handle(m.Received(MESH.id, m.Channel.JOIN, None, x25519_public(joiner.curve), request), 1.0)
     assert settled(made, m.DocumentsLearned) == [m.DocumentsLearned(MESH.id, tuple(joiner.certificates[-3:]))]
@@ -267,7 +267,7 @@ def test_an_alarm_about_two_documents_with_one_counter_is_over_when_no_other_com
 
 def test_that_alarm_is_over_at_once_when_one_of_the_two_daemons_has_given_way() -> None:
     made, codes = core(), []
-    for name, counter in (("one", 5), ("two", 5), ("one", 6), ("one", 5 + TWIN_MARGIN)):
+    for name, counter in (("one", 5), ("two", 5), ("one", 6), ("one", 5 + COUNTER_SKIP)):
         made.handle(received(TALKER, pack(PayloadKind.DOCUMENTS, [TALKER.record(counter, OwnRecord(name)).raw])), 1.0)
         made.settle(1.0)
         codes.append([problem.code for problem in made.problems()])

@@ -11,16 +11,16 @@ from smeg import messages as m
 from smeg.documents.certificates import Role
 from smeg.documents.keys import x25519_public
 from smeg.documents.records import OwnRecord, read_record
-from smeg.membership import answer_limits, rumours
-from smeg.membership.answer_limits import TOTAL_REPAIR_BURST, AnswerLimits
+from smeg.membership import response_limits, rumours
 from smeg.membership.introductions import introduction_payload
 from smeg.membership.join_bursts import (
     BATCH_SECONDS,
+    CHANGE_BUCKET_CAPACITY,
+    JOIN_BUCKET_CAPACITY,
     LONGEST_BATCH_SECONDS,
     QUIET_SECONDS,
-    SINGLE_CHANGES,
-    SINGLE_JOINS,
 )
+from smeg.membership.response_limits import TOTAL_REPAIR_BURST, ResponseLimits
 from smeg.wire import PayloadKind, pack, unpack
 from tests.helpers.builders import grant
 from tests.membership.cores import MESH, OTHERS, OWN, TALKER, core, received
@@ -114,7 +114,7 @@ def in_burst():
 
 def test_the_first_joins_are_handled_at_once_and_the_rest_of_a_burst_together():
     made, outs = in_burst()
-    singles, rest = outs[: int(SINGLE_JOINS)], outs[int(SINGLE_JOINS) :]
+    singles, rest = outs[: int(JOIN_BUCKET_CAPACITY)], outs[int(JOIN_BUCKET_CAPACITY) :]
     assert all(of_type(m.MembersChanged, out) and receivers(out) > {PEER.key} for out in singles)
     assert all(not of_type(m.MembersChanged, out) and receivers(out) == {PEER.key} for out in rest)
     assert made.next_deadline() <= 2.4 + BATCH_SECONDS
@@ -128,7 +128,7 @@ def test_the_new_records_after_a_failover_are_handled_together_too():
     made = peer_with_clients()
     records = [client(number % 10).record(2 + number // 10, OwnRecord(f"new-{number}")).raw for number in range(20)]
     outs = [tell(made, news(record), 10.0 + number / 100) for number, record in enumerate(records)]
-    assert sum(bool(of_type(m.MembersChanged, out)) for out in outs) == SINGLE_CHANGES
+    assert sum(bool(of_type(m.MembersChanged, out)) for out in outs) == CHANGE_BUCKET_CAPACITY
     (snapshot,) = of_type(m.MembersChanged, made.settle(10.2 + BATCH_SECONDS))
     assert snapshot.members[client(9).key].record.name == "new-19"
 
@@ -194,7 +194,7 @@ def test_only_an_unknown_member_gets_all_documents_because_its_digest_differs():
 
 
 def test_clients_together_get_few_repairs_and_take_none_from_peers(monkeypatch):
-    monkeypatch.setattr(answer_limits, "TOTAL_REPAIR_BURST", 3.0)
+    monkeypatch.setattr(response_limits, "TOTAL_REPAIR_BURST", 3.0)
     made = peer_with_clients()
     assert sum(bool(made.handle(opening(client(number), OTHER_DIGEST), 2.0)) for number in range(10)) == 3
     assert not made.handle(m.DigestDiffers(MESH.id, client(9).key), 2.0)
@@ -203,15 +203,15 @@ def test_clients_together_get_few_repairs_and_take_none_from_peers(monkeypatch):
 
 
 def test_the_limits_hold_for_thousands_of_askers():
-    askers, limits, made = [number.to_bytes(32) for number in range(3000)], AnswerLimits(lambda: None), []
+    askers, limits, made = [number.to_bytes(32) for number in range(3000)], ResponseLimits(lambda: None), []
 
     def make():
         made.append(1)
         return [bytes(1 << 20)]
 
-    assert sum(limits.may_begin_repair(asker, 0.0) for asker in askers) == TOTAL_REPAIR_BURST
+    assert sum(limits.try_begin_repair(asker, 0.0) for asker in askers) == TOTAL_REPAIR_BURST
     answered = sum(bool(limits.answer(asker, make, 0.0)) for asker in askers)
-    assert answered == len(made) == answer_limits.TOTAL_ANSWER_BURST / 2**20
+    assert answered == len(made) == response_limits.TOTAL_ANSWER_BURST / 2**20
     assert limits.answer(askers[-1], make, 1.0)
 
 

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from smeg.documents.admin_documents import root_certificate, seal_admin_change
-from smeg.documents.signed_settings import LONGEST, PART, newest, seal_setting
+from smeg.documents.signed_settings import MAX_VALUE_BYTES, PART_BYTES, newest, seal_setting
 from smeg.membership.history import entries
 from tests.helpers.builders import QUICK, VERIFIER, WALL, MadeMesh, NodeLedger
 
@@ -30,7 +30,7 @@ def value(store: NodeLedger, name: str = "rules") -> bytes | None:
 @QUICK
 @given(st.randoms(use_true_random=False), st.integers(1, 3))
 def test_the_newest_version_counts_in_any_order(random: Random, parts: int):
-    long = bytes(PART * parts)
+    long = bytes(PART_BYTES * parts)
     documents = [each for made in (signed(b"old"), signed(b"newer", 2, SECOND), signed(long, 3)) for each in made]
     random.shuffle(documents)
     store = NodeLedger(MESH.id)
@@ -41,12 +41,12 @@ def test_the_newest_version_counts_in_any_order(random: Random, parts: int):
 
 def test_the_version_before_counts_until_all_parts_are_there():
     store = NodeLedger(MESH.id)
-    store.take(signed(b"a" * LONGEST))
-    *some, last = signed(b"b" * LONGEST, 2)
+    store.take(signed(b"a" * MAX_VALUE_BYTES))
+    *some, last = signed(b"b" * MAX_VALUE_BYTES, 2)
     store.take(some)
-    assert value(store) == b"a" * LONGEST
+    assert value(store) == b"a" * MAX_VALUE_BYTES
     store.take([last])
-    assert value(store) == b"b" * LONGEST
+    assert value(store) == b"b" * MAX_VALUE_BYTES
 
 
 def test_replicas_agree_if_two_admins_sign_the_same_version():

@@ -35,6 +35,6 @@ def test_numbers_and_labels_follow_the_changes(seed: int) -> None:
         if random.random() < 0.6:
             # Threads may continue from any earlier snapshot.
             earlier.append(random.choice(earlier[-3:]).after(present, annexes))
-            assert dict(earlier[-1].kept) == ipv4.kept(ipv4.published(annexes), present, annexes)
+            assert dict(earlier[-1].kept) == ipv4.resolve_numbers(ipv4.published_numbers(annexes), present, annexes)
             assert dict(labelled(annexes, ipv4.LABEL)) == labelled(dict(annexes), ipv4.LABEL)
             assert authors(annexes, seniority.LABEL.__eq__) == authors(dict(annexes), seniority.LABEL.__eq__)

@@ -28,22 +28,22 @@ four = st.builds(
 @QUICK
 @given(four)
 def test_a_mapped_prefix_stands_for_the_same_ipv4_prefix(network: IPv4Network) -> None:
-    assert ipv4.plain(ipv4.mapped(network)) == network
+    assert ipv4.unmapped(ipv4.mapped(network)) == network
 
 
 def test_other_prefixes_stand_for_themselves() -> None:
     for text in ("::/0", "::/96", "2001:db8::/32", "::fffe:0:0/95"):
-        assert ipv4.plain(IPv6Network(text)) == IPv6Network(text)
-    assert str(ipv4.plain(ipv4.EVERYTHING)) == "0.0.0.0/0"
+        assert ipv4.unmapped(IPv6Network(text)) == IPv6Network(text)
+    assert str(ipv4.unmapped(ipv4.ALL_IPV4)) == "0.0.0.0/0"
 
 
 @QUICK
 @given(st.binary(min_size=32, max_size=32), st.sets(st.integers(1, 2**15 - 1), max_size=30))
 def test_a_member_keeps_its_number_unless_another_has_it(key: bytes, taken: set[int]) -> None:
-    first = ipv4.choose(key, 0, taken)
+    first = ipv4.choose_number(key, 0, taken)
     assert first not in taken
-    assert ipv4.choose(key, first, taken) == first
-    assert ipv4.choose(key, first, {*taken, first}) not in {*taken, first}
+    assert ipv4.choose_number(key, first, taken) == first
+    assert ipv4.choose_number(key, first, {*taken, first}) not in {*taken, first}
 
 
 def network_after_signing(value: str) -> ipv4.MeshNetwork:
@@ -76,13 +76,13 @@ def test_if_two_members_publish_one_number_the_lower_key_keeps_it() -> None:
         node: {ipv4.LABEL: read_annex(seal_annex(MESH, node, ipv4.LABEL, 1, ipv4.body(number), seeds[node]))}
         for node, number in ((high, 7), (low, 7), (middle, 8), (stranger, 9))
     }
-    assert ipv4.kept(ipv4.published(annexes), {low, middle, high}, annexes) == {low: 7, middle: 8}
+    assert ipv4.resolve_numbers(ipv4.published_numbers(annexes), {low, middle, high}, annexes) == {low: 7, middle: 8}
 
 
 def test_the_last_free_number_is_found_and_then_there_is_none() -> None:
     key, taken = node_key(Secret(bytes(32))), set(range(1, 1 << 15))
-    assert ipv4.choose(key, 5, taken) == 0
-    assert ipv4.choose(key, 5, taken - {12_345}) == 12_345
+    assert ipv4.choose_number(key, 5, taken) == 0
+    assert ipv4.choose_number(key, 5, taken - {12_345}) == 12_345
 
 
 def test_a_prefix_with_a_zone_is_refused() -> None:

@@ -216,7 +216,7 @@ def test_rings_that_came_about_by_changes_are_those_made_at_once(data: st.DataOb
             assert rings.neighbours(key) == anew.neighbours(key)
             assert rings.observers(key) == anew.observers(key)
             assert rings.subjects(key) == anew.subjects(key)
-            assert rings.favourites(key) == anew.favourites(key)
+            assert rings.preferred_peers(key) == anew.preferred_peers(key)
 
 
 def test_clients_are_spread_over_the_peers() -> None:

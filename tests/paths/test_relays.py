@@ -189,8 +189,8 @@ def test_clients_spread_evenly_over_their_relays() -> None:
     ten = tuple(sorted(NodeKey(secret(f"even {number}").reveal()) for number in range(10)))
     rings = Rings.of(ten)
     many = [NodeKey(secret(f"client {number}").reveal()) for number in range(5000)]
-    shares = Counter(rings.favourites(key)[0] for key in many)
-    standbys = Counter(rings.favourites(key)[1] for key in many)
+    shares = Counter(rings.preferred_peers(key)[0] for key in many)
+    standbys = Counter(rings.preferred_peers(key)[1] for key in many)
     assert max(shares.values()) < 1.5 * 500
     assert max(standbys.values()) < 1.5 * 500
 
@@ -203,7 +203,7 @@ def test_favourites_are_the_same_whether_the_dead_are_skipped_or_have_never_been
     gone = frozenset(peers()[number] for number in dead)
     left = tuple(key for key in peers() if key not in gone)
     key = clients()[client]
-    assert everybody().rings.favourites(key, gone) == Rings.of(left).favourites(key)
+    assert everybody().rings.preferred_peers(key, gone) == Rings.of(left).preferred_peers(key)
 
 
 # The relay that a client's record names.
@@ -223,7 +223,7 @@ def chosen_at(choice: RelayChoice, dead: frozenset[NodeKey], now: float) -> Node
 
 def test_a_client_moves_at_once_when_its_relay_dies_and_returns_when_that_has_lived_for_a_minute() -> None:
     own = clients()[0]
-    best, second = everybody().rings.favourites(own)
+    best, second = everybody().rings.preferred_peers(own)
     choice = RelayChoice(own)
     assert chosen_at(choice, NOBODY, 0.0) == best
     assert chosen_at(choice, frozenset({best}), 1.0) == second
@@ -237,7 +237,7 @@ def test_a_client_moves_at_once_when_its_relay_dies_and_returns_when_that_has_li
 
 def test_a_peer_that_comes_and_goes_gets_no_client_back() -> None:
     own = clients()[0]
-    best, second = everybody().rings.favourites(own)
+    best, second = everybody().rings.preferred_peers(own)
     choice = RelayChoice(own, second)
     for now in range(0, 600, 30):
         assert chosen_at(choice, frozenset({best}) if now % 60 else NOBODY, now) == second
@@ -245,7 +245,7 @@ def test_a_peer_that_comes_and_goes_gets_no_client_back() -> None:
 
 def test_a_client_keeps_what_its_last_record_named_and_stays_where_it_is_when_all_are_dead() -> None:
     own = clients()[0]
-    third = next(key for key in peers() if key not in everybody().rings.favourites(own))
+    third = next(key for key in peers() if key not in everybody().rings.preferred_peers(own))
     choice = RelayChoice(own, third)
     assert chosen_at(choice, NOBODY, 0.0) == third
     assert chosen_at(choice, frozenset(peers()), 100.0) == third
@@ -267,7 +267,7 @@ def test_a_record_names_the_relay_first_then_the_peers_of_the_routes_that_are_ta
 
 def test_a_client_leaves_a_relay_that_does_not_answer_and_tries_others_until_one_does() -> None:
     own = clients()[0]
-    best, second = everybody().rings.favourites(own)
+    best, second = everybody().rings.preferred_peers(own)
     choice = RelayChoice(own, best)
     update(choice, 0.0, silent=frozenset({best}))
     assert choice.relay == second
@@ -288,7 +288,7 @@ def test_a_client_leaves_a_relay_that_does_not_answer_and_tries_others_until_one
 
 def test_a_client_of_late_peers_gives_each_relay_the_time_to_read_its_record() -> None:
     own = clients()[0]
-    best, second = everybody().rings.favourites(own)
+    best, second = everybody().rings.preferred_peers(own)
     choice = RelayChoice(own, best)
     assert update(choice, 0.0, silent=frozenset({best}), lag=10.0) == 20.0
     assert choice.relay == best
@@ -302,7 +302,7 @@ def test_a_client_of_late_peers_gives_each_relay_the_time_to_read_its_record() -
 
 def test_a_client_avoids_a_relay_that_does_not_suit_somebody_unless_there_is_no_other() -> None:
     own = clients()[0]
-    best, second = everybody().rings.favourites(own)
+    best, second = everybody().rings.preferred_peers(own)
     choice = RelayChoice(own, best)
     update(choice, 0.0, unfit=frozenset({best}))
     assert choice.relay == second

@@ -53,7 +53,7 @@ def used(world: Meshes) -> dict[str, str]:
     for daemon in (each for each in world.daemons.values() if each.alive):
         routes = daemon.routes.values()
         six = [names[route.via] for each in routes for route in each.routes if route.prefix == DEFAULT]
-        assert six == [names[route.via] for each in routes for route in each.ipv4 if route.prefix == ipv4.EVERYTHING]
+        assert six == [names[route.via] for each in routes for route in each.ipv4 if route.prefix == ipv4.ALL_IPV4]
         found |= dict.fromkeys([daemon.label], six[0]) if six else {}
     return found
 

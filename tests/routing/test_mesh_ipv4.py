@@ -27,7 +27,7 @@ def sharing(*networks: IPv4Network, site: str = "office") -> RoutePolicy:
 def through(world: Meshes, daemon: Daemon) -> dict[str, str]:
     """The name of the member through which this one reaches each IPv4 prefix, without the members' own addresses."""
     names = {one.key: one.label for one in world.daemons.values()}
-    found = {str(ipv4.plain(route.prefix)): names[route.via] for route in daemon.routes[world["a"].id].ipv4}
+    found = {str(ipv4.unmapped(route.prefix)): names[route.via] for route in daemon.routes[world["a"].id].ipv4}
     return {prefix: name for prefix, name in found.items() if not prefix.endswith("/32")}
 
 
@@ -50,7 +50,7 @@ def test_all_members_have_ipv4_while_one_shares_a_network() -> None:
         str(ipv4.derived_network(world["a"].id)).replace(".0.0/16", f".{share.range}.0/24"),
     }
     assert through(world, gate) == {}
-    reach = {ipv4.plain(route.prefix) for route in gate.routes[world["a"].id].all_ipv4()}
+    reach = {ipv4.unmapped(route.prefix) for route in gate.routes[world["a"].id].all_ipv4()}
     assert reach == {address for address in addresses(world) if address != addresses(world)[1]}
     gate.table.handle(m.Reconfigured("gate", 25, RoutePolicy()), world.now)
     world.wait()

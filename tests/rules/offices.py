@@ -6,7 +6,7 @@ from ipaddress import IPv4Network
 
 from smeg.config.configuration import parse
 from smeg.model.addressing import ipv4
-from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.local_shares import LocalShares
 from smeg.replacing import replace
 from tests.helpers.builders import grant
 from tests.routing.routed_meshes import Meshes
@@ -20,7 +20,7 @@ def offices(network: IPv4Network = OFFICE, /, **both_ways: bool) -> Meshes:
     world.add("server", "a")
     for site, goes_both_ways in both_ways.items():
         request = {"network": str(network), "site": site, "translated": True, "both_ways": goes_both_ways}
-        config = replace(parse("backend: dry-run", "node.yaml"), shared=SharedHere().shared(request))
+        config = replace(parse("backend: dry-run", "node.yaml"), shared=LocalShares().shared(request))
         world.add(site, "a", config.routes, grant(prefixes=(str(ipv4.mapped(network)),)))
     world.settle()
     return world

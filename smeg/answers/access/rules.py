@@ -62,7 +62,7 @@ class RulesReport:
         return {
             "mesh": self._view.reference,
             "version": present.version if present is not None else 0,
-            "highest": self._merged_state.top,
+            "highest": self._merged_state.highest_number,
             "text": signed.numbered(present.version).text if present is not None else None,
             "signed": made.at if made is not None else None,
             "by": self._signer(made.by) if made is not None else "",
@@ -121,7 +121,7 @@ class RulesReport:
         liveness = self._view.state_of(key)
         if problem:
             state = "cannot"
-        elif not wanted or version == wanted or version > self._merged_state.top:
+        elif not wanted or version == wanted or version > self._merged_state.highest_number:
             state = "enforced"
         else:
             state = "not yet" if liveness in ("alive", "unknown") else "off"

@@ -14,7 +14,7 @@ from smeg.documents.addresses import node_id, overlay_prefix
 from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.interface.wg_quick import ALL_MESHES
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.files import MESH_DNS, RANGES, FileFacts, FileOptions
+from smeg.model.devices.files import MESH_DNS, RANGES, FileInputs, FileOptions
 from smeg.model.devices.networks import Network, apart_from, is_within, merged, parse_networks
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.devices.static_clients import StaticClient
@@ -59,7 +59,7 @@ class DeviceFiles:
         others = () if details.file is None else self._reasons(peer, details, details.file)
         return [lost, *others] if lost else list(others)
 
-    def _reasons(self, peer: NodeKey, details: DeviceDetails, file: FileFacts) -> Iterator[str]:
+    def _reasons(self, peer: NodeKey, details: DeviceDetails, file: FileInputs) -> Iterator[str]:
         view, options = self._view, file.options or FileOptions()
         if peer == self._own and file.domain != self._domain and (not options.dns or MESH_DNS in options.dns):
             yield f"the DNS domain is now {self._domain}, not {file.domain}"
@@ -80,7 +80,7 @@ class DeviceFiles:
         if member is not None and endpoint not in map(str, member.record.wireguard):
             yield f"{member.record.name} is no longer at {endpoint}"
 
-    def _missing(self, peer: NodeKey, file: FileFacts) -> list[Network]:
+    def _missing(self, peer: NodeKey, file: FileInputs) -> list[Network]:
         """The networks that a new file with the same options would have, and that this file lacks."""
         wanted, endpoints = self._in_every_file(peer), file.endpoint_addresses
         if file.options is None:

@@ -14,7 +14,7 @@ from smeg.documents.records import Member
 from smeg.errors import LocalError
 from smeg.interface.desired_state import desired_state
 from smeg.interface.plan import difference
-from smeg.model.addressing.ipv4 import plain
+from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.tunnels.interface import (
     AddAddress,
     AddRoute,
@@ -47,7 +47,7 @@ def describe_interface(view: MeshView, operations: list[OperationRow]) -> Interf
                 "name": names.get(key, ""),
                 "public_key": wireguard_text(key),
                 "endpoint": str(peer.endpoint) if peer.endpoint is not None else None,
-                "allowed_ips": [str(plain(prefix)) for prefix in peer.allowed_ips],
+                "allowed_ips": [str(unmapped(prefix)) for prefix in peer.allowed_ips],
                 "keepalive": peer.keepalive,
             }
             for key, peer in sorted(plan.peers.items(), key=lambda item: (names.get(item[0], ""), item[0]))
@@ -123,13 +123,13 @@ def _operation_row(operation: Operation, applied: InterfaceState, names: Mapping
         case RemoveRoute(prefix, table):
             return _change("remove-route", table.value, loses=[str(prefix)])
         case RemovePeer(key):
-            gone = [str(plain(prefix)) for prefix in applied.peers[key].allowed_ips] if key in applied.peers else []
+            gone = [str(unmapped(prefix)) for prefix in applied.peers[key].allowed_ips] if key in applied.peers else []
             return _change("remove-peer", names.get(key) or wireguard_text(key), loses=gone)
         case SetPeer(peer):
             before = applied.peers.get(peer.public_key)
             had = set(before.allowed_ips) if before is not None else set()
-            gains = [str(plain(prefix)) for prefix in peer.allowed_ips if prefix not in had]
-            loses = [str(plain(prefix)) for prefix in sorted(had - set(peer.allowed_ips))]
+            gains = [str(unmapped(prefix)) for prefix in peer.allowed_ips if prefix not in had]
+            loses = [str(unmapped(prefix)) for prefix in sorted(had - set(peer.allowed_ips))]
             kind = "add-peer" if before is None else "set-peer"
             return _change(kind, names.get(peer.public_key) or wireguard_text(peer.public_key), gains, loses)
 

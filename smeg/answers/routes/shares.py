@@ -38,7 +38,7 @@ def share_list(
     ]
     rows = [row for view in views for row in _rows(view, own, policy)]
     withheld: list[WithheldShare] = [
-        {"network": str(ipv4.plain(each.prefix)), **view.advertiser(each.node, own), "reason": each.reason}
+        {"network": str(ipv4.unmapped(each.prefix)), **view.advertiser(each.node, own), "reason": each.reason}
         for view in views
         for each in withheld_in(view)
         if each.prefix != DEFAULT
@@ -57,7 +57,7 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
     """Of an IPv6 network, only its own member knows whether it goes both ways."""
     imports = policy.of(view.id, view.name).imports
     annexes, routes = view.facts.annexes, view.routes
-    used = {(ipv4.plain(route.prefix), route.via) for route in routes.ipv4} if routes is not None else set()
+    used = {(ipv4.unmapped(route.prefix), route.via) for route in routes.ipv4} if routes is not None else set()
     used |= {(route.prefix, route.via) for route in view.chosen_routes}
     for key in sorted(annexes.keys() & view.table.keys()):
         member = view.advertiser(key, own)

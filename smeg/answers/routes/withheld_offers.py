@@ -12,7 +12,7 @@ from smeg.answers.shared.wording import MAX_NAMED, first_few
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
-from smeg.model.addressing.ipv4 import plain
+from smeg.model.addressing.ipv4 import unmapped
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.withheld_offers import withheld_offers
@@ -51,7 +51,7 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
         groups: dict[tuple[NodeKey, str], list[str]] = {}
         for each in _of_concern(view, own, policy):
             if not each.is_last_resort:
-                what = "exit node service" if each.prefix == DEFAULT else str(plain(each.prefix))
+                what = "exit node service" if each.prefix == DEFAULT else str(unmapped(each.prefix))
                 groups.setdefault((each.node, each.reason), []).append(what)
             elif each.node != own:
                 name = view.display_name(each.node)
@@ -81,7 +81,7 @@ def with_withdrawal_reasons(
 def why_withheld(views: Collection[MeshView], to: IPv6Address) -> str:
     """Why the network with this address is not offered; empty if none is withheld. An IPv4 address is mapped."""
     found = (
-        f"{view.display_name(each.node)} does not offer {plain(each.prefix)} at the moment: {each.reason}"
+        f"{view.display_name(each.node)} does not offer {unmapped(each.prefix)} at the moment: {each.reason}"
         for view in views
         for each in withheld_in(view)
         if each.prefix != DEFAULT and to in each.prefix
@@ -95,6 +95,6 @@ def _of_concern(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[W
         if each.prefix == DEFAULT:
             is_wanted = policy.uses_exit and settings.accepts_exit(node_id(each.node), view.record_name(each.node))
         else:
-            is_wanted = settings.imports.passes(plain(each.prefix))
+            is_wanted = settings.imports.passes(unmapped(each.prefix))
         if is_wanted or each.node == own:
             yield each

@@ -16,7 +16,7 @@ from smeg.errors import Problem
 from smeg.membership.name_conflicts import name_keepers
 from smeg.messages import KeysWithoutBackup
 from smeg.messages.paths import NoKeyReason
-from smeg.model.membership.members import keeps_the_past
+from smeg.model.membership.members import lacks_garbage_collection
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.paths.choice import Reason
@@ -171,9 +171,9 @@ def _past_is_kept(view: MeshView) -> list[Problem]:
     """A note if the documents of ephemeral members pile up because of an older release."""
     members = view.members.with_hidden if view.members is not None else view.table
     credentials = view.snapshot.authority.credentials.values() if view.snapshot is not None else ()
-    if not members.with_older_release or not any(each.grant.ephemeral for each in credentials):
+    if not members.has_member_without_gc or not any(each.grant.ephemeral for each in credentials):
         return []
-    older = first_few(member.record.name for member in members.values() if keeps_the_past(member))
+    older = first_few(member.record.name for member in members.values() if lacks_garbage_collection(member))
     message = f"{view.name} cannot garbage-collect its former ephemeral members, because of an older version on {older}"
     return [PAST_IS_KEPT.problem(message)]
 

@@ -23,7 +23,7 @@ from smeg.documents.addresses import host_prefix, overlay_prefix
 from smeg.documents.certificates import Role
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.model.addressing.ipv4 import EVERYTHING, plain
+from smeg.model.addressing.ipv4 import ALL_IPV4, unmapped
 from smeg.model.host_setup.kernel_routing import Address, Network
 from smeg.model.routes.load_balancing import DEFAULT, part_of
 from smeg.routing.path_vector import CandidateRoute
@@ -94,7 +94,7 @@ class Tracer:
             (-network.prefixlen, view.id, network, route.via)
             for view in self._views.values()
             for route in (view.routes.all_ipv4() if view.routes is not None else ())
-            if isinstance(network := plain(route.prefix), IPv4Network) and to in network
+            if isinstance(network := unmapped(route.prefix), IPv4Network) and to in network
             if route.via in view.table and (network.prefixlen or is_on_internet(to))
         ]
         if steps := self._steps_to_own_share(to, [network for _, _, network, _ in routes]):
@@ -178,7 +178,7 @@ class Tracer:
             raise _Unreached(f"the device {client.name} is disabled on {view.display_name(first_peer)}")
         prefix = host_prefix(to)
         peers = view.plan.peers.values() if view.plan is not None else ()
-        if any([each for each in peer.allowed_ips if not each.subnet_of(EVERYTHING)] == [prefix] for peer in peers):
+        if any([each for each in peer.allowed_ips if not each.subnet_of(ALL_IPV4)] == [prefix] for peer in peers):
             return [_step(view.name, "here", str(to), "the device with this address connects to this node")]
         via = next((route.via for route in view.chosen_routes if route.prefix == prefix), None)
         if via is None:

@@ -18,7 +18,7 @@ from smeg.edges.host_setup.sysctl_manager import remove_file
 from smeg.edges.system.daemon_user import as_owner
 from smeg.edges.system.down_marker import is_down
 from smeg.errors import LocalError
-from smeg.model.routes.exit_choice import WHICHEVER, ExitOverride
+from smeg.model.routes.exit_choice import ANY_EXIT_USE, ExitOverride
 from smeg.replacing import replace
 from smeg.steps.configuring import load_config
 
@@ -46,7 +46,7 @@ def _turn_off(config: Config) -> bool:
     state_folder = config.state_dir
     refuse_links(state_folder)
     before = read_exit_override(state_folder)
-    write_exit_override(state_folder, after := ExitOverride(use=False, offer=before.offer, turned_off=WHICHEVER))
+    write_exit_override(state_folder, after := ExitOverride(use=False, offer=before.offer, turned_off=ANY_EXIT_USE))
     remove_file(state_folder / LIFTED_FILE)
     remove_kill_switch(state_folder)
     return replace(config, exit=after).exit_in_force != replace(config, exit=before).exit_in_force

@@ -13,18 +13,20 @@ import orjson
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.errors import Problem
-from smeg.model.storage.stored_mesh import Ended
+from smeg.model.storage.stored_mesh import EndedMesh
 
 FILE = "ended.json"
 MAX_ENDED_MESHES = 20
 
 
-def read_ended_meshes(folder: Path) -> tuple[Ended, ...]:
+def read_ended_meshes(folder: Path) -> tuple[EndedMesh, ...]:
     """The meshes that have ended, the oldest ending first."""
     try:
         rows = orjson.loads((folder / FILE).read_bytes())["ended"]
         endings = [
-            Ended(str(row["mesh"]), Problem(str(row["code"]), str(row["message"]), str(row["hint"])), int(row["at"]))
+            EndedMesh(
+                str(row["mesh"]), Problem(str(row["code"]), str(row["message"]), str(row["hint"])), int(row["at"])
+            )
             for row in rows
         ]
     except (OSError, ValueError, LookupError, TypeError):
@@ -32,7 +34,7 @@ def read_ended_meshes(folder: Path) -> tuple[Ended, ...]:
     return tuple(sorted(endings, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])
 
 
-def add_ended_mesh(folder: Path, ended: Ended) -> None:
+def add_ended_mesh(folder: Path, ended: EndedMesh) -> None:
     """Note one more mesh. Raises `LocalError` (`store-failed`)."""
     others = [other for other in read_ended_meshes(folder) if other.mesh != ended.mesh]
     rows = [{"mesh": each.mesh, "at": each.at, **asdict(each.problem)} for each in (*others, ended)]

@@ -7,20 +7,20 @@ from pathlib import Path
 import orjson
 
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, ensure_private_folder, write_file
-from smeg.model.routes.local_shares import SharedHere, read_shared_here
+from smeg.model.routes.local_shares import LocalShares, read_local_shares
 
 _FILE = "shares.json"
 
 
-def read_shared(folder: Path) -> SharedHere:
+def read_shared(folder: Path) -> LocalShares:
     """The networks in a state folder. A damaged file counts as none."""
     try:
-        return read_shared_here(orjson.loads((folder / _FILE).read_bytes()))
+        return read_local_shares(orjson.loads((folder / _FILE).read_bytes()))
     except (OSError, ValueError):
-        return SharedHere()
+        return LocalShares()
 
 
-def write_shared(folder: Path, shared: SharedHere) -> None:
+def write_shared(folder: Path, shared: LocalShares) -> None:
     """Raises `LocalError` (`store-failed`, `folder-exposed`)."""
     ensure_private_folder(folder)
     write_file(folder / _FILE, orjson.dumps(shared.fields()) + b"\n", PRIVATE_FILE)

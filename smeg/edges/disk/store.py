@@ -47,7 +47,7 @@ from smeg.edges.disk.symlinks import refuse_links
 from smeg.errors import LocalError, Problem
 from smeg.messages import Loaded
 from smeg.model.storage.manifest import Manifest
-from smeg.model.storage.stored_mesh import Ended, StoredMesh
+from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 from smeg.problems.daemon import DATABASE_DAMAGED, MESH_DAMAGED, STORE_FAILED
 from smeg.problems.members import REPLACED
 from smeg.replacing import replace
@@ -196,7 +196,7 @@ class Store:
         _check_sizes(documents)
         self._documents.replace(mesh, obsolete_hashes, documents)
 
-    def forget_mesh(self, mesh: str, ended: Ended | None = None) -> Path | None:
+    def forget_mesh(self, mesh: str, ended: EndedMesh | None = None) -> Path | None:
         """Remove a mesh with its keys and documents. Does nothing if there is no such mesh. After a failure, call it
         again.
 

@@ -81,7 +81,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
 def _other_rules(listed: list[ForeignRule] | None, wide: list[ListedRoute], family: int) -> ForeignRuleSummary:
     if listed is None:
         return ForeignRuleSummary()
-    general = [rule for rule in listed if rule.is_general]
+    general = [rule for rule in listed if rule.is_catch_all]
     local = next((rule.priority for rule in general if rule.table == LOCAL_TABLE), 0)
     interfaces = {route.table: route.interface for route in reversed(wide) if route.prefix.version == family}
     first = next((rule for rule in general if rule.table == MAIN_TABLE or rule.table in interfaces), None)

@@ -16,7 +16,7 @@ from smeg.host.nft_text import changed_elements, contents, table_name
 from smeg.host.packet_path import EXIT_CHAINS, KILL_SWITCH_CHAIN, TABLE
 from smeg.host.rules_filter import closed_filter, pausing_filter
 from smeg.model.host_setup.host_plan import Filter
-from smeg.model.settings.enforced_rules import Instead
+from smeg.model.settings.enforced_rules import FallbackPolicy
 
 _EXIT_OF_RELEASE_3 = "smeg-exit"
 _OFFER_OF_RELEASE_3 = "smeg-offer"
@@ -117,15 +117,15 @@ class Tables:
         return self._tables[name]
 
 
-def fallback_filtering(interface: str) -> Instead:
+def fallback_filtering(interface: str) -> FallbackPolicy:
     """The way the host filters after the rules could not be loaded. The kernel keeps the table that it had, perhaps
     from an earlier daemon."""
     try:
         if has_chain(table_name(interface), "towards"):
-            return Instead.EARLIER_RULES
-        return Instead.CLOSED if has_chain(table_name(interface), "passing") else Instead.OPEN
+            return FallbackPolicy.EARLIER_RULES
+        return FallbackPolicy.CLOSED if has_chain(table_name(interface), "passing") else FallbackPolicy.OPEN
     except OSError:
-        return Instead.UNKNOWN
+        return FallbackPolicy.UNKNOWN
 
 
 def has_kill_switch() -> bool:

@@ -18,17 +18,17 @@ from ipaddress import IPv4Network, IPv6Network, ip_network
 from smeg.edges.netlink.host_watch import Ipv4RouteWatch
 from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.system.interfaces import MESH_PREFIX
-from smeg.model.addressing.ipv4 import EVERYTHING, PRIVATE, mapped, plain
+from smeg.model.addressing.ipv4 import ALL_IPV4, PRIVATE, mapped, unmapped
 from smeg.model.host_setup.kernel_routing import DEAD_END, MAIN_TABLE, ListedRoute
 from smeg.model.routes.exit_choice import ANY_DNS_SERVER
-from smeg.model.routes.shares import WIDEST
+from smeg.model.routes.shares import MIN_PREFIX_LENGTH
 
 _SIOCGIFFLAGS = 0x8913
 _IFF_RUNNING = 0x40
 """The flag of an interface that has a link: netdevice(7)."""
 _NOT_FOR_OTHERS = (IPv6Network("fe80::/10"), IPv6Network("ff00::/8"))
 _DEFAULT = IPv6Network("::/0")
-_DEFAULTS = (_DEFAULT, EVERYTHING)
+_DEFAULTS = (_DEFAULT, ALL_IPV4)
 
 
 class Reach(IntEnum):
@@ -46,7 +46,7 @@ def reaches(networks: Iterable[IPv6Network]) -> dict[IPv6Network, tuple[Reach, R
     """How much of each network is reached: now, and if all interfaces had a link. Networks without an entry are not
     reached at all. IPv4 networks are mapped prefixes."""
     found = frozenset(networks)
-    routes = routes_to([plain(network) for network in found])
+    routes = routes_to([unmapped(network) for network in found])
     return reached(routes, found, {name: _has_link(name) for name in {route.interface for route in routes}})
 
 
@@ -61,7 +61,7 @@ def routed_ipv4(routes: Iterable[ListedRoute] | None = None) -> list[IPv4Network
     """The private IPv4 networks to which this host has routes, without the meshes, the default route, and the halves of
     it that VPNs add. `routes` are the routes to `PRIVATE`, if the caller has read them already."""
     prefixes = (route.prefix for route in (routes_to(PRIVATE) if routes is None else routes) if _counts(route))
-    return [each for each in prefixes if isinstance(each, IPv4Network) and each.prefixlen >= WIDEST]
+    return [each for each in prefixes if isinstance(each, IPv4Network) and each.prefixlen >= MIN_PREFIX_LENGTH]
 
 
 class RoutedIpv4:
@@ -110,7 +110,7 @@ def reached(
 
 
 def _reach(network: IPv6Network, routed: IPv6Network, is_own_address: bool) -> Reach:
-    if not network.overlaps(routed) or (routed == _DEFAULT and network.subnet_of(EVERYTHING)):
+    if not network.overlaps(routed) or (routed == _DEFAULT and network.subnet_of(ALL_IPV4)):
         return Reach.NONE
     if is_own_address or (routed in _DEFAULTS) != (network in _DEFAULTS):
         return Reach.BY_DEFAULT

@@ -93,9 +93,9 @@ def _ask(kernel: Netlink, packet: Packet, flags: int) -> memoryview | Refusal:
     body += attribute(RTA_DST, to.packed) + attribute(RTA_MARK, U32.pack(packet.mark))
     if source is not None:
         body += attribute(RTA_SRC, source.packed)
-    if packet.arrives_by:
+    if packet.iif:
         try:
-            body += attribute(RTA_IIF, U32.pack(socket.if_nametoindex(packet.arrives_by)))
+            body += attribute(RTA_IIF, U32.pack(socket.if_nametoindex(packet.iif)))
         except OSError:
             return _REFUSALS[errno.ENODEV]
     if packet.port:

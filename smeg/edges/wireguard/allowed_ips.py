@@ -17,7 +17,7 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv4Network, IPv6Network
 
 from smeg.documents.keys import KEY_BYTES
-from smeg.model.addressing.ipv4 import EVERYTHING, is_private, plain
+from smeg.model.addressing.ipv4 import ALL_IPV4, is_private, unmapped
 from smeg.model.tunnels.interface import RemovePeer, SetPeer, WgPeer
 from smeg.replacing import replace
 
@@ -56,7 +56,7 @@ class AllowedIps:
     def _is_foreign(self, prefix: IPv6Network) -> bool:
         if prefix in self._assigned_ipv4:
             return False
-        network = plain(prefix)
+        network = unmapped(prefix)
         # An earlier daemon may have left addresses of members, and the route to an exit.
         return isinstance(network, IPv4Network) and not (
             network.prefixlen == 0 or (network.prefixlen == 32 and is_private(network))
@@ -98,7 +98,7 @@ class AllowedIps:
 
     def _assign(self, key: bytes, prefixes: tuple[IPv6Network, ...]) -> None:
         self._by_peer[key] = prefixes
-        self._assigned_ipv4.update(prefix for prefix in prefixes if prefix.subnet_of(EVERYTHING))
+        self._assigned_ipv4.update(prefix for prefix in prefixes if prefix.subnet_of(ALL_IPV4))
         for prefix in prefixes:
             before = self._owners.get(prefix, key)
             if before != key:

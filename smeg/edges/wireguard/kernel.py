@@ -35,7 +35,7 @@ from smeg.edges.wireguard.host_backend import HostBackend, check_key
 from smeg.edges.wireguard.preshared import NO_KEY, preshared
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError
-from smeg.model.addressing.ipv4 import mapped, plain
+from smeg.model.addressing.ipv4 import mapped, unmapped
 from smeg.model.tunnels.interface import (
     DIRECT_MARK,
     InterfaceSpec,
@@ -210,7 +210,7 @@ def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
 
 
 def _allowed(prefix: IPv6Network) -> bytes:
-    network = plain(prefix)
+    network = unmapped(prefix)
     family = attribute(_FAMILY, U16.pack(AF_INET6 if network is prefix else AF_INET))
     address = attribute(_ADDRESS, network.network_address.packed)
     return nested(0, (family, address, attribute(_LENGTH, bytes((network.prefixlen,)))))

@@ -168,7 +168,7 @@ def read_other_rule(rule: nlmsg) -> ForeignRule:
         ports=_read_range(rule.get("dport_range")),
         users=_read_range(rule.get("uid_range")),
         has_other_selector=bool(common.tos) or any(map(rule.get, _OTHER_SELECTORS)),
-        arrives_by=rule.get("iifname", ""),
+        iif=rule.get("iifname", ""),
     )
 
 

@@ -96,7 +96,7 @@ def render_peers(operations: Iterable[SetPeer | RemovePeer]) -> bytes:
                     lines.append(f"endpoint={peer.endpoint}")
                 lines.append(f"persistent_keepalive_interval={peer.keepalive}")
                 lines.append(f"preshared_key={(peer.preshared or NO_KEY).reveal().hex()}")
-                lines += [f"allowed_ip={ipv4.plain(prefix)}" for prefix in peer.allowed_ips]
+                lines += [f"allowed_ip={ipv4.unmapped(prefix)}" for prefix in peer.allowed_ips]
     return ("\n".join(lines) + "\n\n").encode()
 
 

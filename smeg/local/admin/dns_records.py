@@ -17,7 +17,7 @@ from smeg.commands.names import (
 )
 from smeg.documents.addresses import node_id
 from smeg.documents.certificates import MAX_TIME
-from smeg.documents.signed_settings import LONGEST
+from smeg.documents.signed_settings import MAX_VALUE_BYTES
 from smeg.documents.version_vectors import ChangeId
 from smeg.domains import MAX_DOMAINS, USUAL_ZONE, closest
 from smeg.errors import LocalError
@@ -158,10 +158,12 @@ class DnsRecordCommands:
         def value(number: int) -> bytes:
             decisions = {**merged.decisions, key: Decision(key, name, (admin, number), at)}
             packed = pack(decisions)
-            if len(packed) > LONGEST:
+            if len(packed) > MAX_VALUE_BYTES:
                 packed = pack({its_key: each for its_key, each in decisions.items() if each.name is not None})
-            if len(packed) > LONGEST:
-                raise LocalError("too-many-names", f"the DNS records would take more than {LONGEST} bytes", _MAKE_ROOM)
+            if len(packed) > MAX_VALUE_BYTES:
+                raise LocalError(
+                    "too-many-names", f"the DNS records would take more than {MAX_VALUE_BYTES} bytes", _MAKE_ROOM
+                )
             return packed
 
         signed = signer.change(self._directory.setting(SETTING), value)
@@ -176,8 +178,10 @@ class DnsRecordCommands:
         merged = directory.facts.settings.merged_names
         others = forwardings.still_needed(directory.setting(SETTING), merged, state.concurrent)
         packed = forwardings.pack({**others, (name.key, change): name.forwarding})
-        if len(packed) > LONGEST:
-            raise LocalError("too-many-names", f"the DNS servers would take more than {LONGEST} bytes", _MAKE_ROOM)
+        if len(packed) > MAX_VALUE_BYTES:
+            raise LocalError(
+                "too-many-names", f"the DNS servers would take more than {MAX_VALUE_BYTES} bytes", _MAKE_ROOM
+            )
         return self._context.settings.change(state, lambda _: packed).documents
 
 

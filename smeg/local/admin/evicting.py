@@ -21,7 +21,7 @@ from smeg.commands.members import EVICT, Evicted, EvictRequest, Guest
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_lasting
 from smeg.documents.keys import NodeKey, wireguard_text
-from smeg.documents.records import MAX_ADMITTED, CertifiedNode, Member
+from smeg.documents.records import MAX_LIST_ENTRIES, CertifiedNode, Member
 from smeg.documents.removes import LastingEviction, NodeEviction, key_prefixes, read_as_eviction, seal_evict
 from smeg.errors import LocalError
 from smeg.local.admin.admins import remove_if_admin
@@ -113,8 +113,10 @@ def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[b
     """The admin's certificate, and the eviction twice: for release 1, and as a `LastingEviction`."""
     admin, seed = context.authority.admin()
     target = effects.target
-    if len(effects.kept) > MAX_ADMITTED:
-        message = f"{target.record.name} has admitted {len(effects.kept)} members; an eviction can keep {MAX_ADMITTED}"
+    if len(effects.kept) > MAX_LIST_ENTRIES:
+        message = (
+            f"{target.record.name} has admitted {len(effects.kept)} members; an eviction can keep {MAX_LIST_ENTRIES}"
+        )
         raise LocalError("too-many-admitted", message, "invite these members again first")
     mesh, wall = context.mesh, context.wall()
     by, certified = admin.document, target.certified
@@ -123,7 +125,7 @@ def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[b
     document = seal_evict(mesh, target.key, certified.serial, by, seed, kept, reason, certified.joined_with, at=wall)
     # The eviction closes the node's invitation by listing all its users. If they are too many for the list, the
     # invitation stays open, and peers only refuse to admit more nodes with it.
-    closed = len(all_kept) <= MAX_ADMITTED
+    closed = len(all_kept) <= MAX_LIST_ENTRIES
     lasting = seal_lasting(mesh, read_as_eviction(document), by, seed, all_kept if closed else kept, closed, wall)
     signed = [by, document, lasting]
     if (earlier := _replaced_eviction(context.directory, target.key)) is not None:

@@ -1,7 +1,7 @@
 """The command `forget`: an admin removes dead members, and leaves their tokens alone.
 
-The admin signs a `Forgetting`, which lists the newest records of these members. A node is out for as long as such a
-record is its newest one. So nobody is locked out: a machine that was only switched off or cut off learns of it, signs
+The admin signs a `ForgottenRecords`, which lists the newest records of these members. A node is out for as long as such
+a record is its newest one. So nobody is locked out: a machine that was only switched off or cut off learns of it, signs
 a new record, and is back (`RejoinIfForgotten`). The members that it had admitted stay, and its token keeps its uses.
 
 Older releases ignore the document, and go on listing these members as dead. Every removal that they understand would
@@ -17,7 +17,7 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import seal_forgetting
 from smeg.documents.certificates import Role
-from smeg.documents.records import MAX_ADMITTED, Member
+from smeg.documents.records import MAX_LIST_ENTRIES, Member
 from smeg.documents.tokens import MAX_CONTACTS
 from smeg.errors import LocalError
 from smeg.gossip_versions import Since
@@ -46,7 +46,7 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
         hint = f"first run `smeg-cli admin remove {directory.mesh_name} {name}`"
         raise LocalError("forget-admin", f"{name} is an admin of {directory.mesh_name}", hint)
     records = [member.record for member in chosen] if not arguments.get("dry_run") else []
-    parts = (records[at : at + MAX_ADMITTED] for at in range(0, len(records), MAX_ADMITTED))
+    parts = (records[at : at + MAX_LIST_ENTRIES] for at in range(0, len(records), MAX_LIST_ENTRIES))
     documents = [seal_forgetting(context.mesh, admin.document, seed, part, wall).raw for part in parts]
     living = (member for key, member in directory.members.items() if not directory.is_pruned(key))
     response: Forgotten = {

@@ -24,7 +24,7 @@ from smeg.local.command_handlers import method_handles
 from smeg.local.context import MeshContext
 from smeg.local.devices.device_identity import grant_to_device
 from smeg.local.lookup import as_member, find_node_or_device
-from smeg.model.addressing.ipv4 import plain, read
+from smeg.model.addressing.ipv4 import read, unmapped
 from smeg.model.settings import tags
 from smeg.replacing import replace
 
@@ -96,7 +96,7 @@ def changed_grant(before: Grant, arguments: GrantRequest) -> Grant:
         remaining = tuple(prefix for prefix in before.prefixes if not any(map(prefix.subnet_of, named)))
         part = next((prefix for prefix in named if any(map(prefix.subnet_of, remaining))), None)
         if part is not None:
-            message = f"{plain(part)} is only a part of a prefix that the node may advertise"
+            message = f"{unmapped(part)} is only a part of a prefix that the node may advertise"
             raise LocalError("bad-argument", message, "revoke the whole prefix, then grant what may stay")
         return replace(before, prefixes=remaining, exit=before.exit and not names_exit, role=role)
     added = [prefix for prefix in named if not any(map(prefix.subnet_of, before.prefixes))]
@@ -112,4 +112,4 @@ def grant_as_json(grant: Grant) -> MemberPermissions:
 
 @lru_cache(maxsize=1024)
 def _prefix_text(prefix: IPv6Network) -> str:
-    return str(plain(prefix))
+    return str(unmapped(prefix))

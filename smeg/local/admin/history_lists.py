@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.admin_documents import seal_history_list
-from smeg.documents.records import MAX_ADMITTED
+from smeg.documents.records import MAX_LIST_ENTRIES
 from smeg.documents.remove_keys import HISTORY_LISTS, history_list_key
 from smeg.documents.removes import HistoryList
 from smeg.local.changes import Change
@@ -51,7 +51,7 @@ class HistoryLists(Behaviour):
         for part in range(1, HISTORY_LISTS + 1):
             before = context.directory.facts.settings.documents.get(history_list_key(admin.key, part))
             # If there are too many entries, all admins choose the same ones.
-            chosen = frozenset(sorted(parts[part])[:MAX_ADMITTED])
+            chosen = frozenset(sorted(parts[part])[:MAX_LIST_ENTRIES])
             if chosen != (before.entries if isinstance(before, HistoryList) else frozenset()):
                 serial = max(context.wall(), before.serial + 1 if before is not None else 0)
                 document = seal_history_list(context.mesh, admin.document, seed, part, serial, chosen)

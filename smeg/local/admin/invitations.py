@@ -32,9 +32,9 @@ from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import is_expiry, seal_invite_end
 from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey, x25519_public
-from smeg.documents.records import MAX_ADMITTED, Member
+from smeg.documents.records import MAX_LIST_ENTRIES, Member
 from smeg.documents.removes import Revocation
-from smeg.documents.token_facts import TokenFacts
+from smeg.documents.token_facts import TokenSummary
 from smeg.documents.tokens import MAX_CONTACTS, Contact
 from smeg.errors import LocalError
 from smeg.local.admin.granting import grant_as_json
@@ -60,7 +60,7 @@ def invite(context: MeshContext, arguments: InviteRequest) -> Change[NewToken]:
     token, documents = context.authority.invite(arguments, (own, *context.directory.live_contacts(MAX_CONTACTS - 1)))
     invitation = context.verifier.read(documents[-1])
     assert isinstance(invitation, InviteCertificate)
-    facts = TokenFacts.of(invitation)
+    facts = TokenSummary.of(invitation)
     documents += exempt_new_token(context, facts)
     if named := tags.checked(arguments.get("tags") or ()):
         documents += context.settings.for_token(tags.of_invitation(invitation.document.hash), tags.value(named), facts)
@@ -117,7 +117,7 @@ def cancel_token(context: MeshContext, arguments: CancelTokenRequest) -> Change[
         "used_by": sorted(each.record.name for each in users),
         "changed": True,
     }
-    if key in _cancelled(directory) or TokenFacts.of(_invites(directory)[key]) in directory.retired_tokens():
+    if key in _cancelled(directory) or TokenSummary.of(_invites(directory)[key]) in directory.retired_tokens():
         context.authority.admin()  # Raises if this node is no admin.
         return Change(response={**response, "changed": False})
     return Change(documents=_sign_end(context, key, _needed_users(directory, key)), response=response)
@@ -162,7 +162,7 @@ class TokenExpiry(Behaviour):
             for key, invitation in invites.items()
             if invitation.issuer == admin.document.hash
             and key not in ended
-            and TokenFacts.of(invitation) not in retired
+            and TokenSummary.of(invitation) not in retired
         }
         expired = [key for key, end_time in end_times.items() if end_time <= now]
         users = directory.users_by_invite() if expired else {}
@@ -170,10 +170,10 @@ class TokenExpiry(Behaviour):
         uses = directory.uses() if expired and directory.with_hidden.all_support_retiring else {}
         for key in expired:
             used_by = users.get(key, set())
-            staying = used_by if len(used_by) <= MAX_ADMITTED else _needed_users(directory, key)
+            staying = used_by if len(used_by) <= MAX_LIST_ENTRIES else _needed_users(directory, key)
             # A token without uses left does not have to be ended: another node that used it would be quarantined. One
             # with more members than a list can hold only expires.
-            if uses.get(key, len(used_by)) < invites[key].uses and len(staying) <= MAX_ADMITTED:
+            if uses.get(key, len(used_by)) < invites[key].uses and len(staying) <= MAX_LIST_ENTRIES:
                 context.committer.commit(Change(documents=_sign_end(context, key, staying)))
         return min((end_time for end_time in end_times.values() if end_time > now), default=None)
 
@@ -195,13 +195,13 @@ def _needed_users(directory: MemberDirectory, key: bytes) -> set[NodeKey]:
 def _sign_end(context: MeshContext, key: bytes, staying: Collection[NodeKey]) -> tuple[bytes, ...]:
     """The documents that end the invitation with this hash. Of the nodes that have joined with it, only these stay."""
     admin, seed = context.authority.admin()
-    if len(staying) > MAX_ADMITTED:
+    if len(staying) > MAX_LIST_ENTRIES:
         message = (
-            f"{len(staying)} members have joined with this token; a token with more than {MAX_ADMITTED} members "
+            f"{len(staying)} members have joined with this token; a token with more than {MAX_LIST_ENTRIES} members "
             "cannot be cancelled, and only expires"
         )
         raise LocalError("too-many-admitted", message, "remove unwanted members with `smeg-cli evict`")
-    token = TokenFacts.of(_invites(context.directory)[key])
+    token = TokenSummary.of(_invites(context.directory)[key])
     end = seal_invite_end(context.mesh, key, admin.document, seed, staying, context.wall(), token)
     return admin.document.raw, end.raw
 

@@ -7,7 +7,7 @@ from smeg.errors import LocalError
 from smeg.local.changes import Change
 from smeg.local.command_handlers import handles
 from smeg.local.context import MeshContext
-from smeg.model.addressing.ipv4 import NONE, PRIVATE, SETTING, read_range
+from smeg.model.addressing.ipv4 import NONE, PRIVATE, SETTING, parse_mesh_network
 
 
 @handles(SET_IPV4)
@@ -15,7 +15,7 @@ def set_ipv4(context: MeshContext, arguments: SetIpv4Request) -> Change[SignedIp
     wanted = arguments.get("range", "")
     current = context.facts.settings.ipv4
     try:
-        network = read_range(wanted) if wanted not in ("", NONE) else current.network
+        network = parse_mesh_network(wanted) if wanted not in ("", NONE) else current.network
     except ValueError as error:
         hint = f"choose a /16 in {PRIVATE[0]}, such as 10.20.0.0/16"
         raise LocalError("bad-argument", f"this cannot be the network of a mesh: {error}", hint) from error

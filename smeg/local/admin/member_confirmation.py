@@ -13,7 +13,7 @@ from smeg.core import Message
 from smeg.documents.addresses import node_id
 from smeg.documents.admin_documents import confirmation_part, seal_confirmation
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import MAX_ADMITTED, PREFIX_BYTES
+from smeg.documents.records import MAX_LIST_ENTRIES, PREFIX_BYTES
 from smeg.documents.remove_keys import confirmation_key
 from smeg.documents.removes import Confirmation
 from smeg.errors import Problem
@@ -90,7 +90,7 @@ class MemberConfirmer(Behaviour):
             return ()
         # Nodes that have left or were removed since then do not need to be confirmed.
         remaining = {node for node in self._directory.all_members() if node[:PREFIX_BYTES] in before}
-        chosen = sorted(nodes | remaining)[:MAX_ADMITTED]
+        chosen = sorted(nodes | remaining)[:MAX_LIST_ENTRIES]
         serial = max(self._context.wall(), current.serial + 1 if current is not None else 0)
         document = seal_confirmation(self._context.mesh, admin.document, seed, part, serial, chosen)
         return admin.document.raw, document.raw

@@ -11,13 +11,13 @@ from enum import IntEnum
 
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.keys import NodeKey
-from smeg.documents.records import MAX_ADMITTED, MAX_PARTS, PREFIX_BYTES
+from smeg.documents.records import MAX_LIST_ENTRIES, MAX_PARTS, PREFIX_BYTES
 from smeg.documents.removes import AdminChange, AdminDocument, Confirmation, InviteEnd, NodeEviction, SettingPart
 from smeg.local.directory import MemberDirectory
 from smeg.model.settings import tags
 from smeg.model.settings.setting_kinds import Importance, kind_of_setting
 
-MAX_STILL_VALID = MAX_PARTS * MAX_ADMITTED
+MAX_STILL_VALID = MAX_PARTS * MAX_LIST_ENTRIES
 """The most documents of a removed admin that can stay valid."""
 
 
@@ -36,7 +36,7 @@ class _Rank(IntEnum):
 
 _RANKS = {
     Importance.WHOLE_MESH: _Rank.WHOLE_MESH,
-    Importance.KEEPS_OUT: _Rank.REVOCATION,
+    Importance.REVOCATION: _Rank.REVOCATION,
     Importance.OTHER: _Rank.OTHER,
 }
 

@@ -12,9 +12,9 @@ from smeg.core import Message
 from smeg.documents.admin_documents import seal_expired_tokens
 from smeg.documents.certificates import InviteCertificate
 from smeg.documents.presence_reports import DAY
-from smeg.documents.records import MAX_ADMITTED, PREFIX_BYTES
+from smeg.documents.records import MAX_LIST_ENTRIES, PREFIX_BYTES
 from smeg.documents.removes import ExpiredTokens
-from smeg.documents.token_facts import TokenFacts
+from smeg.documents.token_facts import TokenSummary
 from smeg.errors import LocalError
 from smeg.local.changes import Change
 from smeg.local.context import Behaviour, MeshContext
@@ -32,7 +32,7 @@ class TokenRetirement(Behaviour):
         self._directory = context.directory
         self._check_at: float | None = None
         self._checks_in_touch = 0
-        self._tokens: set[TokenFacts] = set()
+        self._tokens: set[TokenSummary] = set()
         """This admin's tokens that are not retired yet. The ledger may drop an invitation before that."""
 
     def update(self, message: Message, now: float) -> None:
@@ -61,7 +61,7 @@ class TokenRetirement(Behaviour):
         peers = [key for key in directory.members.rings.peers if not directory.members[key].is_ephemeral]
         return directory.is_any_other_up() and 2 * sum(map(directory.is_up, peers)) >= len(peers)
 
-    def _next_lists(self) -> list[tuple[TokenFacts, set[bytes]]]:
+    def _next_lists(self) -> list[tuple[TokenSummary, set[bytes]]]:
         """For each period with tokens to retire: the last of these to expire, and the tokens that have to be listed."""
         directory = self._directory
         if not directory.with_hidden.all_support_retiring or not self._context.authority.is_admin():
@@ -71,7 +71,7 @@ class TokenRetirement(Behaviour):
         used = {invite[:PREFIX_BYTES] for invite in directory.users_by_invite()}
         # A whole day lets late users become known, and `DateChanged` says when it is over.
         yesterday = (self._context.wall() // DAY - 1) * DAY
-        over: defaultdict[int, set[TokenFacts]] = defaultdict(set)
+        over: defaultdict[int, set[TokenSummary]] = defaultdict(set)
         for token in self._tokens:
             if token.deadline < yesterday and token.invite not in used:
                 over[token.period].add(token)
@@ -82,36 +82,36 @@ class TokenRetirement(Behaviour):
             before = _before(latest, previous)
             in_use = {each.invite for each in self._tokens - tokens if each.period == period and each.deadline < before}
             in_use |= previous.in_use & used if previous is not None else set()
-            if len(in_use) <= MAX_ADMITTED:
+            if len(in_use) <= MAX_LIST_ENTRIES:
                 lists.append((latest, in_use))
         return lists
 
-    def _known_tokens(self) -> set[TokenFacts]:
+    def _known_tokens(self) -> set[TokenSummary]:
         directory = self._directory
-        tokens = {TokenFacts.of(each) for each in directory.issuers.values() if isinstance(each, InviteCertificate)}
+        tokens = {TokenSummary.of(each) for each in directory.issuers.values() if isinstance(each, InviteCertificate)}
         tokens |= {each.token for each in directory.facts.settings.documents.values() if each.token is not None}
         own = self._context.authority.admin()[0].document.hash[:PREFIX_BYTES]
         return {token for token in tokens if token.issuer == own}
 
 
-def exempt_new_token(context: MeshContext, token: TokenFacts) -> tuple[bytes, ...]:
+def exempt_new_token(context: MeshContext, token: TokenSummary) -> tuple[bytes, ...]:
     """The documents that keep a new token from counting as retired. It needs them only if the clock was set back."""
     retired = context.directory.retired_tokens()
     previous = retired.list_for(token)
     if previous is None or token not in retired:
         return ()
-    if len(previous.in_use) >= MAX_ADMITTED:
+    if len(previous.in_use) >= MAX_LIST_ENTRIES:
         message = "by this host's clock, the token would expire earlier than tokens that have expired already"
         raise LocalError("clock-wrong", message, "set the clock, or give a longer time with `--expires`")
     return _sign(context, token, {token.invite, *previous.in_use})
 
 
-def _before(latest: TokenFacts, previous: ExpiredTokens | None) -> int:
+def _before(latest: TokenSummary, previous: ExpiredTokens | None) -> int:
     """The time in the next list. It never goes back."""
     return max(latest.deadline + 1, previous.before if previous is not None else 0)
 
 
-def _sign(context: MeshContext, latest: TokenFacts, in_use: set[bytes]) -> tuple[bytes, ...]:
+def _sign(context: MeshContext, latest: TokenSummary, in_use: set[bytes]) -> tuple[bytes, ...]:
     admin, seed = context.authority.admin()
     previous = context.directory.retired_tokens().list_for(latest)
     before = _before(latest, previous)

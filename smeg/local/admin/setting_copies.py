@@ -20,7 +20,7 @@ from smeg.local.context import Behaviour, MeshContext
 from smeg.local.setting_signer import SignedVersion
 from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.rules_value import summary
-from smeg.model.settings.setting_kinds import KINDS, TIMED
+from smeg.model.settings.setting_kinds import KINDS, LAST_WRITER_WINS
 from smeg.model.settings.settings_in_force import SettingsInForce
 from smeg.schedule import Schedule
 
@@ -67,7 +67,9 @@ class SettingCopies(Behaviour):
         all_states = directory.facts.settings.merged_states
         self._signer.forget_replicated(all_states)
         # A setting with one change and nothing else needs no attention. Most are like that.
-        merged_states = {name: each for name, each in all_states.items() if name in TIMED or not _is_simple(each)}
+        merged_states = {
+            name: each for name, each in all_states.items() if name in LAST_WRITER_WINS or not _is_simple(each)
+        }
         if not merged_states or not self._context.authority.is_admin():
             merged_states = {}
         self._wanted = [*self._copies(merged_states), *self._merges(merged_states)]
@@ -78,11 +80,11 @@ class SettingCopies(Behaviour):
         self._conflicts = conflicts(directory, merged_states)
 
     def _copies(self, merged_states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
-        for state in (merged_states[name] for name in TIMED if name in merged_states):
+        for state in (merged_states[name] for name in LAST_WRITER_WINS if name in merged_states):
             checked = self._checked_times(state)
             # Admins whose clocks differ must not sign against each other. So only what gets signed may decide.
             decided = state.with_checked_times(checked)
-            if not decided.is_plain or checked != state.in_future:
+            if not decided.is_legacy_compatible or checked != state.in_future:
                 yield partial(self._signer.copy, decided)
 
     def _checked_times(self, state: MergedState) -> dict[ChangeId, bool]:

@@ -13,7 +13,7 @@ from smeg.local.context import MeshContext
 from smeg.local.devices.backup_peers import describe_backup_peer, find_backup_peer
 from smeg.local.devices.better_peer import better_peer
 from smeg.model.devices.details import DeviceDetails
-from smeg.model.devices.files import FileFacts, FileOptions, best_endpoint
+from smeg.model.devices.files import FileInputs, FileOptions, best_endpoint
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.membership.name_resolution import names_of
 from smeg.replacing import replace
@@ -76,6 +76,6 @@ def with_config_file(context: MeshContext, details: DeviceDetails, arguments: Ad
     if spare := context.directory.members.get(NodeKey(details.spare)):
         facts |= {"spare_endpoint": best_endpoint(spare.record.wireguard), "spare_address": str(spare.address)}
     try:
-        return replace(details, file=msgspec.convert(facts, FileFacts))
+        return replace(details, file=msgspec.convert(facts, FileInputs))
     except msgspec.ValidationError as error:
         raise LocalError("bad-argument", f"cannot add the device: {error}", "use `smeg-cli device add`") from None

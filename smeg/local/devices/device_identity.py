@@ -53,5 +53,5 @@ def change_tags(
     after = tags.changed(before.tags, checked, revoke)
     if not checked or (after == before.tags and not before.overruled):
         return (), sorted(after)
-    value = before.next_value(after, tags.entrance_of(client))
+    value = before.next_value(after, tags.device_admission_id(client))
     return context.settings.change(state, lambda _: value).documents, sorted(after)

@@ -18,7 +18,7 @@ from smeg.local.devices.backup_peers import MAX_BACKUP_DEVICES, devices_backed_b
 from smeg.local.devices.device_expiry import expired_here
 from smeg.model.devices import sightings as device_sightings
 from smeg.model.devices.sightings import MAX_TURN, NOT_SEEN, Sighting, sighting
-from smeg.model.devices.static_clients import MAX_STATIC, StaticClient, holder
+from smeg.model.devices.static_clients import MAX_STATIC, StaticClient, valid_listing
 from smeg.problems.members import DEVICE_CONTESTED, TOO_MANY_STATIC
 from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule
@@ -125,7 +125,7 @@ class ServedDevices(Behaviour):
         for client in self._own:
             claims = listed.get(client.wireguard, [])
             rivals: list[NodeKey] = [peer for peer, _ in claims if peer != directory.own]
-            if rivals and ((found := holder(context.mesh, claims)) is None or found[0] != directory.own):
+            if rivals and ((found := valid_listing(context.mesh, claims)) is None or found[0] != directory.own):
                 name = directory.members[rivals[0]].record.name
                 message = f"members do not reach the device {client.name}, because {name} lists its key, too"
                 yield DEVICE_CONTESTED.problem(message, name=name)

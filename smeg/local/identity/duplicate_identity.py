@@ -34,7 +34,7 @@ from smeg.local.identity.identity_challenges import (
     unseal,
 )
 from smeg.local.startup import Keys
-from smeg.membership.double_counters import TWIN_MARGIN
+from smeg.membership.double_counters import COUNTER_SKIP
 from smeg.rate_limits import TokenBuckets
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -188,7 +188,7 @@ class DuplicateDetector:
             self.pause, self._id, self._started_at = None, self._random.randbytes(RANDOM_BYTES), now
             for mesh, calls in self._calls.items():
                 # The twin may have skipped counters after its last answer, because this daemon had given way.
-                self._used_counters[mesh] = max(calls.twin_counter, calls.witnesses.counter) + TWIN_MARGIN
+                self._used_counters[mesh] = max(calls.twin_counter, calls.witnesses.counter) + COUNTER_SKIP
             self._calls.clear()
             self._challenges.clear()
         out: list[Message] = []

@@ -1,6 +1,6 @@
 """Follows the IPv4 numbers of a mesh from snapshot to snapshot, and reads only the annexes that have changed.
 
-`ipv4.kept` is the definition: `kept` is always equal to its result for all published numbers.
+`ipv4.resolve_numbers` is the definition: `kept` is always equal to its result for all published numbers.
 """
 
 from __future__ import annotations
@@ -42,14 +42,14 @@ class HostNumbers:
         self._members, self._annexes = members, annexes
         if not changed:
             return
-        published = ipv4.published({node: annexes[node] for node in authors if node in annexes})
+        published = ipv4.published_numbers({node: annexes[node] for node in authors if node in annexes})
         # Any member may decide whether seniority counts, so all contests are judged again.
         changed |= self._contested
         for node in authors:
             self._set_number(node, published.get(node, 0))
         changed |= self._contested
         wanted = {node: self._published[node] for node in changed if node in self._published}
-        self.kept = self.kept.change({**dict.fromkeys(changed), **ipv4.kept(wanted, members, annexes)})
+        self.kept = self.kept.change({**dict.fromkeys(changed), **ipv4.resolve_numbers(wanted, members, annexes)})
 
     def _set_number(self, node: NodeKey, number: int) -> None:
         """0 stands for none."""

@@ -29,10 +29,10 @@ from smeg.prefixes import prefix
 
 LABEL = "ipv4"
 """The label of the annex."""
-EVERYTHING = IPv6Network("::ffff:0:0/96")
+ALL_IPV4 = IPv6Network("::ffff:0:0/96")
 """0.0.0.0/0, as a mapped prefix."""
-_MAPPED = EVERYTHING.network_address.packed[:12]
-_FIRST_MAPPED = int(EVERYTHING.network_address)
+_MAPPED = ALL_IPV4.network_address.packed[:12]
+_FIRST_MAPPED = int(ALL_IPV4.network_address)
 PRIVATE = tuple(map(IPv4Network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16")))
 """The network of each mesh is in one of these."""
 SETTING = "ipv4"
@@ -59,7 +59,7 @@ def read_network(mesh: str, chosen: Setting | None) -> MeshNetwork:
     """`chosen` is the version of the setting that counts."""
     if chosen is not None:
         with suppress(ValueError):
-            return MeshNetwork(read_range(chosen.value.decode()), for_all=True)
+            return MeshNetwork(parse_mesh_network(chosen.value.decode()), for_all=True)
     return MeshNetwork(derived_network(mesh))
 
 
@@ -69,7 +69,7 @@ def derived_network(mesh: str) -> IPv4Network:
     return IPv4Network((bytes((10, *second, 0, 0)), MESH_LENGTH))
 
 
-def read_range(text: str) -> IPv4Network:
+def parse_mesh_network(text: str) -> IPv4Network:
     """A network that a mesh can have. Raises `ValueError`."""
     network = IPv4Network(text)
     if network.prefixlen != MESH_LENGTH or not is_private(network):
@@ -107,10 +107,10 @@ def static_client_address(mesh: str, wireguard: bytes) -> IPv4Address:
     return static_client_network(mesh)[1 + drawn % _STATIC_CLIENTS]
 
 
-def kept(
+def resolve_numbers(
     wanted: Mapping[NodeKey, int], members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
 ) -> dict[NodeKey, int]:
-    """The members with an IPv4 address, and their numbers. `wanted` are the `published` numbers."""
+    """The members with an IPv4 address, and their numbers. `wanted` are the `published_numbers` numbers."""
     found = {node: wanted[node] for node in sorted(filter(members.__contains__, wanted))}
     if len(set(found.values())) == len(found):
         return found
@@ -120,7 +120,7 @@ def kept(
         if (other := by_number.setdefault(number, node)) != node:
             contests.setdefault(number, [other]).append(node)
     by_seniority = any(seniority.LABEL in annexes[node] for nodes in contests.values() for node in nodes)
-    by_seniority = by_seniority and seniority.counts(members)
+    by_seniority = by_seniority and seniority.is_supported(members)
     for number, nodes in contests.items():
         claim = seniority.number_claim(number)
         ranked = ((-seniority.held_for(annexes[node], claim) if by_seniority else 0, node) for node in nodes)
@@ -128,7 +128,7 @@ def kept(
     return {node: number for node, number in found.items() if by_number[number] == node}
 
 
-def published(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:
+def published_numbers(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:
     """The numbers that nodes have published, whether or not they are members, and whether or not they keep them."""
     return {node: number for node, own in annexes.items() if LABEL in own and (number := _read(own[LABEL].body))}
 
@@ -138,7 +138,7 @@ def body(number: int) -> bytes:
     return str(number).encode()
 
 
-def choose(node: NodeKey, held: int, taken: Collection[int]) -> int:
+def choose_number(node: NodeKey, held: int, taken: Collection[int]) -> int:
     """The number of a member: the one that it has `held` before, or the first free one of a sequence that follows from
     its key. `taken` are the numbers of other members. 0 if all are taken."""
     if held and held not in taken:
@@ -173,18 +173,18 @@ def mapped_host(address: int) -> IPv6Network:
 
 def read(text: str) -> IPv6Network:
     """A prefix of either family; those of IPv4 are mapped. Raises `ValueError`."""
-    found = read_plain(text)
+    found = parse_unmapped(text)
     return found if isinstance(found, IPv6Network) else mapped(found)
 
 
-def read_plain(text: str, strict: bool = True) -> IPv4Network | IPv6Network:
+def parse_unmapped(text: str, strict: bool = True) -> IPv4Network | IPv6Network:
     """Like `ip_network`, but refuses a zone, which no document may contain. Raises `ValueError`."""
     if "%" in text:
         raise ValueError(f"{text[:60]!r} has a zone")
     return ip_network(text, strict)
 
 
-def plain(network: IPv6Network) -> IPv4Network | IPv6Network:
+def unmapped(network: IPv6Network) -> IPv4Network | IPv6Network:
     """The inverse of `mapped`. Other IPv6 prefixes stay as they are."""
     packed = network.network_address.packed
     if network.prefixlen < 96 or packed[:12] != _MAPPED:

@@ -54,11 +54,11 @@ def _read(claims: dict[str, int]) -> Mapping[str, int]:
     return {claim: seconds for claim, seconds in claims.items() if 0 < seconds <= MAX_SECONDS}
 
 
-def knows_only_keys(member: Member) -> bool:
+def ignores_seniority(member: Member) -> bool:
     """Whether a member lets the lower key win in any case."""
     return Since.IPV4 <= member.record.protocol < Since.SENIORITY
 
 
-def counts(members: Mapping[NodeKey, Member]) -> bool:
+def is_supported(members: Mapping[NodeKey, Member]) -> bool:
     """Whether all members that have IPv4 read the durations. Scans all members."""
-    return not any(map(knows_only_keys, members.values()))
+    return not any(map(ignores_seniority, members.values()))

@@ -12,7 +12,7 @@ import msgspec
 from msgspec import Struct
 
 from smeg.documents.annex_readers import reads_json
-from smeg.model.devices.files import FileFacts, FileOptions
+from smeg.model.devices.files import FileInputs, FileOptions
 from smeg.replacing import replace
 
 LABEL_PREFIX = "device/"
@@ -36,7 +36,7 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     """The WireGuard key of that peer, as the file has it."""
     proof: bytes = b""
     """See `proofs.py`. Empty if the key was made on the device."""
-    file: FileFacts | None = None
+    file: FileInputs | None = None
     disabled: bool = False
     """A disabled device keeps its name and its addresses, but no peer has a tunnel for it."""
     withheld_spare: bytes = b""
@@ -67,7 +67,7 @@ def body(details: DeviceDetails) -> bytes:
 @reads_json(LABEL_PREFIX, DeviceDetails, otherwise=None, cached=4096)
 def read_body(details: DeviceDetails) -> DeviceDetails | None:
     """The inverse of `body`. None if a text has control characters, because the texts are shown to people."""
-    file = details.file or FileFacts()
+    file = details.file or FileInputs()
     texts = (details.ipv4, file.domain, file.endpoint, file.spare_endpoint, file.spare_address, *file.networks)
     options = file.options or FileOptions()
     typed = (details.typed_name, options.endpoint, *options.networks, *options.dns)

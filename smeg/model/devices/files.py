@@ -35,7 +35,7 @@ class FileOptions(Struct, frozen=True, omit_defaults=True):
         return {"networks": [*self.networks], "endpoint": self.endpoint, "mtu": self.mtu or None, "dns": [*self.dns]}
 
 
-class FileFacts(Struct, frozen=True, omit_defaults=True):
+class FileInputs(Struct, frozen=True, omit_defaults=True):
     domain: _Text = ""
     """`MESH.ZONE`, in which the device looks for short names."""
     networks: Annotated[tuple[_Text, ...], Meta(max_length=MAX_NETWORKS)] = ()

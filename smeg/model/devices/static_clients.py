@@ -139,7 +139,7 @@ def by_address(
     address of a static client, the static client does not count."""
     found: dict[IPv6Address, Listing] = {}
     for wireguard, claims in listed.items():
-        address, held = overlay_address(mesh, wireguard), holder(mesh, claims)
+        address, held = overlay_address(mesh, wireguard), valid_listing(mesh, claims)
         if held is not None and members.at(address) is None:
             found[address] = _serving_peer(*held, members, annexes), held[1]
     return found
@@ -160,7 +160,7 @@ def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[
     return found
 
 
-def holder(mesh: str, claims: Sequence[Listing]) -> Listing | None:
+def valid_listing(mesh: str, claims: Sequence[Listing]) -> Listing | None:
     """The listing that counts among those of one key.
 
     Of several, it is the only one with a proof. Otherwise nobody can tell which is true, and none counts. Only if all

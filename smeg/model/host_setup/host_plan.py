@@ -13,7 +13,7 @@ from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.kernel_routing import Address as Address
 from smeg.model.host_setup.kernel_routing import ForeignRuleSummary, ListedRoute, Network, RouteKind, RoutingRule
 from smeg.model.routes.exit_choice import ExitOverride
-from smeg.model.routes.local_shares import SharedHere
+from smeg.model.routes.local_shares import LocalShares
 from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 
@@ -26,7 +26,7 @@ class HostSettings(Struct, frozen=True):
 
     routes: RoutePolicy = field(default_factory=RoutePolicy)
     exit: ExitOverride = field(default_factory=ExitOverride)
-    shared: SharedHere = field(default_factory=SharedHere)
+    shared: LocalShares = field(default_factory=LocalShares)
     forwarding: Mode = Mode.MESH
     opens_firewalls: bool = True
     answers_containers: bool = False

@@ -112,7 +112,7 @@ class Packet(Struct, frozen=True):
     port: int
     mark: int = 0
     source: Address | None = None
-    arrives_by: str = ""
+    iif: str = ""
     """The interface by which a forwarded packet arrives. Empty for a packet of this host."""
 
 
@@ -143,13 +143,13 @@ class ForeignRule(Struct, frozen=True):
     users: range | None = None
     has_other_selector: bool = False
     """Whether it asks for something that no `Packet` has, such as a source port."""
-    arrives_by: str = ""
+    iif: str = ""
     """The interface by which packets have to arrive. The packets of this host arrive by `lo`."""
 
     def matches(self, packet: Packet, user: int) -> bool:
         is_selected = (
             not self.has_other_selector
-            and self.arrives_by in ("", packet.arrives_by or "lo")
+            and self.iif in ("", packet.iif or "lo")
             and (self.source is None or (packet.source is not None and packet.source in self.source))
             and (self.destination is None or packet.destination in self.destination)
             and not (packet.mark ^ self.mark) & self.mask
@@ -160,9 +160,9 @@ class ForeignRule(Struct, frozen=True):
         return is_selected != self.is_inverted
 
     @property
-    def is_general(self) -> bool:
+    def is_catch_all(self) -> bool:
         """Whether it sends all unmarked packets of this host to a table, and accepts a default route from there."""
-        is_for_others = self.has_other_selector or self.arrives_by not in ("", "lo")
+        is_for_others = self.has_other_selector or self.iif not in ("", "lo")
         selectors = (is_for_others, self.source, self.destination, self.protocol, self.ports, self.users)
         return bool(self.table) and not any(selectors) and bool(self.mark) == self.is_inverted and self.suppress == ANY
 

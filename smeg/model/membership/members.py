@@ -185,7 +185,7 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def _obeys_declared_clients(self) -> bool:
-        return not self.with_release_1 and len(self._declared_clients) < self._possible_peers
+        return not self.has_release_1_member and len(self._declared_clients) < self._possible_peers
 
     def _role_changes(self, changed: Mapping[NodeKey, Member | None], before: Members) -> dict[NodeKey, Member]:
         """The members whose `acts_as_client` has to change, with the new value.
@@ -217,7 +217,7 @@ class Members(Mapping[NodeKey, Member]):
         return self._table[key] if key is not None else None
 
     @property
-    def has_rivals(self) -> bool:
+    def has_key_collisions(self) -> bool:
         """Whether two members claim one WireGuard key, or one address."""
         return min(len(self._by_wireguard), len(self._by_address)) < len(self._table)
 
@@ -242,12 +242,12 @@ class Members(Mapping[NodeKey, Member]):
         return self._table
 
     @property
-    def with_release_1(self) -> bool:
+    def has_release_1_member(self) -> bool:
         """Whether any member runs release 1, which supports less of the gossip protocol."""
         return self._oldest_protocol < Since.ROLES_AND_OBSERVERS
 
     @property
-    def with_older_release(self) -> bool:
+    def has_member_without_gc(self) -> bool:
         """Whether any member runs a release that does not know ephemeral members."""
         return self._oldest_protocol < Since.EPHEMERAL
 
@@ -317,7 +317,7 @@ def _protocols(members: list[Member]) -> Counter[int]:
     return Counter(member.record.protocol for member in members)
 
 
-def keeps_the_past(member: Member) -> bool:
+def lacks_garbage_collection(member: Member) -> bool:
     return member.record.protocol < Since.EPHEMERAL
 
 

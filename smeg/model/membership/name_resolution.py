@@ -3,7 +3,7 @@
 Members choose their names, their aliases and the names of their devices, but not their ids. So, in this order:
 
 1. An id, and a beginning of one that is at least as long as `members` shows it, means its owner and nobody else.
-2. A name means all that have it, and all whose ids begin with it if it has `MIN_BEGINNING` characters.
+2. A name means all that have it, and all whose ids begin with it if it has `MIN_ID_PREFIX` characters.
 3. A shorter text that is nobody's name means all whose ids begin with it.
 
 Callers refuse a text that has several meanings, with `ambiguous`.
@@ -25,7 +25,7 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
 
-MIN_BEGINNING = 4
+MIN_ID_PREFIX = 4
 """Characters from which the beginning of an id competes with names. Many ids begin like a shorter name by chance."""
 MAX_CANDIDATES = 5
 """Meanings of an ambiguous text that an error lists."""
@@ -68,7 +68,7 @@ class Naming(Generic[T_co]):
         owners, named = list(self._owners(text)), self._by_name.get(text, [])
         if (owners and len(text) >= SHORT_ID_LENGTH) or _WHOLE_ID.fullmatch(text):
             return [each.value for each in owners]
-        if len(text) >= MIN_BEGINNING:
+        if len(text) >= MIN_ID_PREFIX:
             named = named + [each for each in owners if text not in each.names]
         found = named or owners
         rank = min((each.rank for each in found), default=0)

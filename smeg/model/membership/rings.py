@@ -33,7 +33,7 @@ RINGS = 8
 FLOOD_RINGS = 3
 CLIENT_PEERS = 2
 PROBES = 24
-CACHED_FAVOURITES = 3
+CACHED_PREFERRED_PEERS = 3
 """Peers for each client. It uses two, and the third replaces one that is dead."""
 _POSITIONS = struct.Struct(f">{RINGS}Q")
 """One BLAKE2b hash as positions of 64 bits."""
@@ -148,14 +148,14 @@ class Rings:
         )
         self._index_cache: dict[NodeKey, tuple[int, ...]] = {}
         """For each key that was asked about: on each ring, the index of the first peer at or after its position."""
-        self._favourites: dict[NodeKey, tuple[NodeKey, ...]] = {}
+        self._preferred_cache: dict[NodeKey, tuple[NodeKey, ...]] = {}
         """For each client that was asked about: the peers that it prefers if none is skipped."""
         # Both caches depend only on the peers. They begin anew when they have collected many former clients.
         if near is not None and near.peers == peers and near._cached_keys() <= 2 * (len(peers) + len(clients)):
-            self._index_cache, self._favourites = near._index_cache, near._favourites
+            self._index_cache, self._preferred_cache = near._index_cache, near._preferred_cache
 
     def _cached_keys(self) -> int:
-        return max(len(self._index_cache), len(self._favourites))
+        return max(len(self._index_cache), len(self._preferred_cache))
 
     @classmethod
     def of(cls, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...] = (), near: Rings | None = None) -> Rings:
@@ -234,11 +234,11 @@ class Rings:
                 peers.append(peer)
         return peers
 
-    def favourites(self, client: NodeKey, skip: Container[NodeKey] = NOBODY) -> tuple[NodeKey, ...]:
+    def preferred_peers(self, client: NodeKey, skip: Container[NodeKey] = NOBODY) -> tuple[NodeKey, ...]:
         """The two peers that should preferably carry a client's traffic, the better one first."""
-        cached = self._favourites.get(client)
+        cached = self._preferred_cache.get(client)
         if cached is None:
-            cached = self._favourites[client] = self._nearest(client, CACHED_FAVOURITES, NOBODY)
+            cached = self._preferred_cache[client] = self._nearest(client, CACHED_PREFERRED_PEERS, NOBODY)
         # The distance of a peer does not depend on other peers. So skipped peers can simply be left out.
         peers = tuple(key for key in cached if key not in skip)[:CLIENT_PEERS]
         if len(peers) < CLIENT_PEERS and len(cached) < len(self.peers):

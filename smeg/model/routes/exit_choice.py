@@ -17,7 +17,7 @@ ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
 NO_ANSWER = "exit-no-answer"
 """The code of the problem that an exit does not work."""
-WHICHEVER = "*"
+ANY_EXIT_USE = "*"
 """Stands for the value of `exitUse` that the next daemon finds. A command cannot see that daemon's environment."""
 
 
@@ -38,7 +38,7 @@ class ExitOverride:
     paused_until: int = 0
     """The end of `exit off --for`, in seconds since 1970. The daemon sets it to 0 when that time has come."""
     turned_off: str = ""
-    """The value of the key `exitUse` that `exit off` has overridden, or `WHICHEVER`. Another value is not."""
+    """The value of the key `exitUse` that `exit off` has overridden, or `ANY_EXIT_USE`. Another value is not."""
 
     @property
     def use_now(self) -> bool | None:

@@ -10,13 +10,13 @@ from smeg.commands.shares import ShareRequest
 from smeg.compat.keywords import with_former_keyword
 from smeg.dns_labels import label_or_text
 from smeg.errors import LocalError
-from smeg.model.addressing.ipv4 import read_plain
+from smeg.model.addressing.ipv4 import parse_unmapped
 from smeg.model.routes.shares import MAX_SHARES, Share, check, read_shares
 from smeg.replacing import replace
 
 
 @dataclass(frozen=True, slots=True)
-class SharedHere:
+class LocalShares:
     ipv4: tuple[Share, ...] = ()
     """A share has a range only if the user has chosen one. Automatic ranges differ from mesh to mesh."""
     ipv6: Mapping[IPv6Network, bool] = field(default_factory=dict)
@@ -26,7 +26,7 @@ class SharedHere:
     both_ways: frozenset[IPv4Network | IPv6Network] = frozenset()
     """The networks whose machines may begin connections into the meshes."""
 
-    def shared(self, asked: ShareRequest) -> SharedHere:
+    def shared(self, asked: ShareRequest) -> LocalShares:
         """The settings after a `share` request. Raises `LocalError` (`bad-argument`)."""
         network, site, translated = read_network(asked["network"]), label_or_text(asked["site"]), asked["translated"]
         others = self._without(network)
@@ -43,7 +43,7 @@ class SharedHere:
         return replace(others, ipv4=self.ipv4 if share in self.ipv4 else (*others.ipv4, share))
 
     @with_former_keyword("asked", "text")
-    def unshared(self, text: str | Mapping[str, object]) -> SharedHere:
+    def unshared(self, text: str | Mapping[str, object]) -> LocalShares:
         """The settings without this network. Programs for release 3 pass the whole `unshare` request. Raises
         `LocalError` (`bad-argument`, `not-shared`)."""
         network = read_network(text if isinstance(text, str) else str(text.get("network", "")))
@@ -53,7 +53,7 @@ class SharedHere:
             raise LocalError("not-shared", f"this node does not share {network}", f"it shares: {known}")
         return others
 
-    def _without(self, network: IPv4Network | IPv6Network) -> SharedHere:
+    def _without(self, network: IPv4Network | IPv6Network) -> LocalShares:
         return replace(
             self,
             ipv4=tuple(each for each in self.ipv4 if each.network != network),
@@ -70,15 +70,15 @@ class SharedHere:
         }
 
 
-def read_shared_here(value: object) -> SharedHere:
-    """The inverse of `SharedHere.fields`. Unknown fields are ignored: a later version may have written them. Raises
+def read_local_shares(value: object) -> LocalShares:
+    """The inverse of `LocalShares.fields`. Unknown fields are ignored: a later version may have written them. Raises
     `ValueError`."""
     match value:
         case {"ipv4": list(ipv4), "ipv6": dict(ipv6), "ipv4_for_all": bool(for_all), **later}:
             networks = {IPv6Network(text): translated is True for text, translated in ipv6.items()}
             listed = later.get("both_ways")
             both_ways = frozenset(ip_network(str(each)) for each in listed) if isinstance(listed, list) else frozenset()
-            return SharedHere(read_shares(ipv4), networks, for_all, both_ways)
+            return LocalShares(read_shares(ipv4), networks, for_all, both_ways)
     raise ValueError("no shared subnets")
 
 
@@ -86,7 +86,7 @@ def read_network(text: str) -> IPv4Network | IPv6Network:
     """A network as people write it. An address in the network will do, as `ip address` prints it. Raises `LocalError`
     (`bad-argument`)."""
     try:
-        return read_plain(text, strict=False)
+        return parse_unmapped(text, strict=False)
     except ValueError as error:
         hint = "write it like 192.168.1.0/24"
         raise LocalError("bad-argument", f"{text[:60]!r} is no network", hint) from error

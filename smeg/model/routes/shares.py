@@ -36,9 +36,9 @@ LABEL = "shares"
 """The label of the annex."""
 MAX_SHARES = 32
 """Shared networks of one member."""
-WIDEST = 8
+MIN_PREFIX_LENGTH = 8
 """The shortest prefix of a shared network."""
-WIDEST_WITH_RANGE = 24
+MIN_AUTO_RANGE_LENGTH = 24
 """The shortest prefix of a network that gets a range."""
 FIRST_RANGE = 128
 """The third octet of the first range. The addresses below are those of members."""
@@ -117,7 +117,7 @@ def _shares(listed: list[_ShareFields]) -> tuple[Share, ...]:
 def _share(fields: _ShareFields) -> Share:
     part = IPv4Network(fields.range) if isinstance(fields.range, str) else fields.range
     share = Share(IPv4Network(fields.network), fields.site, part, fields.translated, fields.both_ways)
-    if share.network.prefixlen < WIDEST or not is_label(share.site) or not _has_valid_range(share):
+    if share.network.prefixlen < MIN_PREFIX_LENGTH or not is_label(share.site) or not _has_valid_range(share):
         raise ValueError("this is no shared network")
     return share
 
@@ -126,15 +126,17 @@ def _has_valid_range(share: Share) -> bool:
     if isinstance(share.range, IPv4Network):
         return share.range.prefixlen == share.network.prefixlen
     return not share.range or (
-        FIRST_RANGE <= share.range <= LAST_RANGE and share.network.prefixlen >= WIDEST_WITH_RANGE
+        FIRST_RANGE <= share.range <= LAST_RANGE and share.network.prefixlen >= MIN_AUTO_RANGE_LENGTH
     )
 
 
 def check(network: IPv4Network | IPv6Network, site: str) -> None:
     """Raises `LocalError` (`bad-argument`) if nobody can share this."""
-    if network.prefixlen < WIDEST:
+    if network.prefixlen < MIN_PREFIX_LENGTH:
         hint = "to carry the internet traffic of others, run `smeg-cli exit offer`"
-        raise LocalError("bad-argument", f"{network} is too wide; the widest shared subnet is a /{WIDEST}", hint)
+        raise LocalError(
+            "bad-argument", f"{network} is too wide; the widest shared subnet is a /{MIN_PREFIX_LENGTH}", hint
+        )
     if not is_label(site):
         raise LocalError(
             "bad-argument", f"the site {site[:60]!r} is not {LABEL_RULE}{did_you_mean(site)}", "choose another name"
@@ -158,7 +160,7 @@ def is_ipv4_wanted(members: Members, annexes: Mapping[NodeKey, Mapping[str, Anne
 
 def may_ask_for_ipv4(grant: Grant) -> bool:
     """Whether a certificate allows its holder to share any IPv4 network."""
-    return any(prefix.overlaps(ipv4.EVERYTHING) for prefix in grant.prefixes)
+    return any(prefix.overlaps(ipv4.ALL_IPV4) for prefix in grant.prefixes)
 
 
 def shares(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, tuple[Share, ...]]:
@@ -167,7 +169,7 @@ def shares(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> 
     for node in sorted(node for node in labelled(annexes, LABEL) if node in members):
         grant = members.table[node].certified.grant
         allowed = tuple(each for each in read_body(annexes[node][LABEL].body) if may_share(grant, each))
-        if allowed and seniority.LABEL in annexes[node] and seniority.counts(members):
+        if allowed and seniority.LABEL in annexes[node] and seniority.is_supported(members):
             seconds = (seniority.held_for(annexes[node], seniority.range_claim(each.range)) for each in allowed)
             allowed = tuple(replace(each, held_for=held) for each, held in zip(allowed, seconds, strict=True))
         if allowed:
@@ -205,7 +207,7 @@ def with_ranges(
             found.append(share)
             continue
         number = ranges.get(share.location, 0)
-        if not number and share.network.prefixlen >= WIDEST_WITH_RANGE:
+        if not number and share.network.prefixlen >= MIN_AUTO_RANGE_LENGTH:
             number = _free_range(share, {*taken, *lost}) or _free_range(share, taken)
             taken.add(number)
         found.append(replace(share, range=number))

@@ -37,7 +37,7 @@ def body(withheld: Withheld) -> bytes:
     """The body of the annex. Many offers have the same reason, so each reason is written once."""
     networks: dict[str, list[str]] = {}
     for prefix in sorted(withheld)[:MAX_OFFERS]:
-        networks.setdefault(_legible(withheld[prefix]), []).append(str(ipv4.plain(prefix)))
+        networks.setdefault(_legible(withheld[prefix]), []).append(str(ipv4.unmapped(prefix)))
     return orjson.dumps([{"reason": why, "networks": each} for why, each in networks.items()]) if networks else b""
 
 

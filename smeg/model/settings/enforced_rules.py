@@ -25,7 +25,7 @@ MAX_PROBLEM_CHARACTERS = 200
 Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
 
-class Instead(Enum):
+class FallbackPolicy(Enum):
     """The way a host filters while it cannot load the rules of its mesh."""
 
     OPEN = auto()
@@ -37,18 +37,18 @@ class Instead(Enum):
 
 
 _INSTEAD_OF_RULES = {
-    Instead.OPEN: (RULES_OPEN, "allows all members"),
-    Instead.CLOSED: (RULES_CLOSED, "blocks all members"),
-    Instead.EARLIER_RULES: (RULES_OUTDATED, "still enforces earlier rules"),
-    Instead.UNKNOWN: (RULES_OPEN, "may allow all members"),
+    FallbackPolicy.OPEN: (RULES_OPEN, "allows all members"),
+    FallbackPolicy.CLOSED: (RULES_CLOSED, "blocks all members"),
+    FallbackPolicy.EARLIER_RULES: (RULES_OUTDATED, "still enforces earlier rules"),
+    FallbackPolicy.UNKNOWN: (RULES_OPEN, "may allow all members"),
 }
 """The kind of problem and the words for what a host does while it cannot load the rules."""
 
 
-def not_enforced(version: int, error: str, instead: Instead) -> list[Problem]:
+def not_enforced(version: int, error: str, instead: FallbackPolicy) -> list[Problem]:
     """The problem, if any, after the rules of this version were to be loaded. In a mesh without rules, it is no problem
     that a host lets in everybody."""
-    if not error or (not version and instead in (Instead.OPEN, Instead.UNKNOWN)):
+    if not error or (not version and instead in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)):
         return []
     kind, state = _INSTEAD_OF_RULES[instead]
     failed = "load the mesh's access rules" if version else "change its nftables table"

@@ -56,7 +56,7 @@ def still_needed(names: MergedState, merged: MergedNames, forwardings: Sequence[
 
 
 def _joined(concurrent: Sequence[ChangeVersion]) -> Forwardings:
-    return {of: each for rival in concurrent for of, each in (unpack(rival.setting.value) or {}).items()}
+    return {of: each for version in concurrent for of, each in (unpack(version.setting.value) or {}).items()}
 
 
 def pack(forwardings: Forwardings) -> bytes:

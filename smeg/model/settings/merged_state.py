@@ -28,7 +28,7 @@ NamedChange = tuple[str, ChangeId]
 
 
 class SettingsClock(Struct, frozen=True):
-    """The facts about settings that depend on this host's clock: see `smeg.membership.settings_watch`."""
+    """The facts about settings that depend on this host's clock: see `smeg.membership.setting_timers`."""
 
     lapsed: frozenset[NamedChange] = frozenset()
     """Trials whose time is over."""
@@ -78,7 +78,7 @@ class MergedState:
         return read_versions(self.settings, self._removals)
 
     @property
-    def top(self) -> int:
+    def highest_number(self) -> int:
         """The highest number that was signed; 0 if there is none."""
         return self.settings[0].version if self.settings else 0
 
@@ -114,15 +114,15 @@ class MergedState:
             return sorted(concurrent, key=lambda each: (each.change.number, each.change.hash), reverse=True)
         return sorted(concurrent, key=self._rank, reverse=True)
 
-    def _is_ended_trial(self, rival: ChangeVersion) -> bool:
-        if not summary(rival.setting).until:
+    def _is_ended_trial(self, version: ChangeVersion) -> bool:
+        if not summary(version.setting).until:
             return False
-        id_ = rival.change.id
+        id_ = version.change.id
         others = (each for each in self.versions if each.change_id != id_ and not each.is_void)
         return (self.name, id_) in self._clock.lapsed or any(has_seen(each.signer_vector, id_) for each in others)
 
-    def _rank(self, rival: ChangeVersion) -> tuple[bool, int, int, bytes]:
-        change = rival.change
+    def _rank(self, version: ChangeVersion) -> tuple[bool, int, int, bytes]:
+        change = version.change
         is_in_future = self.in_future.get(change.id, (self.name, change.id) in self._clock.in_future)
         return not is_in_future, change.at, change.number, change.hash
 
@@ -142,17 +142,17 @@ class MergedState:
         """The changes that do not count, although nobody has replaced them knowingly."""
         summaries = [summary(each.setting) for each in self.concurrent]
         pairs = zip(self.concurrent, summaries, strict=True)
-        return [rival for rival, its in pairs if not its.until and its.content != summaries[0].content]
+        return [version for version, its in pairs if not its.until and its.content != summaries[0].content]
 
     @cached_property
     def disputed(self) -> int:
         """The highest number that was signed without knowing of the winner, or of an earlier one. Up to there, a number
         may mean different things to different admins."""
         numbers = [each.causal_context.disputed for each in self.settings if each.causal_context is not None]
-        numbers += [each.number for each in self.versions if each.is_void or self._is_beside_winner(each)]
+        numbers += [each.number for each in self.versions if each.is_void or self._is_concurrent_with_winner(each)]
         return max(numbers, default=0)
 
-    def _is_beside_winner(self, version: Version) -> bool:
+    def _is_concurrent_with_winner(self, version: Version) -> bool:
         if self.winner is None:
             return False
         won = self.winner.change
@@ -162,12 +162,12 @@ class MergedState:
         return version.number >= won.number or not is_replaced
 
     @property
-    def is_plain(self) -> bool:
+    def is_legacy_compatible(self) -> bool:
         """Whether the highest number is that of the winner alone. Release 3 then comes to the same result."""
-        tops = [each for each in self.versions if each.number == self.top]
+        tops = [each for each in self.versions if each.number == self.highest_number]
         if self.winner is None:
             return not any(each.setting.value for each in tops)
-        return self.top > self.disputed and all(each.change_id == self.winner.change.id for each in tops)
+        return self.highest_number > self.disputed and all(each.change_id == self.winner.change.id for each in tops)
 
 
 def merge_settings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, MergedState]:

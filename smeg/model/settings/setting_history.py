@@ -43,7 +43,7 @@ def by_number(versions: Sequence[Setting], member_name: MemberName) -> Iterator[
 def of_ipv4(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
     for each in versions:
         try:
-            detail = f"network: {ipv4.read_range(each.value.decode())}"
+            detail = f"network: {ipv4.parse_mesh_network(each.value.decode())}"
         except ValueError:
             detail = "no network"
         is_copy = each.causal_context is not None and each.causal_context.is_copy

@@ -38,7 +38,7 @@ MergedStates = Mapping[str, MergedState]
 """By the names of the settings."""
 
 
-class Merge(Enum):
+class MergePolicy(Enum):
     """What counts if admins have changed a setting without knowing of each other."""
 
     LATEST_WINS = auto()
@@ -53,7 +53,7 @@ class Importance(Enum):
     """It decides which settings stay valid if their admin is removed, and the removal has no room for all."""
 
     WHOLE_MESH = auto()
-    KEEPS_OUT = auto()
+    REVOCATION = auto()
     OTHER = auto()
 
 
@@ -67,7 +67,7 @@ class MeshAndSigners(Struct, frozen=True):
 class SettingKind(Struct, frozen=True, kw_only=True):
     name: str
     """The name of the setting. If it ends with a colon, it is the beginning of the names of many settings."""
-    merge: Merge
+    merge: MergePolicy
     merged_for_release_3: Callable[[MergedStates, MeshAndSigners], Iterable[tuple[MergedState, bytes]]] | None = None
     """Returns the values that an admin has to sign, because release 3 reads this kind but does not merge it."""
     conflict: Callable[[MergedStates, MeshAndSigners], Problem | None] | None
@@ -82,7 +82,7 @@ class SettingKind(Struct, frozen=True, kw_only=True):
 def _lost_version(
     name: str, subject: str, kind: ProblemKind, merged_states: MergedStates, mesh: MeshAndSigners
 ) -> Problem | None:
-    """The conflict of any setting with `Merge.LATEST_WINS`. `subject` is what people call the setting."""
+    """The conflict of any setting with `MergePolicy.LATEST_WINS`. `subject` is what people call the setting."""
     state = merged_states.get(name)
     if state is None or not state.lost:
         return None
@@ -132,14 +132,14 @@ def listed(words: list[str]) -> str:
 KINDS = (
     SettingKind(
         name=enforced_rules.SETTING,
-        merge=Merge.LATEST_WINS,
+        merge=MergePolicy.LATEST_WINS,
         conflict=partial(_lost_version, enforced_rules.SETTING, "the rules", RULES_CONFLICT),
         event="rules-changed",
         importance=Importance.WHOLE_MESH,
     ),
     SettingKind(
         name=ipv4.SETTING,
-        merge=Merge.LATEST_WINS,
+        merge=MergePolicy.LATEST_WINS,
         conflict=partial(_lost_version, ipv4.SETTING, "the IPv4 network", IPV4_CONFLICT),
         event="ipv4-changed",
         history=setting_history.of_ipv4,
@@ -147,7 +147,7 @@ KINDS = (
     ),
     SettingKind(
         name=tags.PREFIX,
-        merge=Merge.ITEM_BY_ITEM,
+        merge=MergePolicy.ITEM_BY_ITEM,
         merged_for_release_3=_merged_tags,
         conflict=_tags_conflict,
         event="tags-changed",
@@ -156,7 +156,7 @@ KINDS = (
     ),
     SettingKind(
         name=name_merging.SETTING,
-        merge=Merge.ITEM_BY_ITEM,
+        merge=MergePolicy.ITEM_BY_ITEM,
         conflict=_names_conflict,
         event="names-changed",
         history=setting_history.of_names,
@@ -164,7 +164,7 @@ KINDS = (
     ),
     SettingKind(
         name=forwardings.SETTING,
-        merge=Merge.ITEM_BY_ITEM,
+        merge=MergePolicy.ITEM_BY_ITEM,
         conflict=None,
         event="names-changed",
         history=setting_history.of_forwardings,
@@ -172,14 +172,14 @@ KINDS = (
     ),
     SettingKind(
         name=evictions.PREFIX,
-        merge=Merge.ANY_VERSION,
+        merge=MergePolicy.ANY_VERSION,
         conflict=None,
         event="device-evicted",
         history=setting_history.of_evicted_device,
-        importance=Importance.KEEPS_OUT,
+        importance=Importance.REVOCATION,
     ),
 )
-TIMED = tuple(kind.name for kind in KINDS if kind.merge is Merge.LATEST_WINS)
+LAST_WRITER_WINS = tuple(kind.name for kind in KINDS if kind.merge is MergePolicy.LATEST_WINS)
 """The settings for which times matter."""
 _BY_NAME = {kind.name: kind for kind in KINDS}
 

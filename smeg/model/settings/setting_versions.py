@@ -34,7 +34,7 @@ rival, and is reported as lost. If the copy counted as a change, it would hide t
 Since release 4, a version says all this in its `causal_context`. Release 3 writes no lineage, so two things are
 estimated:
 
-1. What its change has seen (`_old_change`): its admin's earlier numbers, and all versions with lower numbers. But if
+1. What its change has seen (`_legacy_change`): its admin's earlier numbers, and all versions with lower numbers. But if
    its admin also has the number before, or a later one, the number does not show that it has heard from other admins.
    Then it has not seen those versions with a lineage that were signed after it.
 2. Whether it ends a trial (`_end_of_trial`): it does if the number before is a trial, and it is no trial itself and has
@@ -86,7 +86,7 @@ def read_versions(settings: Sequence[Setting], removals: Collection[AdminChange]
         if causal_context is None:
             lower = [each for each in versions if each.number < setting.version]
             ended = _end_of_trial(setting, lower) if is_mixed else None
-            versions.append(ended or _old_change(setting, lower, settings))
+            versions.append(ended or _legacy_change(setting, lower, settings))
         elif not causal_context.is_copy:
             versions.append(Version(setting, _original(setting, causal_context.seen), causal_context.seen))
         elif causal_context.original is not None and _is_void(causal_context.original, settings, removals):
@@ -140,15 +140,15 @@ def _admin_key(certificate: bytes) -> bytes:
 # Versions of release 3.
 
 
-def _old_change(setting: Setting, lower: Sequence[Version], settings: Sequence[Setting]) -> Version:
+def _legacy_change(setting: Setting, lower: Sequence[Version], settings: Sequence[Setting]) -> Version:
     """The first estimate in the description of this module. `lower` are the versions with lower numbers."""
     others = (each for each in settings if each.by == setting.by and each is not setting)
     may_be_cut_off = any(each.version >= setting.version - 1 for each in others)
-    seen = _seen_by_old(setting.by, setting.version, lower, setting.at if may_be_cut_off else None)
+    seen = _legacy_vector(setting.by, setting.version, lower, setting.at if may_be_cut_off else None)
     return Version(setting, _original(setting, seen), seen)
 
 
-def _seen_by_old(by: bytes, number: int, lower: Sequence[Version], until: int | None) -> VersionVector:
+def _legacy_vector(by: bytes, number: int, lower: Sequence[Version], until: int | None) -> VersionVector:
     """`until` leaves out the versions with a lineage that were signed after this time."""
     known = [each for each in lower if until is None or each.setting.causal_context is None or each.setting.at <= until]
     return highest([*seen_in(known).items(), (by, max(0, number - 1))])
@@ -176,5 +176,5 @@ def _end_of_trial(setting: Setting, lower: Sequence[Version]) -> Version | None:
     # Replicas keep two versions of each admin, so the trial and this version have displaced the original. Its number
     # was the one before the trial, and its time is lost.
     number = trial.version - 1
-    seen = _seen_by_old(setting.by, number, [each for each in lower if each.number < number], trial.at)
+    seen = _legacy_vector(setting.by, number, [each for each in lower if each.number < number], trial.at)
     return Version(setting, replace(_original(setting, seen), number=number, at=0), signer_vector)

@@ -26,38 +26,38 @@ Decisions = Mapping[str, frozenset[ChangeId]]
 """By tag: the changes that have decided about it."""
 
 
-class Merged(Struct, frozen=True):
+class MergedTags(Struct, frozen=True):
     given: Decisions
     taken: Decisions
     overruled: frozenset[str] = frozenset()
     """Tags that one admin has given while another took them away."""
 
     @classmethod
-    def of_invitation(cls, tags: Iterable[str]) -> Merged:
+    def of_invitation(cls, tags: Iterable[str]) -> MergedTags:
         return cls(dict.fromkeys(tags, frozenset([_INVITATION])), {})
 
     @property
     def tags(self) -> frozenset[str]:
         return frozenset(self.given)
 
-    def next_value(self, tags: frozenset[str], entrance: bytes | None) -> bytes:
+    def next_value(self, tags: frozenset[str], admission_id: bytes | None) -> bytes:
         """The value of a version that changes the member's tags to these."""
         still_taken = sorted(self.taken.keys() - tags, key=lambda tag: (max(n for _, n in self.taken[tag]), tag))
         taken = [*still_taken, *sorted(self.tags - tags)][-MAX_TAKEN:]
         earlier = {tag: self.given[tag] for tag in tags & self.tags}
         earlier |= {tag: self.taken[tag] for tag in taken if tag in self.taken}
         listed = {tag: [[by.hex(), number] for by, number in sorted(ids)] for tag, ids in sorted(earlier.items())}
-        return write_tags(tags, entrance, taken=taken, earlier=listed)
+        return write_tags(tags, admission_id, taken=taken, earlier=listed)
 
 
-def write_tags(tags: Iterable[str], entrance: bytes | None, **more: object) -> bytes:
-    """The value of a setting. `entrance` is the hash of the invitation with which the member came in, if any."""
-    return orjson.dumps({"tags": sorted(tags), "entrance": base32(entrance or b""), **more})
+def write_tags(tags: Iterable[str], admission_id: bytes | None, **more: object) -> bytes:
+    """The value of a setting. `admission_id` is the hash of the invitation with which the member came in, if any."""
+    return orjson.dumps({"tags": sorted(tags), "entrance": base32(admission_id or b""), **more})
 
 
-def read_tags(value: bytes, entrance: bytes | None) -> frozenset[str] | None:
+def read_tags(value: bytes, admission_id: bytes | None) -> frozenset[str] | None:
     """The tags in a setting. None if they are for an earlier membership, or cannot be read."""
-    content = _content(value, entrance)
+    content = _content(value, admission_id)
     return _texts(content["tags"]) if content is not None else None
 
 
@@ -72,23 +72,23 @@ def signed_tags(value: bytes) -> frozenset[str]:
     return frozenset()
 
 
-def merge(concurrent: Sequence[ChangeVersion], entrance: bytes | None) -> Merged | None:
+def merge(concurrent: Sequence[ChangeVersion], admission_id: bytes | None) -> MergedTags | None:
     """The tags by all changes that no other one has replaced. None if none of them is about this membership."""
     if all(each.change.is_legacy for each in concurrent):
         # No admin may be there to tell release 3 the result of a merge.
         concurrent = concurrent[:1]
-    contents = ((each.change, _content(each.setting.value, entrance)) for each in concurrent)
+    contents = ((each.change, _content(each.setting.value, admission_id)) for each in concurrent)
     versions = [(change, _read(change, content)) for change, content in contents if content is not None]
     if len(versions) < 2:
         return versions[0][1] if versions else None
-    given = _standing_decisions([(change, each.given) for change, each in versions])
-    taken = _standing_decisions([(change, each.taken) for change, each in versions])
+    given = _surviving_decisions([(change, each.given) for change, each in versions])
+    taken = _surviving_decisions([(change, each.taken) for change, each in versions])
     old = {change.id for change, _ in versions if change.is_legacy}
     overruled = frozenset(tag for tag in taken if given.get(tag, frozenset()) - old)
-    return Merged({tag: ids for tag, ids in given.items() if tag not in taken}, taken, overruled)
+    return MergedTags({tag: ids for tag, ids in given.items() if tag not in taken}, taken, overruled)
 
 
-def _standing_decisions(versions: Sequence[tuple[SettingChange, Decisions]]) -> Decisions:
+def _surviving_decisions(versions: Sequence[tuple[SettingChange, Decisions]]) -> Decisions:
     """The decisions that each version either repeats or has not seen."""
 
     def stands(tag: str, decision: ChangeId) -> bool:
@@ -102,25 +102,25 @@ def _standing_decisions(versions: Sequence[tuple[SettingChange, Decisions]]) -> 
     return found
 
 
-def _content(value: bytes, entrance: bytes | None) -> dict[str, Any] | None:
+def _content(value: bytes, admission_id: bytes | None) -> dict[str, Any] | None:
     try:
         content = parse_json(value)
     except ValueError:
         return None
     match content:
-        case {"tags": list(), "entrance": str(of)} if of == base32(entrance or b""):
+        case {"tags": list(), "entrance": str(of)} if of == base32(admission_id or b""):
             return dict(content)
     return None
 
 
-def _read(change: SettingChange, content: Mapping[str, Any]) -> Merged:
+def _read(change: SettingChange, content: Mapping[str, Any]) -> MergedTags:
     earlier = content["earlier"] if isinstance(content.get("earlier"), dict) else {}
     tags = _texts(content["tags"])
 
     def decisions(named: Iterable[str]) -> Decisions:
         return {tag: _ids(earlier.get(tag)) or frozenset([change.id]) for tag in named}
 
-    return Merged(decisions(tags), decisions(_texts(content.get("taken")) - tags))
+    return MergedTags(decisions(tags), decisions(_texts(content.get("taken")) - tags))
 
 
 def _texts(items: object) -> frozenset[str]:

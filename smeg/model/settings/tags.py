@@ -23,7 +23,7 @@ from smeg.documents.removes import AdminChange, AdminDocument, SettingPart
 from smeg.errors import LocalError
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.settings.merged_state import MergedState
-from smeg.model.settings.tag_merging import Merged, merge, read_tags, write_tags
+from smeg.model.settings.tag_merging import MergedTags, merge, read_tags, write_tags
 
 PREFIX = "tags:"
 """The beginning of the names of all settings with tags."""
@@ -57,14 +57,14 @@ def is_of_device(setting: str) -> bool:
     return setting.startswith(_OF_DEVICE)
 
 
-def entrance_of(client: StaticClient) -> bytes:
+def device_admission_id(client: StaticClient) -> bytes:
     """For a device, this takes the place of a member's invitation."""
     return str(client.expires if client.details is None else client.details.added).encode()
 
 
-def merged_device_tags(client: StaticClient, state: MergedState | None) -> Merged:
-    found = merge(state.concurrent, entrance_of(client)) if state is not None else None
-    return found or Merged({}, {})
+def merged_device_tags(client: StaticClient, state: MergedState | None) -> MergedTags:
+    found = merge(state.concurrent, device_admission_id(client)) if state is not None else None
+    return found or MergedTags({}, {})
 
 
 def tags_of_device(peer: NodeKey, client: StaticClient, settings: Mapping[str, MergedState]) -> frozenset[str]:
@@ -119,13 +119,13 @@ def _limited(tags: frozenset[str]) -> frozenset[str]:
     return tags
 
 
-def merged_tags(member: Member, settings: Mapping[str, MergedState]) -> Merged:
+def merged_tags(member: Member, settings: Mapping[str, MergedState]) -> MergedTags:
     """A member's own tags count instead of those of its invitation."""
-    entrance = member.certified.joined_with
+    admission_id = member.certified.joined_with
     own = settings.get(of_member(member.key))
-    if own is not None and (found := merge(own.concurrent, entrance)) is not None:
+    if own is not None and (found := merge(own.concurrent, admission_id)) is not None:
         return found
-    return Merged.of_invitation(NONE if entrance is None else tags_of_invitation(entrance, settings))
+    return MergedTags.of_invitation(NONE if admission_id is None else tags_of_invitation(admission_id, settings))
 
 
 def tags_of_invitation(invite: bytes, settings: Mapping[str, MergedState]) -> frozenset[str]:
@@ -161,8 +161,8 @@ def overruled(member: Member, state: MergedState) -> frozenset[str]:
 
 def value_for_release_3(member: Member, state: MergedState) -> bytes | None:
     """The value that an admin has to sign so that release 3 finds the right tags. None if it does already."""
-    entrance = member.certified.joined_with
-    found = merge(state.concurrent, entrance)
-    if read_tags(state.settings[0].value, entrance) == (found.tags if found is not None else None):
+    admission_id = member.certified.joined_with
+    found = merge(state.concurrent, admission_id)
+    if read_tags(state.settings[0].value, admission_id) == (found.tags if found is not None else None):
         return None
-    return write_tags(found.tags, entrance) if found is not None else b""
+    return write_tags(found.tags, admission_id) if found is not None else b""

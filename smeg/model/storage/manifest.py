@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from smeg.documents.token_facts import TokenFacts
+from smeg.documents.token_facts import TokenSummary
 from smeg.errors import LocalError
 from smeg.problems.daemon import DOCUMENTS_LOST
 
@@ -32,7 +32,7 @@ class ManifestEntry(Struct, frozen=True, array_like=True):
     """Its key in the replica. For the eviction of a node, that is the node's key."""
     serial: int
     topic: Topic
-    token: TokenFacts | None = None
+    token: TokenSummary | None = None
     """The document is no longer needed when this token is retired."""
 
 

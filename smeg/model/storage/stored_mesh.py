@@ -66,7 +66,7 @@ class StoredMesh:
     """As it was when the mesh was loaded. It has a file of its own, which only `SaveManifest` changes."""
 
 
-class Ended(Struct, frozen=True):
+class EndedMesh(Struct, frozen=True):
     """A mesh that has ended on this node without a command of its user: by an eviction, for example."""
 
     mesh: str

@@ -22,7 +22,7 @@ from math import inf
 from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
-from smeg.documents.keys import KEY_BYTES, Entropy, Secret, possession, x25519_public
+from smeg.documents.keys import KEY_BYTES, Entropy, Secret, possession_proof, x25519_public
 from smeg.errors import RemoteError
 from smeg.paths.evidence.path_mtu import MIN_MTU
 from smeg.relaying.table import MIN_DATA_BYTES
@@ -142,7 +142,9 @@ class PathProbes:
 
     def _keys(self, member: bytes) -> tuple[bytes, bytes]:
         """The keys for sending and for receiving. Raises `RemoteError`."""
-        return possession(self._own, member, MAGIC + member), possession(self._own, member, MAGIC + self._public)
+        return possession_proof(self._own, member, MAGIC + member), possession_proof(
+            self._own, member, MAGIC + self._public
+        )
 
     def next_at(self) -> float:
         """When the next probe is due."""

@@ -9,15 +9,15 @@ from itertools import chain
 from smeg.documents.addresses import host_prefix, overlay_address, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
-from smeg.model.addressing.ipv4 import EVERYTHING
+from smeg.model.addressing.ipv4 import ALL_IPV4
 from smeg.paths.view import View
 
 
 def members_at(addresses: Collection[IPv6Address], view: View) -> frozenset[NodeKey]:
     """The other members that have these addresses, or share the IPv4 networks that contain them."""
     owners = {key for address in addresses if (key := view.members.at(address)) is not None}
-    mapped = [address for address in addresses if address in EVERYTHING]
-    networks = (route for route in view.ipv4 if route.prefix.prefixlen > EVERYTHING.prefixlen)
+    mapped = [address for address in addresses if address in ALL_IPV4]
+    networks = (route for route in view.ipv4 if route.prefix.prefixlen > ALL_IPV4.prefixlen)
     hosts = set(map(host_prefix, mapped))
     members = (Route(prefix, member) for member, prefix in view.ipv4_addresses.items() if prefix in hosts)
     return frozenset(owners - {view.own}) | longest_matches(mapped, chain(members, networks))

@@ -30,7 +30,7 @@ class Own:
         for each in (*PEERS, CLIENT, NEIGHBOUR):
             store.take(each.documents())
         self.members = store.members
-        self.best = self.members.rings.favourites(node.key)
+        self.best = self.members.rings.preferred_peers(node.key)
         self.writer = OwnRecordWriter(MESH.id, node.identity, OwnRecord("x"), self.members[node.key].certified)
         if on_disk is not None:
             self.writer.resume(record_of(node.record(3, on_disk)))

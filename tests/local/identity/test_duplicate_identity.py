@@ -14,7 +14,7 @@ from smeg.documents.tokens import Contact
 from smeg.errors import RemoteError
 from smeg.local.identity.duplicate_identity import NONCE_LIFETIME, RESUME_AFTER, DuplicateDetector
 from smeg.local.startup import Keys
-from smeg.membership.double_counters import TWIN_MARGIN
+from smeg.membership.double_counters import COUNTER_SKIP
 from smeg.schedule import act_until_settled
 from smeg.wire import PayloadKind, pack, unpack
 
@@ -98,5 +98,5 @@ def test_a_daemon_that_returns_goes_beyond_all_counters_of_its_twin() -> None:
     later.receive(answer(earlier, later, 100.0), 100.1)
     act_until_settled(later.act, 200.0)
     later.set_reflectors(m.DuplicateCheckContacts(MESH, (), 0, 0))
-    assert act_until_settled(later.act, 201.0)[0] == [m.DuplicatePaused(MESH, 7 + TWIN_MARGIN)]
+    assert act_until_settled(later.act, 201.0)[0] == [m.DuplicatePaused(MESH, 7 + COUNTER_SKIP)]
     assert act_until_settled(later.act, 202.0)[0] == []

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from smeg.documents.signed_settings import LONGEST
+from smeg.documents.signed_settings import MAX_VALUE_BYTES
 from smeg.model.settings import forwardings
 from smeg.model.settings.dns_records import MAX_NAMES, DnsRecord
 from smeg.model.settings.name_merging import MAX_REMOVED, Decision, pack, unpack
@@ -20,7 +20,7 @@ def test_the_most_names_fit_even_if_each_is_random_and_has_its_own_member() -> N
         key = f"{random.randbytes(15).hex()}.example.org."
         name = DnsRecord(key, random.randbytes(32)) if number < MAX_NAMES else None
         decisions[key] = Decision(key, name, (bytes([number % 8]) * 32, number), WALL + random.randrange(10**7))
-    assert len(pack(decisions)) < LONGEST
+    assert len(pack(decisions)) < MAX_VALUE_BYTES
     assert unpack(pack(decisions)) == decisions
 
 

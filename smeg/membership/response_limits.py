@@ -26,7 +26,7 @@ MAX_ASKERS = 16_384
 """Nodes whose rates are tracked. A node is only tracked until its allowance is full again."""
 
 
-class AnswerLimits:
+class ResponseLimits:
     """For one group of askers. `on_refusal` is called whenever a limit refuses something."""
 
     def __init__(self, on_refusal: Callable[[], None]) -> None:
@@ -37,7 +37,7 @@ class AnswerLimits:
         self._bytes = TokenBuckets(ANSWER_RATE, ANSWER_BURST, None, MAX_ASKERS)
         self._total_bytes = TokenBucket(TOTAL_ANSWER_RATE, TOTAL_ANSWER_BURST)
 
-    def may_begin_repair(self, member: bytes, now: float) -> bool:
+    def try_begin_repair(self, member: bytes, now: float) -> bool:
         is_allowed = self._repairs.take(member, now)
         if not is_allowed:
             self._on_refusal()

@@ -13,7 +13,7 @@ from smeg.membership.document_store import DocumentStore
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.recovery import Recovery
 from smeg.membership.roster import Verdict
-from smeg.membership.settings_watch import SettingsWatch
+from smeg.membership.setting_timers import SettingTimers
 from smeg.membership.shown_members import ShownMembers
 from smeg.membership.state_transfer import StateTransfer
 from smeg.model.membership.members import Members
@@ -26,14 +26,14 @@ CLOCK_CHECK_SECONDS = 5.0
 """The wall clock jumps when it is set or the host has slept. So it is read this often while a fact depends on it."""
 
 
-class Announcements:
+class SnapshotPublisher:
     """`wall` returns seconds since 1970."""
 
     def __init__(
         self,
         own: NodeKey,
         store: DocumentStore,
-        first_state: StateTransfer,
+        transfer: StateTransfer,
         recovery: Recovery,
         clocks: Clocks,
         wall: Callable[[], int],
@@ -41,10 +41,10 @@ class Announcements:
         self._mesh = store.mesh
         self._own = own
         self._store = store
-        self._first_state = first_state
+        self._transfer = transfer
         self._recovery = recovery
         self._wall = wall
-        self._settings_watch = SettingsWatch(clocks, wall)
+        self._setting_timers = SettingTimers(clocks, wall)
         self._shown = ShownMembers()
         self.hidden: frozenset[NodeKey] = frozenset()
         """The ephemeral members that this node hides."""
@@ -76,7 +76,12 @@ class Announcements:
         authority = self._authority(settings)
         members = self._members_snapshot()
         out: list[Message] = [] if members is last.members else [members]
-        if out or authority is not last.authority or annexes is not last.facts.annexes or not last.facts.hold_at(wall):
+        if (
+            out
+            or authority is not last.authority
+            or annexes is not last.facts.annexes
+            or not last.facts.is_valid_at(wall)
+        ):
             facts = replace(last.facts, settings=settings, members=members.members, annexes=annexes, wall=wall)
             self._last = m.FactsChanged(self._mesh, facts, authority, members, members.gone if out else ())
             out.append(self._last)
@@ -88,7 +93,7 @@ class Announcements:
     def _settings(self, schedule: Schedule) -> SettingsInForce:
         """Like `_authority` and `_members_snapshot`, this returns the last announced object if nothing has changed."""
         documents, last = self._store.replica.admin_documents, self._last.facts.settings
-        clock = self._settings_watch.read(documents, len(self.members), schedule)
+        clock = self._setting_timers.read(documents, len(self.members), schedule)
         is_same = documents is last.documents and (clock, self._recovery.loss) == (last.clock, last.loss)
         return last if is_same else SettingsInForce(self._mesh, documents, clock, self._recovery.loss)
 
@@ -110,18 +115,18 @@ class Announcements:
     def certain_members(self) -> Members:
         """The members, without those whose removals may still be on their way, or are lost."""
         members, announced = self._recovery.without_evicted(self._store.roster.members), self.members
-        if not self._first_state.is_misleading:
+        if not self._transfer.may_lack_removals:
             return members
-        certain = {key: members.get(key) for key in (self._own, *self._first_state.senders())}
+        certain = {key: members.get(key) for key in (self._own, *self._transfer.senders())}
         changed = {key: member for key, member in certain.items() if member and key not in announced}
         return announced.change(changed) if changed else announced
 
     def _members_snapshot(self) -> m.MembersChanged:
-        roster, state = self._store.roster, self._first_state
+        roster, state = self._store.roster, self._transfer
         basis = (
             roster.version,
             state.initial_sync,
-            state.is_misleading,
+            state.may_lack_removals,
             state.numbers is None,
             self.hidden,
             self.has_ended,
@@ -137,7 +142,7 @@ class Announcements:
             self._shown.members,
             roster.quarantined,
             own_verdict=(Verdict.ENDED if self.has_ended else roster.verdict(self._own, self._wall())).value,
-            gone=() if state.is_misleading else (*hidden, *roster.departures(self.members, self._wall())),
+            gone=() if state.may_lack_removals else (*hidden, *roster.departures(self.members, self._wall())),
             expired=roster.expired,
             forgotten=roster.forgotten,
             initial_sync=state.initial_sync,

@@ -16,7 +16,7 @@ from smeg.documents.removes import AdminDocument
 from smeg.membership.clocks import Clocks
 from smeg.model.settings.merged_state import NamedChange, SettingsClock, merged_state_of
 from smeg.model.settings.rules_value import summary
-from smeg.model.settings.setting_kinds import TIMED
+from smeg.model.settings.setting_kinds import LAST_WRITER_WINS
 from smeg.schedule import Schedule
 
 
@@ -29,7 +29,7 @@ class _Timed(Struct):
     is_lapsed: bool = False
 
 
-class SettingsWatch:
+class SettingTimers:
     """`wall` gives seconds since 1970."""
 
     def __init__(self, clocks: Clocks, wall: Callable[[], int]) -> None:
@@ -47,7 +47,7 @@ class SettingsWatch:
         for each in self._changes.values():
             if each.until and not each.is_lapsed:
                 # In doubt the slower clock counts, so that a trial is not skipped.
-                by_clock = schedule.now + each.until - (wall - error.most)
+                by_clock = schedule.now + each.until - (wall - error.upper)
                 each.is_lapsed = schedule.is_due(min(by_clock, each.arrived + each.until - each.at))
         latest = wall - error.likely + TOLERATED_SKEW
         return SettingsClock(
@@ -60,9 +60,9 @@ class SettingsWatch:
     def _note(self, documents: Mapping[NodeKey, AdminDocument], wall: int, now: float) -> None:
         is_from_disk, known = self._documents is None, self._changes
         self._documents, self._changes = documents, {}
-        for name in TIMED:
-            for id_, rival in merged_state_of(name, documents.values()).changes.items():
-                at, until = rival.change.at, summary(rival.setting).until
+        for name in LAST_WRITER_WINS:
+            for id_, version in merged_state_of(name, documents.values()).changes.items():
+                at, until = version.change.at, summary(version.setting).until
                 # By a clock that is behind, such a trial would begin again with each restart.
                 is_lapsed = is_from_disk and bool(until) and at > wall
                 self._changes[name, id_] = known.get((name, id_)) or _Timed(at, until, now, is_lapsed)
