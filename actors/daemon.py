@@ -86,7 +86,7 @@ def production(
         remove_later=lambda: remove_later(config.state_dir / LOCK_FILE) if real else None,
         read_config=read_config,
         for_config=for_config,
-        marks=NoRejoinMarkers(config.state_dir),
+        no_rejoin_markers=NoRejoinMarkers(config.state_dir),
         check_exit_use=check_no_other_vpn if real else lambda: None,
     )
 

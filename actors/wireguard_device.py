@@ -99,7 +99,7 @@ class WireGuardDeviceActor(Actor):
 
     def begin(self, now: float) -> Iterable[Message]:
         self._underlay.listen(lambda: self.address.tell(m.HostnameResolved()))
-        if self._directory is not None and not self._directory.slots:
+        if self._registry is not None and not self._registry.slots:
             # With an empty directory, this actor was started only to remove an interface that a failed one has left.
             return self._controller.open(now)
         return self._bring_up(now)

@@ -27,7 +27,7 @@ def domain(text: str) -> str:
     return found
 
 
-def outside_domain(text: str) -> str:
+def external_domain(text: str) -> str:
     """A domain that a mesh may use beside its own zone. Raises `ValueError`, which says what is wrong."""
     found = domain(text)
     last = found.rpartition(".")[2]

@@ -41,7 +41,7 @@ class LocalError(SmegError):
     """An error of this program, or something that the user of this machine can fix."""
 
 
-def set_by_key(key: str, what: str, otherwise: str = "") -> LocalError:
+def set_in_configuration_error(key: str, what: str, otherwise: str = "") -> LocalError:
     """The refusal of a command that would change what a key of the configuration has set."""
     hint = f"change {key} there, and run `smeg-cli reload`" + (f"; or {otherwise}" if otherwise else "")
     return LocalError("set-in-configuration", f"{what} is set by {key} in the configuration of smeg-node", hint)

@@ -56,7 +56,7 @@ class Since:
 
     # Release 2 speaks version 5.
 
-    CALM: Final = 5
+    IDLE_EPOCHS: Final = 5
     """While a member is older, there is an epoch in every interval (`smeg/liveness/leader.py`), and no link counts as
     metered (`smeg/model/membership/members.py`)."""
     PRESHARED_KEYS: Final = 5
@@ -82,7 +82,7 @@ class Since:
     # Release 4 speaks version 7.
 
     STATE_PARTS: Final = 7
-    """Older members get the first documents as `FULL_STATE`, without `STATE_PART` and `TAKEN_NUMBERS`:
+    """Older members get the first documents as `FULL_STATE`, without `STATE_PART` and `TAKEN_HOST_NUMBERS`:
     `smeg/membership/state_transfer.py`."""
     SENIORITY: Final = 7
     """While a member with IPv4 is older, the lower key keeps an address that two members have published:
@@ -95,14 +95,15 @@ class Since:
     them: all of `smeg/routing/legacy_destinations.py`, and `smeg/host/meshes.py`, `smeg/host/packet_path.py`."""
     EXIT_DNS: Final = 7
     """Older exits pass DNS queries on without their daemon, and need no stand-in: `smeg/routing/faulty_exits.py`."""
-    SPARES: Final = 7
+    BACKUP_PEERS: Final = 7
     """Older members cannot be the spare peer of a device, and know only its first peer:
     `smeg/local/devices/backup_peers.py`."""
-    SIGHTINGS: Final = 7
+    DEVICE_STATUS: Final = 7
     """Older peers do not publish whether their devices are connected: `smeg/answers/members/rows.py`."""
     EPHEMERAL: Final = 7
-    """Older members are not asked for `LONG_DEAD` (`smeg/liveness/hiding.py`). While a member is older, nobody drops
-    the documents of ephemeral members: `smeg/membership/garbage_collection.py`, `smeg/membership/gc_driver.py`."""
+    """Older members are not asked for `PRUNED_EPHEMERALS` (`smeg/liveness/hiding.py`). While a member is older, nobody
+    drops the documents of ephemeral members: `smeg/membership/garbage_collection.py`,
+    `smeg/membership/gc_driver.py`."""
 
     # Release 5 speaks version 8.
 
@@ -120,12 +121,12 @@ class Since:
     """Older members are not asked to pass greetings between two daemons with one key:
     `smeg/local/identity/reflectors.py`. An older daemon answers no greeting, so only its documents show that it is a
     twin: `smeg/local/publisher.py`."""
-    GIVEN_NAMES: Final = 8
+    DNS_RECORDS: Final = 8
     """Older members pass on the names that admins give, but do not use them. `smeg/answers/names/dns_records.py` says
     so."""
 
     # Release 6 speaks version 9.
 
-    FORWARDINGS: Final = 9
+    SPLIT_DNS_SERVERS: Final = 9
     """Older members ask only the first server of a forwarded domain, at port 53, and ignore the site of a server that
     is a member. `smeg/names/record_warnings.py` says so."""

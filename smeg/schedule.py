@@ -11,7 +11,7 @@ from math import inf
 from smeg.core import Message
 from smeg.errors import Problem
 
-MOST_ROUNDS = 100
+MAX_ROUNDS = 100
 """How often `act` is called in a row. Then the inbox has its turn, so a time that is always due blocks nothing."""
 
 
@@ -48,7 +48,7 @@ class Schedule:
 def act_until_settled(act: Callable[[Schedule], Iterable[Message]], now: float) -> tuple[list[Message], float | None]:
     """Call `act` until nothing is due any more. Returns its messages, and when to call this again."""
     out: list[Message] = []
-    for _ in range(MOST_ROUNDS):
+    for _ in range(MAX_ROUNDS):
         schedule = Schedule(now)
         out += act(schedule)
         if not schedule.acted:

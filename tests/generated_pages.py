@@ -50,7 +50,7 @@ def _command_rows(command: click.Command, name: str) -> Iterator[tuple[str, str]
 
 def _problems() -> str:
     return "\n".join(
-        _section(subject, ("Code", "Severity", "Meaning"), ((f"`{k.code}`", k.gravity, k.meaning) for k in kinds))
+        _section(subject, ("Code", "Severity", "Meaning"), ((f"`{k.code}`", k.severity, k.meaning) for k in kinds))
         for subject, kinds in BY_SUBJECT.items()
     )
 

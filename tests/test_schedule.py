@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.schedule import MOST_ROUNDS, Schedule, act_until_settled
+from smeg.schedule import MAX_ROUNDS, Schedule, act_until_settled
 
 TIMES = st.lists(st.floats(0.0, 100.0), max_size=8)
 
@@ -32,7 +32,7 @@ def test_a_core_acts_at_each_of_its_times_also_at_those_that_it_sets_while_it_ac
 def test_a_time_that_is_always_due_does_not_stop_a_core() -> None:
     rounds: list[bool] = []
     _, again = act_until_settled(lambda schedule: rounds.append(schedule.is_due(0.0)) or [], 5.0)
-    assert (len(rounds), again) == (MOST_ROUNDS, 5.0)
+    assert (len(rounds), again) == (MAX_ROUNDS, 5.0)
 
 
 def test_slack_delays_the_wake_up_but_not_a_core_that_is_awake() -> None:

@@ -144,8 +144,8 @@ class ControlActor(Actor):
 
     def _check_actors(self, schedule: Schedule) -> None:
         """Feed the watchdog, unless an actor is stuck."""
-        if self._directory is not None:
-            self._stuck_actors.act(self._directory.slots, schedule)
+        if self._registry is not None:
+            self._stuck_actors.act(self._registry.slots, schedule)
         if not self._stuck_actors.found:
             self._watchdog.act(schedule)
 
@@ -197,7 +197,7 @@ class ControlActor(Actor):
         return m.Request(self._ticket, pending.command.name, pending.command.arguments)
 
     def _metrics(self, now: float) -> str:
-        addresses = self._directory.slots if self._directory is not None else {}
+        addresses = self._registry.slots if self._registry is not None else {}
         queues = {short_name(slot): QueueStats(address.waiting, address.dropped) for slot, address in addresses.items()}
         return self._dashboard.metrics(now, queues, own_process())
 

@@ -11,14 +11,14 @@ from collections.abc import Mapping
 
 from msgspec import Struct
 
-from actors.runtimes.address import Address, Work
+from actors.runtimes.address import Address, CurrentMessage
 from actors.runtimes.wiring import Slot, short_name
 from smeg.schedule import Schedule
 
 CHECK_SECONDS = 15.0
 MAX_WAIT_SECONDS = 60.0
 """For one call. The longest legitimate wait is the 45 s that `nft` has to load a table."""
-MAX_PROCESSOR_SECONDS = 300.0
+MAX_CPU_SECONDS = 300.0
 """For one message. This limit finds endless loops. A large peer may need several seconds even on a fast machine."""
 MAX_IDLE_SECONDS = 600.0
 """For one message. This limit finds endless loops that mostly sleep."""
@@ -29,14 +29,14 @@ IDLE_SHARE = 0.01
 class _Watched(Struct):
     """One message of one actor, since the first check that has seen it."""
 
-    first: Work
-    last: Work
+    first: CurrentMessage
+    last: CurrentMessage
     idle_seconds: float = 0.0
     waited_seconds: float = 0.0
     """The time since the actor's thread has last run."""
 
-    def update(self, work: Work) -> None:
-        used_seconds = work.processor_seconds - self.last.processor_seconds
+    def update(self, work: CurrentMessage) -> None:
+        used_seconds = work.cpu_seconds - self.last.cpu_seconds
         self.waited_seconds = 0.0 if used_seconds else self.waited_seconds + CHECK_SECONDS
         if used_seconds < IDLE_SHARE * CHECK_SECONDS:
             self.idle_seconds += CHECK_SECONDS
@@ -47,8 +47,8 @@ class _Watched(Struct):
         """Empty unless the actor is stuck."""
         if self.waited_seconds >= MAX_WAIT_SECONDS:
             return f"it has waited for more than {MAX_WAIT_SECONDS:g} s"
-        if self.last.processor_seconds - self.first.processor_seconds >= MAX_PROCESSOR_SECONDS:
-            return f"it has used the CPU for more than {MAX_PROCESSOR_SECONDS:g} s"
+        if self.last.cpu_seconds - self.first.cpu_seconds >= MAX_CPU_SECONDS:
+            return f"it has used the CPU for more than {MAX_CPU_SECONDS:g} s"
         if self.idle_seconds >= MAX_IDLE_SECONDS:
             return f"it has hardly run for {MAX_IDLE_SECONDS:g} s"
         return ""

@@ -5,7 +5,7 @@
 3. `smeg/names/query_routing.py` decides who answers. Mostly the `Responder` does, from the zone.
 4. If systemd-resolved runs, `ResolvedLinks` makes it send the queries for the meshes' zones here. So `dig` and all
    other programs of this host find the names. Where that would do harm, `ResolvedAvoided` asks for the Hosts actor.
-5. It also sends the queries for accepted outside domains here. `OutsideQueries` passes on what the zone does not have.
+5. It also sends the queries for accepted outside domains here. `ExternalQueries` passes on what the zone does not have.
 6. `NameCheck` looks up a name in each domain through the host's resolver, so `status` can say whether that works.
 """
 
@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
-from actors.dns.forwarded_queries import OutsideQueries
+from actors.dns.forwarded_queries import ExternalQueries
 from actors.dns.name_check import NameCheck, Probe
 from actors.dns.short_names import ShortNameKeeper
 from actors.runtimes.address import ActorKind
@@ -75,7 +75,7 @@ class DnsActor(Actor):
         self._resolved = ResolvedLinks(fallback=FallbackWatch(self._listening, self._log_unasked)) if resolved else None
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
-        self._outside = OutsideQueries(upstream, self._listening)
+        self._outside = ExternalQueries(upstream, self._listening)
         self._asked_outside = 0
         self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=False, is_metered=is_metered)
         self._decision = Decision({}, ())

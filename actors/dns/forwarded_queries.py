@@ -36,7 +36,7 @@ CHECK_EVERY = 5.0
 _FAILED = "a query in an accepted domain has failed, because the mesh lacks the name, and"
 
 
-class OutsideQueries:
+class ExternalQueries:
     """`configured` is the key `dnsUpstream`. `own` returns the addresses at which this daemon answers."""
 
     def __init__(self, configured: Collection[Server], own: Callable[[], Collection[Server]]) -> None:

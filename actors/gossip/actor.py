@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from random import Random
 
 from actors.gossip.catch_ups import CatchUps
-from actors.gossip.heartbeats import Beats
+from actors.gossip.heartbeats import UdpHeartbeats
 from actors.gossip.outbox import Outbox
 from actors.gossip.own_addresses import OwnAddresses
 from actors.gossip.peer_search import PeerSearch
@@ -122,7 +122,7 @@ class GossipActor(Actor):
         self._catch_ups = CatchUps(self._queue)
         self._has_received = False
         """Whether a message has come since the last measurement. On idle connections the kernel measures nothing."""
-        self._beats = Beats(self._address_book)
+        self._beats = UdpHeartbeats(self._address_book)
         self._only_datagrams = False
         """Whether nothing but datagrams of heartbeats came or went since the last `act`. They give it no work."""
 

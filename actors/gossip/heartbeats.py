@@ -18,15 +18,19 @@ from smeg.wire import PayloadKind, unpack
 
 HEARTBEAT = m.Channel.HEARTBEAT
 _BEAT, _PING = PayloadKind.BEAT.value, PayloadKind.PING.value
-_NEGOTIATION = (PayloadKind.UDP_BEAT_OFFER.value, PayloadKind.UDP_BEAT_ACK.value, PayloadKind.UDP_BEAT_SHORT.value)
-READS_A_SECOND = 20
+_NEGOTIATION = (
+    PayloadKind.UDP_HEARTBEAT_OFFER.value,
+    PayloadKind.UDP_HEARTBEAT_ACK.value,
+    PayloadKind.UDP_HEARTBEAT_SHORT.value,
+)
+MAX_READS_PER_SECOND = 20
 """If datagrams come more often, they are left waiting for a moment and read together. To wake the threads for each
 datagram costs several times as much as the heartbeat in it."""
 PAUSE_SECONDS = 0.1
 """Nobody is pinged because of a pause: all waiting datagrams are read before each `CaughtUp`."""
 
 
-class Beats:
+class UdpHeartbeats:
     """Times are monotonic seconds."""
 
     def __init__(self, address_book: AddressBook) -> None:
@@ -34,7 +38,7 @@ class Beats:
         self._datagrams = BeatDatagrams()
         self.descriptor = self._datagrams.descriptor
         self.counts = self._datagrams.counts
-        self._reads = TokenBucket(READS_A_SECOND, READS_A_SECOND)
+        self._reads = TokenBucket(MAX_READS_PER_SECOND, MAX_READS_PER_SECOND)
         self.paused_until: float | None = None
         """None unless datagrams are left waiting. The owner has to call `read` at this time."""
         self.is_polled = False

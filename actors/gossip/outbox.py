@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections import deque
 
-from actors.gossip.heartbeats import Beats
+from actors.gossip.heartbeats import UdpHeartbeats
 from smeg import messages as m
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import NodeKey
@@ -49,7 +49,9 @@ class HeldMessages:
 class Outbox:
     """Nodes are named by their CURVE keys. Times are monotonic seconds."""
 
-    def __init__(self, transport: Transport, address_book: AddressBook, resolver: Resolver, beats: Beats) -> None:
+    def __init__(
+        self, transport: Transport, address_book: AddressBook, resolver: Resolver, beats: UdpHeartbeats
+    ) -> None:
         self.transport = transport
         self._address_book = address_book
         self._resolver = resolver

@@ -14,7 +14,7 @@ from collections.abc import Callable, Hashable
 from dataclasses import dataclass
 from typing import cast
 
-from actors.runtimes.needs import Necessity, Outgoing, need_of
+from actors.runtimes.gossip_priority import Outgoing, Priority, priority_of
 from smeg import messages as m
 from smeg.documents.keys import NodeKey
 
@@ -22,8 +22,8 @@ MAX_MESSAGES = 50_000
 """A message to several members counts once for each of them."""
 MAX_BYTES = 32 * 1024 * 1024
 """A payload counts once, because its receivers share it."""
-MAX_MESSAGES_TO_STRANGERS = 1024
-MAX_BYTES_TO_STRANGERS = 16 * 1024 * 1024
+MAX_MESSAGES_TO_NON_MEMBERS = 1024
+MAX_BYTES_TO_NON_MEMBERS = 16 * 1024 * 1024
 """Strangers have room of their own. The whole state of a mesh with thousands of members fits into it."""
 FEW_RECEIVERS = 32
 SMALLEST_SHARE = 8
@@ -33,7 +33,7 @@ SMALLEST_SHARE = 8
 @dataclass(slots=True, eq=False)
 class _Entry:
     message: Outgoing
-    need: Necessity
+    need: Priority
     number: int
     """Counts the messages that were put into the queue."""
     place: Hashable
@@ -50,7 +50,7 @@ class _Mailboxes:
         self._max_messages = max_messages
         self._max_bytes = max_bytes
         self._by_receiver: dict[bytes, dict[Hashable, _Entry]] = {}
-        self._by_need: tuple[dict[_Entry, None], ...] = tuple({} for _ in Necessity)
+        self._by_need: tuple[dict[_Entry, None], ...] = tuple({} for _ in Priority)
         self._bytes = 0
         self.messages = 0
         self.dropped = 0
@@ -106,7 +106,7 @@ class SendQueue:
     def __init__(self, is_peer: Callable[[str, NodeKey], bool]) -> None:
         self._is_peer = is_peer
         self._for_members = _Mailboxes(MAX_MESSAGES, MAX_BYTES)
-        self._for_strangers = _Mailboxes(MAX_MESSAGES_TO_STRANGERS, MAX_BYTES_TO_STRANGERS)
+        self._for_strangers = _Mailboxes(MAX_MESSAGES_TO_NON_MEMBERS, MAX_BYTES_TO_NON_MEMBERS)
         self._peers: _Turns = OrderedDict()
         self._few: _Turns = OrderedDict()
         self._crowd: _Turns = OrderedDict()
@@ -125,8 +125,8 @@ class SendQueue:
 
     def put(self, message: Outgoing) -> None:
         self.last_number = number = self.last_number + 1
-        need = need_of(message)
-        is_replaceable = need is Necessity.SIGN_OF_LIFE or (isinstance(message, m.Spread) and message.is_replaceable)
+        need = priority_of(message)
+        is_replaceable = need is Priority.LIVENESS or (isinstance(message, m.Spread) and message.is_replaceable)
         place = (message.mesh, message.payload[:1]) if is_replaceable else number
         if isinstance(message, m.SendNonMember):
             self._for_strangers.add(_Entry(message, need, number, place, (message.to,)))

@@ -23,11 +23,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from math import inf
 
-from actors.node.commands import Task, carry_out
+from actors.node.commands import CommandContext, dispatch
 from actors.node.configured_join import ConfiguredJoin
 from actors.node.device_support import DeviceSupport
-from actors.node.duplicate_identity import GivingWay
-from actors.node.environment import ActorEnvironment, ActorInsteadOfResolved
+from actors.node.duplicate_identity import DuplicateIdentityHandler
+from actors.node.environment import ActorEnvironment, ResolvedFallbackActor
 from actors.node.factory import ActorFactory
 from actors.node.mesh_entry import MeshEntry, MeshPhase, MeshProgress
 from actors.node.meshes import Meshes
@@ -38,7 +38,7 @@ from actors.node.supervision import DAY, NodeProblems, Supervisor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
-from actors.runtimes.wiring import Directory
+from actors.runtimes.wiring import ActorRegistry
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError, Problem
@@ -73,7 +73,7 @@ class Node(Actor):
         self._reloading = ReloadHandler(runtime, self._factory, self._supervisor, self._problems, self._meshes)
         self._configured_join = ConfiguredJoin(runtime, self._factory, self._meshes)
         self._devices = DeviceSupport(self._factory, self._supervisor)
-        self._giving_way: GivingWay | None = None
+        self._giving_way: DuplicateIdentityHandler | None = None
         """None until the Store has read the keys."""
         self._avoids_resolved: bool | None = None
         self._has_control_socket = False
@@ -89,7 +89,7 @@ class Node(Actor):
 
     def open(self) -> None:
         """Start the daemon. Like every actor, this one begins when it gets its first directory."""
-        self.address.tell(Directory(1, {(ActorKind.NODE, ""): self.address}))
+        self.address.tell(ActorRegistry(1, {(ActorKind.NODE, ""): self.address}))
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         self._devices.handle(message)
@@ -112,10 +112,10 @@ class Node(Actor):
             out += self._request(request, now)
         if self._stop is None:
             self._start_daemon_actors(schedule)
-            out += self._reloading.confirm_switches()
+            out += self._reloading.confirm_overrides()
             if self._is_ready:
                 out += self._reloading.end_pause(schedule)
-                self._reloading.settle_turned_off()
+                self._reloading.expire_exit_off()
                 self._configured_join.act(schedule)
         elif self._stop.advance(now):
             self.address.tell(m.Stop())
@@ -185,11 +185,11 @@ class Node(Actor):
 
     def _publish_state(self, now: float) -> list[Message]:
         """Send a new directory to all actors if other actors run now. Returns the states of this actor."""
-        assert self._directory is not None, "this actor has begun"
+        assert self._registry is not None, "this actor has begun"
         running = self._supervisor.running()
         slots = {**running, (ActorKind.NODE, ""): self.address}
-        if slots != self._directory.slots:
-            directory = Directory(self._directory.version + 1, slots)
+        if slots != self._registry.slots:
+            directory = ActorRegistry(self._registry.version + 1, slots)
             self._use_directory(directory, now)
             for address in running.values():
                 address.tell(directory)
@@ -217,7 +217,7 @@ class Node(Actor):
 
     def _is_needed(self, kind: ActorKind) -> bool:
         actor = self._factory.environment.optional[kind]
-        if not isinstance(actor, ActorInsteadOfResolved):
+        if not isinstance(actor, ResolvedFallbackActor):
             return True
         return actor.has_leftovers if self._avoids_resolved is None else self._avoids_resolved
 
@@ -234,7 +234,9 @@ class Node(Actor):
             requests = [request for entry in self._meshes.values() for request in entry.store_requests()]
             return [*requests, *(m.DocumentsLost(mesh) for mesh in self._meshes)]
         keys = self._factory.keys = Keys(loaded.identity, loaded.curve)
-        self._giving_way = GivingWay(self.runtime, keys, self._supervisor, self._meshes, self._configured_join)
+        self._giving_way = DuplicateIdentityHandler(
+            self.runtime, keys, self._supervisor, self._meshes, self._configured_join
+        )
         self._meshes.update({stored.id: MeshEntry(stored, MeshProgress.SAVED) for stored in loaded.meshes})
         for problem in loaded.problems:
             # `documents-lost` lasts while documents are missing, so the damage itself is shown only for a day.
@@ -289,7 +291,7 @@ class Node(Actor):
                 self._deferred.append(request)
                 return []
             parts = self._factory, self._supervisor, self._meshes, self._reloading, self._configured_join
-            return carry_out(Task(request, now, *parts, self._devices, self._deferred.append))
+            return dispatch(CommandContext(request, now, *parts, self._devices, self._deferred.append))
         except LocalError as error:
             return [m.Reply(request.ticket, problem=error.problem)]
 

@@ -37,7 +37,7 @@ _NO_STORE = Problem("interrupted", "the state folder cannot be used at the momen
 _ACTORS_OF_MESH = {"mesh": ActorKind.MESH, "membership": ActorKind.MEMBERSHIP, "paths": ActorKind.PATHS}
 
 
-class Task(Struct, frozen=True):
+class CommandContext(Struct, frozen=True):
     """A request, with the parts of Node that it may need."""
 
     request: m.Request
@@ -61,27 +61,27 @@ class Task(Struct, frozen=True):
         return self.supervisor.forward((ActorKind.STORE, ""), message, _NO_STORE)
 
 
-Function = Callable[[Task, A], list[Message]]
-FUNCTIONS: dict[Command[Any, Any], Function[Any]] = {}
+Handler = Callable[[CommandContext, A], list[Message]]
+HANDLERS: dict[Command[Any, Any], Handler[Any]] = {}
 
 
-def carries_out(command: Command[A, Any]) -> Callable[[Function[A]], Function[A]]:
+def handles(command: Command[A, Any]) -> Callable[[Handler[A]], Handler[A]]:
     """Marks the function of a command that Node answers, or has to prepare for another actor. It gets the checked
     arguments, and returns the messages to send, or raises `LocalError`."""
 
-    def register(function: Function[A]) -> Function[A]:
-        FUNCTIONS[command] = function
+    def register(function: Handler[A]) -> Handler[A]:
+        HANDLERS[command] = function
         return function
 
     return register
 
 
-def carry_out(task: Task) -> list[Message]:
+def dispatch(task: CommandContext) -> list[Message]:
     """Raises `LocalError`."""
     command = find(task.request.command, task.request.arguments)
     task = replace(task, request=replace(task.request, arguments=validate_arguments(command, task.request.arguments)))
-    if command in FUNCTIONS:
-        return FUNCTIONS[command](task, task.request.arguments)
+    if command in HANDLERS:
+        return HANDLERS[command](task, task.request.arguments)
     if command.actor == "host":
         return task.reloading.switch(task.request, task.now)
     if command.actor in _ACTORS_OF_MESH:
@@ -89,8 +89,8 @@ def carry_out(task: Task) -> list[Message]:
     raise LocalError("unknown-command", f"only the control socket answers {command.name}")
 
 
-@carries_out(NEW_MESH)
-def _create_mesh(task: Task, arguments: NewMeshRequest) -> list[Message]:
+@handles(NEW_MESH)
+def _create_mesh(task: CommandContext, arguments: NewMeshRequest) -> list[Message]:
     if task.factory.config.is_client:
         message = "this node is a client, so others could not connect to it to join its mesh"
         raise LocalError("client-founds", message, "create the mesh on a peer, then join it from this node")
@@ -99,8 +99,8 @@ def _create_mesh(task: Task, arguments: NewMeshRequest) -> list[Message]:
     return []
 
 
-@carries_out(JOIN_MESH)
-def _join_mesh(task: Task, arguments: JoinMeshRequest) -> list[Message]:
+@handles(JOIN_MESH)
+def _join_mesh(task: CommandContext, arguments: JoinMeshRequest) -> list[Message]:
     token = read_token(arguments["token"], arguments.get("given_at", ""))
     entry = task.meshes.get(token.mesh)
     if entry is not None and (entry.is_ending or entry.is_joining_unasked):
@@ -112,72 +112,72 @@ def _join_mesh(task: Task, arguments: JoinMeshRequest) -> list[Message]:
     return []
 
 
-@carries_out(LEAVE_MESH)
-def _leave_mesh(task: Task, arguments: InMesh) -> list[Message]:
+@handles(LEAVE_MESH)
+def _leave_mesh(task: CommandContext, arguments: InMesh) -> list[Message]:
     """The answer is sent after the actors have ended, when the mesh is deleted."""
     entry = task.meshes.find_running(arguments["mesh"])
-    entry.add_ticket(task.request.ticket)
+    entry.add_request(task.request.ticket)
     task.configured_join.leaving(entry.stored.id)
     task.supervisor.tell((ActorKind.MESH, entry.stored.id), task.request)
     return []
 
 
-@carries_out(RULES_APPLY)
-def _apply_rules(task: Task, arguments: ApplyRulesRequest) -> list[Message]:
+@handles(RULES_APPLY)
+def _apply_rules(task: CommandContext, arguments: ApplyRulesRequest) -> list[Message]:
     """The rules may name other meshes, which the actors of one mesh do not know."""
     return task.to_mesh(meshes=task.meshes.names())
 
 
-@carries_out(DEVICE_HOST)
-def _device_host(task: Task, arguments: InMesh) -> list[Message]:
+@handles(DEVICE_HOST)
+def _device_host(task: CommandContext, arguments: InMesh) -> list[Message]:
     mesh = task.meshes.find_running(arguments["mesh"]).stored
     host = read_peer_host(task.factory.config, mesh, task.devices.host_for(mesh).forwards_ipv6)
     return [m.Reply(task.request.ticket, host)]
 
 
-@carries_out(RENEW_DEVICE)
-@carries_out(ADD_DEVICE)
-def _add_device(task: Task, arguments: AddDeviceRequest) -> list[Message]:
+@handles(RENEW_DEVICE)
+@handles(ADD_DEVICE)
+def _add_device(task: CommandContext, arguments: AddDeviceRequest) -> list[Message]:
     mesh = task.meshes.find_running(arguments["mesh"]).stored
     task.devices.check(mesh, arguments.get("exit", False))
     return task.to_mesh()
 
 
-def _change_names(task: Task, arguments: InMesh) -> list[Message]:
+def _change_names(task: CommandContext, arguments: InMesh) -> list[Message]:
     config = task.factory.config
     return task.to_mesh(zone=config.dns_zone, mesh_zones=mesh_zones(config, task.meshes.names()))
 
 
-FUNCTIONS.update(dict.fromkeys((names.ADD_NAME, names.FORWARD_DOMAIN, names.REMOVE_NAME), _change_names))
+HANDLERS.update(dict.fromkeys((names.ADD_NAME, names.FORWARD_DOMAIN, names.REMOVE_NAME), _change_names))
 
 
-@carries_out(names.ACCEPT_DOMAIN)
-def _accept_domain(task: Task, arguments: names.AcceptDomainRequest) -> list[Message]:
+@handles(names.ACCEPT_DOMAIN)
+def _accept_domain(task: CommandContext, arguments: names.AcceptDomainRequest) -> list[Message]:
     mesh = task.meshes.find_running(arguments["mesh"]).stored.id
     return task.reloading.accept(task.request.ticket, checked_domain(arguments["domain"]), mesh, task.now)
 
 
-@carries_out(names.DECLINE_DOMAIN)
-def _decline_domain(task: Task, arguments: names.DomainArguments) -> list[Message]:
+@handles(names.DECLINE_DOMAIN)
+def _decline_domain(task: CommandContext, arguments: names.DomainArguments) -> list[Message]:
     return task.reloading.accept(task.request.ticket, checked_domain(arguments["domain"]), None, task.now)
 
 
-@carries_out(RELOAD)
-def _reload(task: Task, arguments: NoArguments) -> list[Message]:
+@handles(RELOAD)
+def _reload(task: CommandContext, arguments: NoArguments) -> list[Message]:
     return task.reloading.reload(task.request.ticket, task.now)
 
 
-@carries_out(BACKUP)
-def _back_up(task: Task, arguments: NoArguments) -> list[Message]:
+@handles(BACKUP)
+def _back_up(task: CommandContext, arguments: NoArguments) -> list[Message]:
     return task.to_store(m.TakeBackup(task.request.ticket))
 
 
-@carries_out(BACKUP_WRITTEN)
-def _note_backup(task: Task, arguments: BackupWrittenRequest) -> list[Message]:
+@handles(BACKUP_WRITTEN)
+def _note_backup(task: CommandContext, arguments: BackupWrittenRequest) -> list[Message]:
     known = tuple(mesh for mesh in arguments.get("meshes", ()) if mesh in task.meshes)
     return task.to_store(m.NoteBackup(task.request.ticket, known))
 
 
-@carries_out(ROOT_EXPORTED)
-def _note_export(task: Task, arguments: InMesh) -> list[Message]:
+@handles(ROOT_EXPORTED)
+def _note_export(task: CommandContext, arguments: InMesh) -> list[Message]:
     return task.to_store(m.NoteExport(task.request.ticket, task.meshes.find_running(arguments["mesh"]).stored.id))

@@ -6,7 +6,7 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
-from actors.node.overrides import with_switches
+from actors.node.overrides import with_overrides
 from smeg.config.configuration import Config
 from smeg.config.variables import misspelt_variable_warnings
 from smeg.edges.as_root.obstacles import refuse_exposed_files
@@ -47,7 +47,7 @@ class ConfigFile:
     def read(self) -> Config:
         """The configuration from the file, or the defaults if there is none. Raises `LocalError`."""
         self._found = self.source.read()
-        return with_switches(_with_state_folder(self.source, self._found))
+        return with_overrides(_with_state_folder(self.source, self._found))
 
     def read_again(self) -> Config:
         """The configuration from the file. Raises `LocalError`, also if there is still no file (`no-configuration`)."""

@@ -65,8 +65,8 @@ class ConfiguredJoin:
 
     def begin(self) -> None:
         """The state folder can be read now. Raises `LocalError`."""
-        if (marks := self._factory.environment.marks) is not None:
-            self._stays_out = marks.read()
+        if (no_rejoin_markers := self._factory.environment.no_rejoin_markers) is not None:
+            self._stays_out = no_rejoin_markers.read()
 
     def leaving(self, mesh: str) -> None:
         """A user leaves this mesh. A token that is only configured afterwards shows a change of mind."""
@@ -85,8 +85,8 @@ class ConfiguredJoin:
             return
         self._stays_out ^= {mesh}
         try:
-            if (marks := self._factory.environment.marks) is not None:
-                marks.save(mesh, stays_out)
+            if (no_rejoin_markers := self._factory.environment.no_rejoin_markers) is not None:
+                no_rejoin_markers.save(mesh, stays_out)
         except LocalError as error:
             self._runtime.log("error", "not saved whether to join again", mesh=mesh, problem=str(error.problem))
 

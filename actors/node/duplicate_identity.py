@@ -27,7 +27,7 @@ SET_ASIDE_RETRY = 5.0
 """Seconds until the Store is asked again."""
 
 
-class GivingWay:
+class DuplicateIdentityHandler:
     def __init__(
         self, runtime: Runtime, keys: Keys, supervisor: Supervisor, meshes: Meshes, configured_join: ConfiguredJoin
     ) -> None:

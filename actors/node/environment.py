@@ -25,14 +25,14 @@ from smeg.local.startup import Keys
 from smeg.membership.document_store import DocumentStore
 from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
 
-MakeEdge = Callable[[Keys], Actor]
+MakeIoActor = Callable[[Keys], Actor]
 """Makes an actor that touches the outside world."""
 
 
 class OptionalActor(Struct, frozen=True):
     """An actor of the daemon that only runs if the configuration asks for it."""
 
-    make: MakeEdge
+    make: MakeIoActor
     depends_on: tuple[object, ...] = ()
     """The values from the configuration that it is made with. A reload that changes one replaces the actor."""
 
@@ -45,7 +45,7 @@ class ActorForDevices(OptionalActor, frozen=True, kw_only=True):
     """Tests whether the actor could listen at the interface with this name."""
 
 
-class ActorInsteadOfResolved(OptionalActor, frozen=True, kw_only=True):
+class ResolvedFallbackActor(OptionalActor, frozen=True, kw_only=True):
     """An optional actor that runs only while the DNS actor reports `ResolvedAvoided`."""
 
     has_leftovers: bool
@@ -59,8 +59,8 @@ def new_document_store(mesh: str) -> DocumentStore:
 class ActorEnvironment(Struct, frozen=True):
     config: Config
     open_disk: Callable[[], Disk]
-    gossip: MakeEdge
-    control: MakeEdge
+    gossip: MakeIoActor
+    control: MakeIoActor
     open_backend: OpenBackend
     underlay: Callable[[], Underlay]
     verifier: Callable[[], Verifier] = Verifier
@@ -88,7 +88,7 @@ class ActorEnvironment(Struct, frozen=True):
     for_config: Callable[[Config], ActorEnvironment] | None = None
     """Makes the environment for a changed configuration, and applies its settings for the log. Raises `LocalError`.
     None in the simulator, whose configuration never changes."""
-    marks: NoRejoinMarkers | None = None
+    no_rejoin_markers: NoRejoinMarkers | None = None
     """The meshes that a configured token must not join again. None in the simulator."""
     check_exit_use: Callable[[], None] = lambda: None
     """Raises `LocalError` if this host cannot begin to use an exit."""

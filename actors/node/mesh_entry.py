@@ -11,7 +11,7 @@ from enum import Enum, auto
 
 from msgspec import Struct, field
 
-from actors.node.supervision import MAX_TICKETS
+from actors.node.supervision import MAX_PENDING_REQUESTS
 from actors.runtimes.wiring import MESH_ACTORS, Slot
 from smeg import messages as m
 from smeg.core import Message
@@ -86,7 +86,7 @@ class MeshEntry(Struct):
     stored: StoredMesh
     progress: MeshProgress
     token: Token | None = None
-    tickets: list[int] = field(default_factory=list)
+    request_ids: list[int] = field(default_factory=list)
     """The requests to create, join or leave the mesh. They are answered when it works, or when it is gone."""
     phase: MeshPhase = MeshPhase.RUNNING
     deadline: float = 0.0
@@ -134,7 +134,7 @@ class MeshEntry(Struct):
     @property
     def is_joining_unasked(self) -> bool:
         """Whether this is an attempt of `configured_join.py`."""
-        return self.progress is MeshProgress.JOINING and not self.tickets
+        return self.progress is MeshProgress.JOINING and not self.request_ids
 
     @property
     def slots(self) -> list[Slot]:
@@ -157,10 +157,10 @@ class MeshEntry(Struct):
             return [m.LoadMesh(self.stored.id)]
         return [m.ForgetMesh(self.stored.id, self.ended)] if self.phase is MeshPhase.DELETING else []
 
-    def add_ticket(self, ticket: int) -> None:
-        self.tickets = [*self.tickets[-MAX_TICKETS:], ticket]
+    def add_request(self, ticket: int) -> None:
+        self.request_ids = [*self.request_ids[-MAX_PENDING_REQUESTS:], ticket]
 
-    def answer_tickets(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:
-        replies: list[Message] = [m.Reply(ticket, result, problem) for ticket in self.tickets]
-        self.tickets = []
+    def answer_requests(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:
+        replies: list[Message] = [m.Reply(ticket, result, problem) for ticket in self.request_ids]
+        self.request_ids = []
         return replies

@@ -15,7 +15,7 @@ from actors.node.mesh_entry import MeshEntry, MeshEvent, MeshPhase, MeshProgress
 from actors.node.supervision import DAY, STOP_TIMEOUT, NodeProblems, Supervisor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.runtime import Runtime
-from actors.runtimes.wiring import Directory, Slot
+from actors.runtimes.wiring import ActorRegistry, Slot
 from smeg import messages as m
 from smeg.answers.shared.mesh_view import find_mesh
 from smeg.commands.meshes import JoinedMesh, LeftMesh
@@ -82,7 +82,7 @@ class Meshes(dict[str, MeshEntry]):
         stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
         self._add(MeshEntry(stored, MeshProgress.FOUNDING, None, [ticket]))
 
-    def join(self, token: Token, *tickets: int) -> MeshEntry:
+    def join(self, token: Token, *request_ids: int) -> MeshEntry:
         """Start the mesh of a token. Raises `LocalError`."""
         self._check_may_add()
         if token.mesh in self:
@@ -90,7 +90,7 @@ class Meshes(dict[str, MeshEntry]):
             raise LocalError("mesh-not-ready", message, "wait a moment, then see `smeg-cli list-meshes`")
         wireguard = new_secret(self._runtime.entropy)
         stored = StoredMesh(token.mesh, token.name, token.admin.root, "", 0, wireguard, ())
-        self._add(entry := MeshEntry(stored, MeshProgress.JOINING, token, [*tickets]))
+        self._add(entry := MeshEntry(stored, MeshProgress.JOINING, token, [*request_ids]))
         return entry
 
     def _check_not_paused(self) -> None:
@@ -147,7 +147,7 @@ class Meshes(dict[str, MeshEntry]):
             self._problems.clear_ended_meshes()
         entry.progress, entry.token, entry.is_ephemeral = MeshProgress.HAS_WORKED, None, started.ephemeral
         mesh = MeshName(name=started.name, id=started.mesh)
-        return entry.answer_tickets(
+        return entry.answer_requests(
             JoinedMesh(mesh=mesh, address=started.address, interface=started.interface, changed=True)
         )
 
@@ -176,7 +176,7 @@ class Meshes(dict[str, MeshEntry]):
         entry.advance(MeshEvent.RESTART)
         entry.deadline = not_before
         self._supervisor.stop(entry.slots, now + STOP_TIMEOUT)
-        return [entry.announcement(), *entry.answer_tickets(None, entry.interrupted)]
+        return [entry.announcement(), *entry.answer_requests(None, entry.interrupted)]
 
     def load_failed(self, mesh: str, now: float) -> None:
         entry = self.get(mesh)
@@ -205,7 +205,7 @@ class Meshes(dict[str, MeshEntry]):
                 entry.deadline = now + STOP_TIMEOUT
                 self._remove_interface(entry, entry.deadline)
                 self._supervisor.stop(entry.slots, entry.deadline)
-                out += [entry.announcement(), *entry.answer_tickets(None, reason)]
+                out += [entry.announcement(), *entry.answer_requests(None, reason)]
             else:
                 self.stop(mesh, reason, now)
         return out
@@ -266,7 +266,7 @@ class Meshes(dict[str, MeshEntry]):
             entry.had_extra_device = True
             self._start_device(entry)
             # With an empty directory, its messages reach nobody.
-            supervisor.tell(slot, Directory(0, {}))
+            supervisor.tell(slot, ActorRegistry(0, {}))
         supervisor.release([slot])
         supervisor.stop([slot], deadline)
 
@@ -274,14 +274,14 @@ class Meshes(dict[str, MeshEntry]):
         """The Store has deleted the mesh. If this node had the keys of an admin, they are still in `keys_folder`."""
         entry = self.pop(mesh)
         name = entry.stored.name
-        if keys_folder and (entry.problem is not None or not entry.tickets):
+        if keys_folder and (entry.problem is not None or not entry.request_ids):
             # No reply will mention the folder.
             message = f"this node has left {name}, but its root and admin keys are still in {keys_folder}"
             self._problems.add(AUTHORITY_KEPT.problem(message))
         if entry.problem is not None:
-            return entry.answer_tickets(None, entry.problem)
+            return entry.answer_requests(None, entry.problem)
         result: LeftMesh = {"mesh": {"name": name, "id": mesh}, "changed": True}
-        return entry.answer_tickets(result | {"keys": keys_folder} if keys_folder else result)
+        return entry.answer_requests(result | {"keys": keys_folder} if keys_folder else result)
 
     # The steps that wait until the actors of a mesh have ended.
 

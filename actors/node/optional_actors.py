@@ -11,7 +11,7 @@ from importlib import import_module
 from ipaddress import ip_address
 
 from actors.host import HostActor
-from actors.node.environment import ActorForDevices, ActorInsteadOfResolved, OptionalActor
+from actors.node.environment import ActorForDevices, OptionalActor, ResolvedFallbackActor
 from actors.node.factory import host_settings
 from actors.prober import ProberActor
 from actors.rules import RulesActor
@@ -96,7 +96,7 @@ def _hosts(runtime: Runtime, config: Config) -> OptionalActor:
 
     if config.hosts_file:
         return OptionalActor(make, hosts)
-    return ActorInsteadOfResolved(make, hosts, has_leftovers=resolved.is_running() and has_own_lines(HOSTS_FILE))
+    return ResolvedFallbackActor(make, hosts, has_leftovers=resolved.is_running() and has_own_lines(HOSTS_FILE))
 
 
 def _exit_dns(runtime: Runtime, config: Config) -> OptionalActor:

@@ -26,7 +26,7 @@ from smeg.edges.as_root.protected_files import with_accepted_domains
 from smeg.edges.disk.exit_override import read_exit_override, write_exit_override
 from smeg.edges.disk.keyfiles import PRIVATE_FILE, write_file
 from smeg.edges.disk.shares_file import read_shared, write_shared
-from smeg.errors import LocalError, Problem, set_by_key
+from smeg.errors import LocalError, Problem, set_in_configuration_error
 from smeg.model.routes.exit_choice import ExitOverride
 from smeg.model.routes.local_shares import read_network
 from smeg.model.routes.route_policy import names_exit
@@ -36,7 +36,7 @@ from smeg.replacing import replace
 _RENAMED = "renamed"
 """A file with two words: the name from `rename`, and the configured name that it replaces."""
 Function = Callable[[Config, A, int], tuple[Config, R]]
-SWITCHES: dict[Command[Any, Any], Function[Any, Any]] = {}
+OVERRIDE_HANDLERS: dict[Command[Any, Any], Function[Any, Any]] = {}
 
 
 def switches(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R]]:
@@ -44,19 +44,19 @@ def switches(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R
     returns the new configuration and the answer, or raises `LocalError`."""
 
     def register(function: Function[A, R]) -> Function[A, R]:
-        SWITCHES[command] = function
+        OVERRIDE_HANDLERS[command] = function
         return function
 
     return register
 
 
-def with_switches(config: Config) -> Config:
+def with_overrides(config: Config) -> Config:
     """The configuration from a file, with the settings in its state folder."""
     config = with_accepted_domains(replace(config, name=_name_in_force(config)))
     return replace(config, exit=read_exit_override(config.state_dir), shared=read_shared(config.state_dir))
 
 
-def save_switches(before: Config, after: Config) -> None:
+def save_overrides(before: Config, after: Config) -> None:
     """Raises `LocalError`."""
     if after.name != before.name:
         names = f"{after.name} {_configured_name(before)}\n"
@@ -78,7 +78,7 @@ def _use_exit(config: Config, arguments: UseExitRequest, wall: int) -> tuple[Con
     is_same_exit = names_exit(config.exit_use, node, arguments.get("name", "")) if node else config.exit_use == ANY_EXIT
     if not is_same_exit or (or_direct, switch.local_names) != (config.exit_or_direct, config.exit_local_names):
         otherwise = "" if config.exit_use == NO_EXIT else f"run `{_command_for_key(config)}`"
-        raise set_by_key("exitUse", "the exit node of this host", otherwise)
+        raise set_in_configuration_error("exitUse", "the exit node of this host", otherwise)
     return _with(config, exit=replace(config.exit, paused_until=0, turned_off=""))
 
 
@@ -107,7 +107,7 @@ def _offer_exit(config: Config, arguments: AdvertiseExitRequest, wall: int) -> t
     if config.exit_offer is None:
         return _with(config, exit=replace(config.exit, offer=arguments["offer"]))
     if config.exit_offer != arguments["offer"]:
-        raise set_by_key("exitOffer", "whether this host is an exit node")
+        raise set_in_configuration_error("exitOffer", "whether this host is an exit node")
     return _with(config)
 
 
@@ -116,7 +116,7 @@ def _share(config: Config, arguments: ShareRequest, wall: int) -> tuple[Config, 
     if not _is_in_key(config, arguments["network"]):
         return _with(config, shared=config.shared.shared(arguments))
     if config.shared_in_force.shared(arguments) != config.shared_in_force:
-        raise set_by_key("share", f"how {arguments['network']} is shared")
+        raise set_in_configuration_error("share", f"how {arguments['network']} is shared")
     return _with(config)
 
 
@@ -127,7 +127,7 @@ def _is_in_key(config: Config, network: str) -> bool:
 @switches(UNSHARE)
 def _unshare(config: Config, arguments: SubnetArguments, wall: int) -> tuple[Config, Changed]:
     if _is_in_key(config, arguments["network"]):
-        raise set_by_key("share", f"that {arguments['network']} is shared")
+        raise set_in_configuration_error("share", f"that {arguments['network']} is shared")
     # For its error, which lists all shared networks.
     config.shared_in_force.unshared(arguments["network"])
     return _with(config, shared=config.shared.unshared(arguments["network"]))

@@ -13,7 +13,7 @@ from __future__ import annotations
 from actors.node.environment import ActorEnvironment
 from actors.node.factory import ActorFactory, host_settings
 from actors.node.meshes import Meshes
-from actors.node.overrides import SWITCHES, save_switches
+from actors.node.overrides import OVERRIDE_HANDLERS, save_overrides
 from actors.node.supervision import NodeProblems, Supervisor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.runtime import Runtime
@@ -73,13 +73,13 @@ class ReloadHandler:
         if self._factory.environment.for_config is None:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         config = self._factory.config
-        function = SWITCHES[find(request.command, request.arguments)]
+        function = OVERRIDE_HANDLERS[find(request.command, request.arguments)]
         switched, result = function(config, request.arguments, self._runtime.wall())
         if request.arguments.get("use") is True:
             self._factory.environment.check_exit_use()
         change = compare(config, switched)
         environment = self._environment_for(change)
-        save_switches(config, switched)
+        save_overrides(config, switched)
         self._unconfirmed.append(replace(request, result=result))
         if self._supervisor.restart_time(_HOST_ACTOR) is not None:
             # That actor has failed. `exit off` must not have to wait for its restart.
@@ -107,7 +107,7 @@ class ReloadHandler:
             return []
         return [m.DomainsAccepted(self._factory.config.domains_in_force(self._meshes.names()))]
 
-    def confirm_switches(self) -> list[Message]:
+    def confirm_overrides(self) -> list[Message]:
         """Let the Host actor reply once it has set up the host. Until then, packets can bypass an exit."""
         requests, self._unconfirmed = self._unconfirmed, []
         if _HOST_ACTOR not in self._supervisor.slots:
@@ -129,7 +129,7 @@ class ReloadHandler:
         change = compare(config, replace(config, exit=switch))
         return self._apply(change, self._environment_for(change), schedule.now)
 
-    def settle_turned_off(self) -> None:
+    def expire_exit_off(self) -> None:
         """`exit off` overrides `exitUse` only until that key changes, even if it later has the old value again."""
         config = self._factory.config
         if config.exit.turned_off not in ("", config.exit_use):

@@ -27,7 +27,7 @@ DAY = 86400.0
 STOP_TIMEOUT = 8.0
 """Seconds that an actor may take to stop while the daemon keeps running."""
 MAX_PROBLEMS = 20
-MAX_TICKETS = 256
+MAX_PENDING_REQUESTS = 256
 """Requests that are remembered for each actor. Control lets no more than this wait."""
 
 
@@ -46,7 +46,7 @@ class Child(Struct):
     last_error: str = ""
     """Deleted after a day without another failure."""
     failed_at: float = 0.0
-    fallback_replies: deque[m.Reply] = field(default_factory=lambda: deque(maxlen=MAX_TICKETS))
+    fallback_replies: deque[m.Reply] = field(default_factory=lambda: deque(maxlen=MAX_PENDING_REQUESTS))
     """An error for each request that was forwarded to the actor. They are sent when it ends."""
 
 
@@ -115,7 +115,7 @@ class Supervisor:
     # Starting, and sending messages.
 
     def start(self, actor: Actor) -> Address:
-        """The actor begins to work when it gets its first `Directory`."""
+        """The actor begins to work when it gets its first `ActorRegistry`."""
         slot = (actor.kind, actor.mesh)
         self._last_id += 1
         actor.address.actor_id = self._last_id

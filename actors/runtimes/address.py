@@ -33,14 +33,14 @@ class ActorKind(StrEnum):
     PATHS = "paths"
 
 
-class Work(NamedTuple):
+class CurrentMessage(NamedTuple):
     """The message that an actor is handling."""
 
     number: int
     """Differs for each message of this actor."""
     message: str
     """The name of its type."""
-    processor_seconds: float
+    cpu_seconds: float
     """The processor time of the actor's thread so far, for all messages."""
 
 
@@ -64,7 +64,7 @@ class Address(Protocol):
         """The number of messages that wait for the actor."""
 
     @property
-    def work(self) -> Work | None:
+    def work(self) -> CurrentMessage | None:
         """None between two messages."""
 
     def tell(self, message: Message) -> None: ...

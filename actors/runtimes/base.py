@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping
 from actors.runtimes.address import ActorKind, Address
 from actors.runtimes.inbox_turn import InboxTurn
 from actors.runtimes.runtime import Runtime
-from actors.runtimes.wiring import STATES, UNCOMPARED, Directory, StateKey, state_key
+from actors.runtimes.wiring import STATES, UNCOMPARED, ActorRegistry, StateKey, state_key
 from smeg.core import Core, Message
 from smeg.errors import Problem, SmegError
 from smeg.messages import ActorFailed, ActorStopped, MeshStopped, ProblemsChanged, Release, Reply, Stop
@@ -33,7 +33,7 @@ class Actor(Scheduled):
         self.name = f"{self.kind.value}@{mesh}" if mesh else self.kind.value
         self.address = runtime.address(self)
         self._inbox_turn = InboxTurn(self.address)
-        self._directory: Directory | None = None
+        self._registry: ActorRegistry | None = None
         self._early: list[Message] = []
         """Messages that came before the first directory."""
         self._states: dict[StateKey, Message] = {}
@@ -70,16 +70,16 @@ class Actor(Scheduled):
             case Stop():
                 self.end()
                 return
-            case Directory():
+            case ActorRegistry():
                 self._use_directory(message, now)
             case Release():
                 self.release()
-            case _ if self._directory is None:
+            case _ if self._registry is None:
                 # The sender was started earlier than this actor, which cannot send any answers yet.
                 self._early.append(message)
             case _:
                 self._deliver(message, now)
-        if self._directory is not None:
+        if self._registry is not None:
             if not self.address.waiting or self._inbox_turn.is_over():
                 self._inbox_turn.end()
                 out = self.settle(now)
@@ -120,7 +120,7 @@ class Actor(Scheduled):
 
     def emit(self, messages: Iterable[Message]) -> None:
         """Send each message to all actors that listen to its type. A state is only sent if it has changed."""
-        directory = self._directory
+        directory = self._registry
         for message in messages:
             if type(message) in STATES:
                 key = state_key(message)
@@ -140,12 +140,12 @@ class Actor(Scheduled):
             self._reported_problems = problems
             self.emit([ProblemsChanged(mesh, self.kind.value, found) for mesh, found in problems.items()])
 
-    def _use_directory(self, directory: Directory, now: float) -> None:
+    def _use_directory(self, directory: ActorRegistry, now: float) -> None:
         """Use a newer directory. Actors that are new in it get the states that they missed."""
-        before = self._directory
+        before = self._registry
         if before is not None and directory.version <= before.version:
             return
-        self._directory = directory
+        self._registry = directory
         if before is None:
             self.emit(self.begin(now))
             early, self._early = self._early, []

@@ -53,7 +53,7 @@ class WaitingMessages:
             self._newest_states.clear()
         self._queue.append(message)
         if self._gossip.is_too_much:
-            kept = self._gossip.without_least_needed(self._queue)
+            kept = self._gossip.shed_lowest_priority(self._queue)
             self.dropped += len(self._queue) - len(kept)
             self._queue = kept
         return True

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Hashable, Iterator, Sequence
 from typing import get_args
 
-from actors.runtimes.needs import Gossip, Necessity, need_of
+from actors.runtimes.gossip_priority import Gossip, Priority, priority_of
 from smeg import messages as m
 from smeg.core import Message
 from smeg.replacing import replace
@@ -57,12 +57,12 @@ class WaitingGossip:
         else:
             self._bytes -= _size(message)
 
-    def without_least_needed(self, inbox: deque[Message]) -> deque[Message]:
+    def shed_lowest_priority(self, inbox: deque[Message]) -> deque[Message]:
         """The messages that stay, in their order."""
         messages = list(inbox)
         dropped = self._drop_older_signs_of_life(messages)
         places = [at for at, message in _newest_first(messages) if at not in dropped]
-        for at in sorted(places, key=lambda at: need_of(messages[at])):
+        for at in sorted(places, key=lambda at: priority_of(messages[at])):
             if self._bytes <= BYTES_AFTER_CLEARING:
                 break
             self.release(messages[at])
@@ -74,7 +74,7 @@ class WaitingGossip:
         dropped: set[int] = set()
         seen: set[Hashable] = set()
         for at, message in _newest_first(messages):
-            if need_of(message) is not Necessity.SIGN_OF_LIFE:
+            if priority_of(message) is not Priority.LIVENESS:
                 continue
             kind, members = (message.mesh, message.payload[:1]), _members(message)
             newest = {member for member in members if (kind, member) not in seen}

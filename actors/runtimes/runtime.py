@@ -10,14 +10,14 @@ from random import Random
 from typing import Protocol
 
 from actors.runtimes.address import Address, Addressable
-from actors.runtimes.wiring import Directory
+from actors.runtimes.wiring import ActorRegistry
 from smeg import messages as m
 
 MAX_INBOX_MESSAGES = 20_000
 """Further messages for an actor are dropped and counted, unless they are states or `NEVER_DROPPED`. Gossip is counted
 apart: see `inbox_gossip.py`."""
 NEVER_DROPPED = (
-    *(Directory, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped),
+    *(ActorRegistry, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped),
     *(m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed, m.SleptOrMoved),
     *(m.Reconfigured, m.SelfConfigured, m.InterfaceConfigured, m.HostConfigured, m.ListenAt),
     *(m.Publish, m.Published, m.CaughtUp, m.Reply),

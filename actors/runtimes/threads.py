@@ -19,7 +19,7 @@ from math import inf
 
 import pykka
 
-from actors.runtimes.address import ActorKind, Address, Addressable, Work
+from actors.runtimes.address import ActorKind, Address, Addressable, CurrentMessage
 from actors.runtimes.inbox import WaitingMessages
 from actors.runtimes.logs import log
 from smeg.core import Message
@@ -78,13 +78,13 @@ class ThreadInbox:
         return self._inbox.dropped
 
     @property
-    def work(self) -> Work | None:
+    def work(self) -> CurrentMessage | None:
         # The clock ends with its thread, which cannot finish the message meanwhile.
         with self._lock:
             if self._handling is None:
                 return None
             message, clock = self._handling
-            return Work(self._taken, message, time.clock_gettime(clock))
+            return CurrentMessage(self._taken, message, time.clock_gettime(clock))
 
     def tell(self, message: Message) -> None:
         if self._wake_up is None or not self.alive:

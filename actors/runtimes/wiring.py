@@ -1,7 +1,7 @@
 """Which actors listen to which message: the one table by which all messages are delivered.
 
-An actor emits a message without knowing who listens. A `Directory` has the addresses of all actors. `Node` sends a new
-one to all actors whenever an actor starts, fails or is told to stop.
+An actor emits a message without knowing who listens. A `ActorRegistry` has the addresses of all actors. `Node` sends a
+new one to all actors whenever an actor starts, fails or is told to stop.
 """
 
 from __future__ import annotations
@@ -328,7 +328,7 @@ def short_name(slot: Slot) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class Directory:
+class ActorRegistry:
     """The addresses of all actors. The newest version counts."""
 
     version: int

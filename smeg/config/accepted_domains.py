@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from smeg.config.configuration import Config
-from smeg.domains import MAX_DOMAINS, closest, outside_domain
-from smeg.errors import LocalError, set_by_key
+from smeg.domains import MAX_DOMAINS, closest, external_domain
+from smeg.errors import LocalError, set_in_configuration_error
 from smeg.replacing import replace
 
 
 def checked_domain(text: str) -> str:
     """Raises `LocalError`."""
     try:
-        return outside_domain(text)
+        return external_domain(text)
     except ValueError as error:
         raise LocalError("bad-argument", f"the domain {error}", "give a domain such as office.lan") from None
 
@@ -41,7 +41,7 @@ def after_accepting(
         raise LocalError("bad-argument", f"{domain} is reserved for the zones of meshes", "use another domain")
     by_key = config.domains_by_key(meshes)
     if by_key.get(domain, mesh) != mesh:
-        raise set_by_key("acceptNames", f"the mesh that may use {domain}")
+        raise set_in_configuration_error("acceptNames", f"the mesh that may use {domain}")
     if domain in by_key:
         return config, False
     saved = read_saved()

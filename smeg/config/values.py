@@ -17,7 +17,7 @@ from unicodedata import normalize
 
 from smeg import dns_labels, notation
 from smeg.default_paths import control_socket
-from smeg.domains import outside_domain
+from smeg.domains import external_domain
 from smeg.model.host_setup.hooks import Command, command
 from smeg.model.routes.route_policy import PrefixRule
 from smeg.notation import short_repr
@@ -192,7 +192,7 @@ def zone(value: str | None) -> str:
 
 
 def accepted_domain(value: str | None) -> str:
-    return outside_domain(text_line(value))
+    return external_domain(text_line(value))
 
 
 def group(value: str | None) -> str:

@@ -171,7 +171,7 @@ class Heartbeat(Scheduled):
                 return self._epochs.receive(sender, items, now)
             case PayloadKind.STATE_UPDATES:
                 return self._dissemination.receive(sender, items, now)
-            case PayloadKind.LONG_DEAD:
+            case PayloadKind.PRUNED_EPHEMERALS:
                 return self._hiding.receive(sender, items, now)
             case PayloadKind.SUSPECT if self._has_heartbeats:
                 return self._detector.receive_suspicion(sender, items, now)

@@ -5,8 +5,8 @@ members out of `MembersChanged.members`, so they get no name and no tunnel. Only
 member can answer an epoch like any pruned one, and then it is back.
 
 A node that has just started would show the dead of two days for another ten minutes, and look for its neighbours among
-them. So it asks a few members for how long they have missed each one (`LONG_DEAD`), and prunes these members at once. A
-false answer lasts until the next epoch. Times are monotonic seconds.
+them. So it asks a few members for how long they have missed each one (`PRUNED_EPHEMERALS`), and prunes these members at
+once. A false answer lasts until the next epoch. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -126,7 +126,7 @@ class HiddenMembers:
         if member is None or key in self._asked or member.record.protocol < Since.EPHEMERAL:
             return []
         self._asked.add(key)
-        return [self._recipients.send(key, pack(PayloadKind.LONG_DEAD, []))]
+        return [self._recipients.send(key, pack(PayloadKind.PRUNED_EPHEMERALS, []))]
 
     def receive(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
         """A question or an answer. Raises `RemoteError`."""
@@ -134,7 +134,9 @@ class HiddenMembers:
             raise RemoteError("malformed", "the list of dead members cannot be read")
         if not items and self._pruned_since and self._answers.take(sender, now):
             entries = (_ENTRY.pack(key, int(now - since)) for key, since in self._pruned_since.items())
-            return [self._recipients.send(sender, payload) for payload in chunks(PayloadKind.LONG_DEAD, entries)]
+            return [
+                self._recipients.send(sender, payload) for payload in chunks(PayloadKind.PRUNED_EPHEMERALS, entries)
+            ]
         if sender in self._asked and self._asks_until is not None and now < self._asks_until:
             self._prune_long_dead(dict(map(_ENTRY.unpack, items)), now)
         return []

@@ -220,7 +220,7 @@ class Membership(Scheduled):
             if kind is PayloadKind.INTRODUCTION and items:
                 return self._answer_introduction(message, items[0], items[1:MAX_INTRODUCTION_ITEMS], now)
             raise RemoteError("malformed", f"strangers may not send {kind.name}")
-        if kind is PayloadKind.TAKEN_NUMBERS:
+        if kind is PayloadKind.TAKEN_HOST_NUMBERS:
             self._transfer.add_numbers(read_numbers(items), now)
             return []
         if kind is PayloadKind.STATE_PART:

@@ -63,7 +63,7 @@ def read_part(items: list[bytes]) -> PartHeader:
 
 
 def read_numbers(items: list[bytes]) -> frozenset[int]:
-    """The items of `TAKEN_NUMBERS`. Raises `RemoteError`."""
+    """The items of `TAKEN_HOST_NUMBERS`. Raises `RemoteError`."""
     (packed,) = expect(items, None)
     if len(packed) % 2:
         raise RemoteError("malformed", "the list of IPv4 numbers has the wrong length")
@@ -118,7 +118,7 @@ class StateTransfer:
         published = ipv4.published_numbers(self._store.replica.annexes)
         if asker.key in published or len(published) > _MOST_NUMBERS:
             return []
-        return [pack(PayloadKind.TAKEN_NUMBERS, [struct.pack(f">{len(published)}H", *sorted(published.values()))])]
+        return [pack(PayloadKind.TAKEN_HOST_NUMBERS, [struct.pack(f">{len(published)}H", *sorted(published.values()))])]
 
     # Receiving.
 

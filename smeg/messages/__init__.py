@@ -9,14 +9,14 @@ imports all classes by itself, so that they can be written as `m.Tick`.
 
 # ruff: noqa: F403
 from smeg.messages.configuration import *
+from smeg.messages.control import *
 from smeg.messages.gossip import *
 from smeg.messages.host import *
 from smeg.messages.interface import *
-from smeg.messages.life import *
+from smeg.messages.lifecycle import *
 from smeg.messages.liveness import *
 from smeg.messages.load import *
 from smeg.messages.membership import *
 from smeg.messages.paths import *
-from smeg.messages.people import *
 from smeg.messages.routing import *
 from smeg.messages.store import *

@@ -10,7 +10,7 @@ from smeg.documents.certificates import AdminCertificate, InviteCertificate
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import CertifiedNode, Member, Record
 from smeg.documents.tallies import Tally
-from smeg.messages.people import Reply
+from smeg.messages.control import Reply
 from smeg.model.membership.initial_sync import InitialSync
 from smeg.model.membership.members import Members
 from smeg.model.mesh_facts import MeshFacts

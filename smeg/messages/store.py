@@ -6,7 +6,7 @@ from msgspec import Struct
 
 from smeg.documents.keys import Secret
 from smeg.errors import Problem
-from smeg.messages.people import Reply
+from smeg.messages.control import Reply
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import EndedMesh, StoredMesh
 

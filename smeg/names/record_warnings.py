@@ -35,7 +35,7 @@ def old_version_warnings(facts: MeshFacts, names: Iterable[DnsRecord]) -> Iterat
     if not (detailed := [name for name in names if name.forwarding != Forwarding()]):
         return
     records = (member.record for member in facts.members.values())
-    older = [each.name for each in records if Since.GIVEN_NAMES <= each.protocol < Since.FORWARDINGS]
+    older = [each.name for each in records if Since.DNS_RECORDS <= each.protocol < Since.SPLIT_DNS_SERVERS]
     for name in detailed if older else ():
         if differences := " and ".join(_differences(facts, name)):
             yield f"for {name.base}, the older version of smegmesh on {listed(older)} {differences}"

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from smeg.errors import Problem
 from smeg.problems import daemon, exits, host, interfaces, members, names, routes, tunnels
-from smeg.problems.kind import Gravity, ProblemKind
+from smeg.problems.kind import ProblemKind, Severity
 
 _SUBJECTS = {
     "The interface": interfaces,
@@ -25,12 +25,12 @@ BY_SUBJECT = {
 }
 KINDS = {kind.code: kind for kinds in BY_SUBJECT.values() for kind in kinds}
 _RANKS = {code: rank for rank, code in enumerate(KINDS)}
-_UNEXPECTED = ProblemKind("", Gravity.PROBLEM, "An error in the routine work of the daemon can have any code.", "")
+_UNEXPECTED = ProblemKind("", Severity.PROBLEM, "An error in the routine work of the daemon can have any code.", "")
 
 
 def is_problem(code: str) -> bool:
     """Whether a code makes the node unhealthy by itself."""
-    return KINDS.get(code, _UNEXPECTED).gravity is Gravity.PROBLEM
+    return KINDS.get(code, _UNEXPECTED).severity is Severity.PROBLEM
 
 
 def is_explained(kind: ProblemKind, found: Iterable[Problem]) -> bool:
@@ -48,9 +48,9 @@ def problems_and_notes(found: Iterable[Problem]) -> tuple[list[Problem], list[Pr
     for problem, kind in kinds.items():
         if kind.code in explained:
             continue
-        gravities = {kind.gravity, *(each.gravity for each in present if each.code in kind.explains)}
-        if Gravity.PROBLEM in gravities:
+        gravities = {kind.severity, *(each.severity for each in present if each.code in kind.explains)}
+        if Severity.PROBLEM in gravities:
             problems.append(problem)
-        elif Gravity.NOTE in gravities:
+        elif Severity.NOTE in gravities:
             notes.append(problem)
     return problems, notes

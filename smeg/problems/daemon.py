@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from smeg.problems.kind import Gravity, ProblemKind
+from smeg.problems.kind import ProblemKind, Severity
 
 RELEARN_HINT = "check the disk; the keys are intact"
 
 STORE_FAILED = ProblemKind(
     "store-failed",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A file of the state folder cannot be read or written.",
     "check the disk and its file system",
     full="free some space there",
@@ -21,13 +21,13 @@ STORE_FAILED = ProblemKind(
 )
 DATABASE_DAMAGED = ProblemKind(
     "database-damaged",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The database was damaged, and has lost some data about the mesh. This is shown for a day.",
     RELEARN_HINT,
 )
 DOCUMENTS_LOST = ProblemKind(
     "documents-lost",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "No member has supplied the documents that the database has lost.",
     "start a member that has them. Or restore a backup, and lose all later changes to rules, tags, DNS records, "
     "cancellations and evictions: `sudo smeg-cli down`, `sudo smeg-cli restore --replace FILE`, `sudo smeg-cli up`. "
@@ -36,80 +36,80 @@ DOCUMENTS_LOST = ProblemKind(
 )
 MESH_DAMAGED = ProblemKind(
     "mesh-damaged",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The folder of a mesh could not be loaded.",
     "restore mesh.json and the name, or join again; its keys are still there",
     restart="restart smeg-node, which then sets the damaged folder aside",
 )
 MESH_NEWER = ProblemKind(
     "mesh-newer",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A later version has written the folder of a mesh, and this version cannot read it.",
     "install the newer version again, or use another state folder",
 )
 KEY_FILE_DAMAGED = ProblemKind(
-    "key-file-damaged", Gravity.PROBLEM, "A key of a mesh cannot be read.", "restore it from a backup"
+    "key-file-damaged", Severity.PROBLEM, "A key of a mesh cannot be read.", "restore it from a backup"
 )
 RELOAD_FAILED = ProblemKind(
     "reload-failed",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The configuration has a mistake, so the former settings still apply.",
     "{advice}, then run `smeg-cli reload`; until then the old settings apply",
 )
 CANNOT_LISTEN = ProblemKind(
     "cannot-listen",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The gossip port cannot be opened.",
     "check address and port",
     address="use an IPv4 or IPv6 address, or * for all",
 )
 ADDRESS_NOT_HERE = ProblemKind(
     "address-not-here",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "`gossipAddress` is not an address of the host.",
     "use an address of this machine, or * for all",
 )
 PORT_FORBIDDEN = ProblemKind(
-    "port-forbidden", Gravity.PROBLEM, "The daemon's user may not open the gossip port.", "choose a port above 1023"
+    "port-forbidden", Severity.PROBLEM, "The daemon's user may not open the gossip port.", "choose a port above 1023"
 )
 ACCEPT_FAILED = ProblemKind(
     "accept-failed",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The kernel has no resources for further gossip connections.",
     "raise the limit on open files; smeg-node keeps trying",
 )
 CONNECTIONS_FULL = ProblemKind(
     "connections-full",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The daemon has reached its limit of gossip connections, and more nodes want to connect.",
     "add peers to the mesh, so that each has fewer clients",
     files="raise the hard limit of open files for smeg-node to {limit}, and restart it",
 )
 SILENT_CONNECTIONS = ProblemKind(
     "silent-connections",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A host holds many connections to the gossip port without using them.",
     "the oldest are closed, so other hosts can still connect; if you do not know that host, block it",
 )
 METRICS_UNUSABLE = ProblemKind(
-    "metrics-unusable", Gravity.PROBLEM, "The port for metrics cannot be opened.", "choose another metricsListen"
+    "metrics-unusable", Severity.PROBLEM, "The port for metrics cannot be opened.", "choose another metricsListen"
 )
 ACTOR_DOWN = ProblemKind(
     "actor-down",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "An actor of the daemon has failed, and waits for its restart.",
     "smeg-node restarts it automatically",
 )
 ACTOR_STUCK = ProblemKind(
     "actor-stuck",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "An actor of the daemon makes no progress.",
     "run `smeg-cli service restart`",
     watchdog="unless the actor recovers, systemd restarts smeg-node; the log then shows where the actor was stuck",
 )
 CLOCK_DIFFERS = ProblemKind(
     "clock-differs",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The host's clock differs from the clocks of other members.",
     "set it with `sudo date -s '{correction} seconds'`; a service such as chrony or systemd-timesyncd keeps it "
     "synchronised",
@@ -118,13 +118,13 @@ CLOCK_DIFFERS = ProblemKind(
 )
 HELPER_FAILED = ProblemKind(
     "helper-failed",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The privileged helper process has not carried out a request of the daemon.",
     "run `smeg-cli service restart`",
 )
 OVERLOADED = ProblemKind(
     "overloaded",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The daemon has lagged for much of the last 20 seconds. It is slower to detect failures and to admit members.",
     "give smeg-node more CPU; on a peer with many clients, add more peers to the mesh",
 )

@@ -2,55 +2,55 @@
 
 from __future__ import annotations
 
-from smeg.problems.kind import Gravity, ProblemKind
+from smeg.problems.kind import ProblemKind, Severity
 
 EXIT_DNS_UNUSABLE = ProblemKind(
     "exit-dns-unusable",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "This exit node cannot open the port for its users' DNS queries.",
     "`ss -lntup 'sport = {port}'` shows which process has that port",
 )
 EXIT_NO_RESOLVER = ProblemKind(
     "exit-no-resolver",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "For 10 s, the host's DNS servers have resolved no query that the node has forwarded for devices, or as an exit "
     "node.",
     "check the internet connection of this host, and the servers in its /etc/resolv.conf",
 )
 EXIT_NO_INTERNET = ProblemKind(
     "exit-no-internet",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "For 10 s, the users of this exit node have reached no destination, although three or more used to answer.",
     "check the internet connection of this host",
 )
 EXIT_AVOIDED = ProblemKind(
     "exit-avoided",
-    Gravity.NOTE,
+    Severity.NOTE,
     "An exit node reports a fault, so the host has failed over to others.",
     "run `smeg-cli status` on {name}; that exit node is used again once it recovers",
 )
 EXIT_IMPAIRED = ProblemKind(
     "exit-impaired",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The exit node in use reports a fault, and the host has no better one.",
     "run `smeg-cli status` on {name}; to continue without an exit node, run `smeg-cli exit off`",
     explains=(EXIT_AVOIDED, EXIT_NO_RESOLVER),
 )
 EXIT_DAEMON_DOWN = ProblemKind(
     "exit-daemon-down",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The daemon of the exit node in use is down, and no other exit node can answer DNS queries.",
     "start smeg-node on {name}; to continue without an exit node, run `smeg-cli exit off`",
 )
 EXIT_LOOP = ProblemKind(
     "exit-loop",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "This exit node is set to use other exit nodes that would send the traffic back to it.",
     "on one of these exit nodes, choose another one with `smeg-cli exit use NODE`, or run `smeg-cli exit off`",
 )
 EXIT_GONE = ProblemKind(
     "exit-gone",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The kill switch blocks internet traffic, because no exit node is available.",
     "traffic resumes when an exit node is back; to continue without one, run `smeg-cli exit off`",
     devices="traffic resumes when an exit node is back; to continue without one, run `smeg-cli exit off`; to allow "
@@ -59,13 +59,13 @@ EXIT_GONE = ProblemKind(
 )
 RESOLVER_ON_LINK = ProblemKind(
     "resolver-on-link",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The host uses an exit node, and has only DNS servers with link-local IPv6 addresses.",
     "name another server in /etc/resolv.conf or its manager, or run `smeg-cli exit use --local-names`",
 )
 DEVICE_EXIT_BLOCKED = ProblemKind(
     "device-exit-blocked",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Devices with `--exit` do not reach the internet through the node.",
     "run `smeg-cli exit offer` or `smeg-cli exit use`",
     spare="run `smeg-cli exit offer`",
@@ -74,20 +74,20 @@ DEVICE_EXIT_BLOCKED = ProblemKind(
 )
 EXIT_IPV6_ONLY = ProblemKind(
     "exit-ipv6-only",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Only IPv6 traffic goes through the exit node. IPv4 traffic leaves directly.",
     "to protect IPv4, too, run `smeg-cli exit offer` on the exit node and `smeg-cli exit use` here",
     on_exit="run `smeg-cli exit offer` to carry IPv4, too",
 )
 EXIT_PAUSED = ProblemKind(
     "exit-paused",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Internet traffic leaves directly until the time of `smeg-cli exit off --for` is over.",
     "to end the pause now, run `smeg-cli exit use` as you did before",
 )
 EXIT_TURNED_OFF = ProblemKind(
     "exit-turned-off",
-    Gravity.NOTE,
+    Severity.NOTE,
     "`smeg-cli exit off` has overridden the configuration.",
     "to use the exit node again, run `{command}`",
 )

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from smeg.ports import in_words, inviter_ports
 from smeg.problems import exits, tunnels
-from smeg.problems.kind import Gravity, ProblemKind
+from smeg.problems.kind import ProblemKind, Severity
 from smeg.problems.nftables import NFT_REMEDIES
 
 MISROUTED = ProblemKind(
     "misrouted",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The kernel misroutes packets for members, shared subnets, the exit node or the host itself.",
     "remove it with `{command}`, or change the program that has added it",
     unknown="`{ip} rule` and `{ip} route show table all` show the routing rules and routes of this host",
@@ -21,21 +21,21 @@ _BY_SOURCE = {
 }
 MISROUTED_BY_SOURCE = ProblemKind(
     "misrouted-by-source",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A source-based routing rule misroutes forwarded packets, or packets from the host's mesh addresses.",
     explains=(),
     **_BY_SOURCE,
 )
 REFUSED_BY_SOURCE = ProblemKind(
     "refused-by-source",
-    Gravity.NOTE,
+    Severity.NOTE,
     "A routing rule keeps some machines behind the host from the meshes. This may be intended, as for a guest network.",
     explains=(),
     **_BY_SOURCE,
 )
 TUNNEL_MISROUTED = ProblemKind(
     "tunnel-misrouted",
-    Gravity.EXPLANATION,
+    Severity.EXPLANATION,
     "The kernel refuses WireGuard's packets for all endpoints of a peer, or sends them into a mesh.",
     "remove it with `{command}`, or change the program that has added it",
     unknown="`{ip} rule` and `{ip} route show table all` show the routing rules and routes of this host",
@@ -43,21 +43,21 @@ TUNNEL_MISROUTED = ProblemKind(
 )
 NO_DEFAULT_ROUTE = ProblemKind(
     "no-default-route",
-    Gravity.EXPLANATION,
+    Severity.EXPLANATION,
     "The host has no default route, and no route to the peers that were checked.",
     "connect this host to its network, or restore its default route",
     explains=(*tunnels.SILENCE, exits.EXIT_GONE),
 )
 MAIN_RULE_MISSING = ProblemKind(
     "main-rule-missing",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "No routing rule leads to the main table, as after `ip rule flush`.",
     "add it again with `{commands}`",
     explains=(*tunnels.SILENCE, exits.EXIT_GONE, MISROUTED, TUNNEL_MISROUTED),
 )
 EXIT_DIVERTED = ProblemKind(
     "exit-diverted",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Another tool, usually a VPN, takes traffic that should go through the exit node.",
     "turn {interface} off, or run `smeg-cli exit off`",
     refused="nothing was changed; turn that VPN off first",
@@ -67,14 +67,14 @@ EXIT_DIVERTED = ProblemKind(
 )
 SHARES_DIVERTED = ProblemKind(
     "shares-diverted",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A routing rule of another VPN takes the packets for shared subnets, and the daemon cannot override it.",
     "give that routing rule a fixed priority above 100, or turn {interface} off",
     explains=(MISROUTED,),
 )
 HOST_NOT_SET_UP = ProblemKind(
     "host-not-set-up",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The kernel has refused an address, a route or a routing rule.",
     "smeg-node tries again; `dmesg` may have the reason",
     explains=(MISROUTED,),
@@ -82,14 +82,14 @@ HOST_NOT_SET_UP = ProblemKind(
 )
 EXIT_OPEN = ProblemKind(
     "exit-open",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The kill switch is not in force: internet traffic can bypass the exit node, now or at the next boot.",
     explains=(),
     **NFT_REMEDIES,
 )
 EXIT_STAYS = ProblemKind(
     "exit-stays",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The kill switch could not be removed.",
     root="run this as root",
     explains=(),
@@ -97,35 +97,35 @@ EXIT_STAYS = ProblemKind(
 )
 EXIT_UNTRANSLATED = ProblemKind(
     "exit-untranslated",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The NAT table could not be loaded. Subnet routers, exit nodes and the IPv4 traffic of devices need it.",
     explains=(),
     **NFT_REMEDIES,
 )
 RULES_OPEN = ProblemKind(
     "rules-open",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The access rules could not be loaded, and the host may allow every member.",
     explains=(),
     **NFT_REMEDIES,
 )
 RULES_CLOSED = ProblemKind(
     "rules-closed",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The access rules could not be loaded, and the host blocks all members.",
     explains=(),
     **NFT_REMEDIES,
 )
 RULES_OUTDATED = ProblemKind(
     "rules-outdated",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The access rules could not be loaded, and earlier rules are in force.",
     explains=(),
     **NFT_REMEDIES,
 )
 NO_FORWARDING = ProblemKind(
     "no-forwarding",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The host has to forward packets, but forwarding is off.",
     "set `forwarding: host` in the configuration, or run `sysctl net.ipv6.conf.all.forwarding=1` (first set "
     "net.ipv6.conf.NAME.accept_ra=2 for the interface that gets its default route from a router)",
@@ -133,7 +133,7 @@ NO_FORWARDING = ProblemKind(
 )
 PACKET_FILTER = ProblemKind(
     "packet-filter",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The host's firewall blocks packets of members, and the daemon may not or cannot open the firewall.",
     "allow them with `{commands}`",
 )
@@ -147,48 +147,48 @@ _OPEN_CHAIN = (
 )
 FORWARDING_DROPPED = ProblemKind(
     "forwarding-dropped",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Counters show that another firewall drops the packets that the host forwards for members.",
     _FIND_CHAIN,
     suspects=_OPEN_CHAIN,
 )
 OWN_TRAFFIC_DROPPED = ProblemKind(
     "own-traffic-dropped",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Counters show that another firewall drops the packets that the host sends into the meshes, or the answers.",
     _FIND_CHAIN,
     suspects=_OPEN_CHAIN,
 )
 MEMBERS_DROPPED = ProblemKind(
     "members-dropped",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Counters show that another firewall drops the connections that members make to the host. This may be intended.",
     _FIND_CHAIN,
     suspects=_OPEN_CHAIN,
 )
 MESH_ADDRESSES_OPEN = ProblemKind(
     "mesh-addresses-open",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The nftables table that shields the host's mesh addresses from the LAN is missing.",
     explains=(),
     **NFT_REMEDIES,
 )
 TABLES_NOT_HELD = ProblemKind(
     "tables-not-held",
-    Gravity.NOTE,
+    Severity.NOTE,
     "A reload of the host's firewall would remove the nftables tables of smegmesh for a moment.",
     "tables that survive a reload need Linux 5.12 and libnftables",
 )
 SLOW_RELAY = ProblemKind(
     "slow-relay",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The daemon relays packets in userspace, which is slower, because the kernel could not be set up to do it.",
     explains=(),
     **NFT_REMEDIES,
 )
 NO_PORT_MAPPING = ProblemKind(
     "no-port-mapping",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "`portMapping` is on, but the router has opened no usable port.",
     f"turn on PCP or UPnP in the router; or forward the ports there (by default {in_words(inviter_ports())}), "
     "set publicEndpoint, and leave portMapping out",

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from smeg.errors import Problem
-from smeg.problems.kind import Gravity, ProblemKind
+from smeg.problems.kind import ProblemKind, Severity
 
 NO_BACKEND = ProblemKind(
     "no-backend",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Neither the kernel nor a userspace implementation provides WireGuard.",
     "install wireguard-go or boringtun, or set wireguardProgram; or, with `backend: auto`, use a kernel with WireGuard",
     tun="run `modprobe tun`; or give a container /dev/net/tun, as `smeg-cli manual unprivileged-container` shows",
@@ -16,7 +16,7 @@ NO_BACKEND = ProblemKind(
 )
 NO_PERMISSION = ProblemKind(
     "no-permission",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The daemon lacks the privileges to change an interface or a kernel setting.",
     "run as root or with the capability CAP_NET_ADMIN",
     root="run smeg-node as root",
@@ -24,7 +24,7 @@ NO_PERMISSION = ProblemKind(
 )
 IPV6_DISABLED = ProblemKind(
     "ipv6-disabled",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "IPv6 is turned off on the interface, but every mesh needs it.",
     "enable it: `sysctl net.ipv6.conf.{interface}.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0`",
     off="run `sysctl net.ipv6.conf.all.disable_ipv6=0 net.ipv6.conf.default.disable_ipv6=0`, and remove disable_ipv6=1 "
@@ -33,58 +33,58 @@ IPV6_DISABLED = ProblemKind(
 )
 INTERFACE_TAKEN = ProblemKind(
     "interface-taken",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Another interface has the name of the mesh's interface.",
     "give the other program's interface another name, or remove it: `ip link delete {interface}`",
 )
 PORT_IN_USE = ProblemKind(
     "port-in-use",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Another process uses the WireGuard port or the gossip port.",
     "`ss -lunp` shows which process uses it",
     gossip="stop it (`ss -ltnp sport = :{port}` shows which one), or choose another gossipPort",
 )
 PORT_TAKEN = ProblemKind(
     "port-taken",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Another process has the mesh's UDP port, so the interface uses a different port.",
     "open UDP port {port} in your firewall; or, if the mesh has had the other port before, stop that process (`ss "
     "-lunp` shows it) and restart smeg-node",
 )
 DEVICE_GONE = ProblemKind(
     "device-gone",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The interface has disappeared, or wireguard-go no longer answers.",
     "smeg-node creates it again",
     hung="smeg-node ends that process, and starts a new one",
 )
 DEVICE_FAILED = ProblemKind(
     "device-failed",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The kernel has refused to change the interface, or to report its state.",
     "smeg-node tries again; `dmesg` may have the reason",
 )
 UAPI_GARBLED = ProblemKind(
     "uapi-garbled",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Userspace WireGuard has sent an answer that cannot be parsed.",
     "smeg-node tries again; if this lasts, install another version of the WireGuard program",
 )
 NO_POLICY_ROUTING = ProblemKind(
     "no-policy-routing",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The kernel lacks policy routing (multiple routing tables).",
     "use a kernel with {option}",
 )
 HOOK_FAILED = ProblemKind(
     "hook-failed",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The last run of a hook, such as `postUp`, has failed.",
     "check the command in the setting {hook}",
 )
 WIREGUARD_IS_ROOT = ProblemKind(
     "wireguard-is-root",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The daemon runs as its own user, but a wireguard-go from an earlier start still runs as root.",
     "that ends at the next boot, or with `systemctl stop smeg-node && systemctl start smeg-node`, which interrupts the "
     "tunnels",

@@ -11,7 +11,7 @@ USUAL = "usual"
 """The name of the remedy that is given unless the finder of a problem names another."""
 
 
-class Gravity(StrEnum):
+class Severity(StrEnum):
     PROBLEM = "problem"
     """The node is not healthy."""
     NOTE = "note"
@@ -27,14 +27,14 @@ class ProblemKind:
     def __init__(
         self,
         code: str,
-        gravity: Gravity,
+        severity: Severity,
         meaning: str,
         usual: str,
         explains: Iterable[ProblemKind] = (),
         **remedies: str,
     ) -> None:
         self.code = code
-        self.gravity = gravity
+        self.severity = severity
         self.meaning = meaning
         self.remedies = {USUAL: usual, **remedies}
         self.explains = frozenset(kind.code for kind in explains)

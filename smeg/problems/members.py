@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from smeg.problems.kind import Gravity, ProblemKind
+from smeg.problems.kind import ProblemKind, Severity
 
 _JOIN_AGAIN = (
     "run `smeg-cli leave-mesh {mesh}` here, then `smeg-cli invite` on an admin's machine, and here the command that "
@@ -11,62 +11,62 @@ _JOIN_AGAIN = (
 
 NOT_JOINED = ProblemKind(
     "not-joined",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node has a configured token, and has not joined with it yet.",
     "wait a moment",
     failed="{advice}; smeg-node keeps trying",
 )
 EVICTED = ProblemKind(
     "evicted",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "An admin has removed the node from a mesh.",
     "if this was a mistake, an admin can create a new token with `smeg-cli invite`",
 )
 STAYS_OUT = ProblemKind(
     "stays-out",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node does not join with its configured token, because it has left that mesh or was evicted from it.",
     "to rejoin, run `smeg-cli join-mesh FILE` with a token from `smeg-cli invite`; or remove the setting",
 )
 REPLACED = ProblemKind(
     "replaced",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A backup of the node was restored on another machine, which has taken the node's place.",
     "to add this machine as another member, run `smeg-cli up CODE` here",
 )
 MEMBERSHIP_ENDED = ProblemKind(
     "membership-ended",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node was an ephemeral member, and was offline for so long that its membership has ended.",
     "join again with a token: `smeg-cli join-mesh FILE`; with `tokenFile` that is automatic",
 )
 MEMBERSHIP_EXPIRED = ProblemKind(
     "membership-expired",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node's certificate has expired, so the node is no longer a member.",
     _JOIN_AGAIN,
 )
 MEMBERSHIP_ORPHANED = ProblemKind(
     "membership-orphaned",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The signatures that admitted the node are no longer valid, so the node is no longer a member.",
     _JOIN_AGAIN,
 )
 MEMBERSHIP_USURPING = ProblemKind(
     "membership-usurping",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Another member has the keys of the node.",
     "if this host was copied from another, remove its stateDir, start smeg-node again, and join with a new token",
 )
 MEMBERSHIP_QUARANTINED = ProblemKind(
     "membership-quarantined",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "More nodes have joined with the node's token than the token allows, so the node gets no traffic.",
     "ask an admin to evict the extra nodes: `smeg-cli status` there lists them",
 )
 MEMBERSHIP_ENDING = ProblemKind(
     "membership-ending",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The certificate of the node, or of the last admin, ends within 30 days.",
     "start smeg-node on an admin: `smeg-cli admin list {mesh}` shows them",
     limited=_JOIN_AGAIN,
@@ -75,13 +75,13 @@ MEMBERSHIP_ENDING = ProblemKind(
 )
 TOKEN_OVERDRAWN = ProblemKind(
     "token-overdrawn",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "More nodes have joined with a token than the token allows. Only admins show this problem.",
     "remove each with `smeg-cli evict {mesh} {node}`, then invite those that belong to the mesh again",
 )
 SECOND_DAEMON = ProblemKind(
     "second-daemon",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Another daemon runs with the keys of the node.",
     "if a copy of the state folder is in use elsewhere, stop smeg-node there and give it an empty stateDir; if this "
     "host was restored from a backup, just wait",
@@ -94,75 +94,75 @@ SECOND_DAEMON = ProblemKind(
 )
 DOUBLE_COUNTER = ProblemKind(
     "double-counter",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A member has signed two different documents with the same serial number, as happens when two daemons have the "
     "same keys.",
     "two daemons may be running with the same state; stop one, and evict the node if this continues",
 )
 FALSELY_ACCUSED = ProblemKind(
     "falsely-accused",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A member keeps reporting that the node has failed.",
     "other members now verify its reports first; check the network between the two, and if it may be compromised, "
     "have an admin evict it",
 )
 AUTHORITY_KEPT = ProblemKind(
     "authority-kept",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node has left a mesh, but the root key or an admin key of that mesh is still on its disk.",
     "move them to a safe place, or to the folder of this mesh on another member",
 )
 DEVICE_CONTESTED = ProblemKind(
     "device-contested",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Another peer claims a device with the same WireGuard key as a device of the node.",
     "remove the device on one of the two, or evict {name}",
 )
 TOO_MANY_STATIC = ProblemKind(
     "too-many-static",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node is the spare peer of more devices than it can serve.",
     "add some of them again with another spare",
 )
 RULES_CONFLICT = ProblemKind(
     "rules-conflict",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Two admins have changed the access rules concurrently, and one change is lost.",
     "see them with `smeg-cli rules show {mesh} --lost`; then apply the rules that you want to keep",
 )
 ADMIN_KEY_ONLY_HERE = ProblemKind(
     "admin-key-only-here",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Only this node has a key that is needed to manage the mesh, and the key is in no backup.",
     "create a backup with `smeg-cli backup FILE`, and keep it on another machine",
 )
 IPV4_CONFLICT = ProblemKind(
     "ipv4-conflict",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Two admins have changed the IPv4 network concurrently, and one change is lost.",
     "set the network again, as it should be: `smeg-cli ipv4 --help`",
 )
 TAGS_CONFLICT = ProblemKind(
     "tags-conflict",
-    Gravity.NOTE,
+    Severity.NOTE,
     "One admin gave a tag to a member while another admin took the same tag away.",
     "run `smeg-cli grant` or `smeg-cli revoke` for it once more",
 )
 RULES_ON_TRIAL = ProblemKind(
     "rules-on-trial",
-    Gravity.NOTE,
+    Severity.NOTE,
     "New access rules are on trial, and are rolled back unless an admin confirms them.",
     "to keep them, run `smeg-cli rules confirm` on an admin's machine",
 )
 PAST_IS_KEPT = ProblemKind(
     "past-is-kept",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Former ephemeral members cannot be garbage-collected, because a member runs an older version.",
     "upgrade smeg-node there, or remove offline members with `smeg-cli forget`",
 )
 OLDER_VERSION = ProblemKind(
     "older-version",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Members run an older version than the node.",
     "upgrade smeg-node there; `smeg-cli members --wide` shows the versions",
 )

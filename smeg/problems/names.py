@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from smeg.problems.kind import Gravity, ProblemKind
+from smeg.problems.kind import ProblemKind, Severity
 from smeg.problems.nftables import NFT_REMEDIES
 
 DNS_UNUSABLE = ProblemKind(
     "dns-unusable",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The daemon's DNS server cannot open its port.",
     "choose another dnsPort or dnsAddress; ports below 1024 need the capability NET_BIND_SERVICE",
 )
 DEVICE_DNS_UNUSABLE = ProblemKind(
     "device-dns-unusable",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node cannot answer the DNS queries of its devices.",
     port="`ss -lntup 'sport = {port}'` shows which process has that port",
     server="start that server and let it answer this host, or change `deviceDns` and run `smeg-cli reload`",
@@ -22,7 +22,7 @@ DEVICE_DNS_UNUSABLE = ProblemKind(
 )
 CONTAINER_DNS_UNUSABLE = ProblemKind(
     "container-dns-unusable",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node cannot answer the DNS queries of the host's containers.",
     port="`ss -lntup 'sport = {port}'` shows which process has that port",
     explains=(),
@@ -30,27 +30,27 @@ CONTAINER_DNS_UNUSABLE = ProblemKind(
 )
 CONTAINERS_NO_RESOLVER = ProblemKind(
     "containers-no-resolver",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The host's DNS servers do not resolve the queries that the daemon forwards for containers.",
     "check that this host resolves public names; if its DNS server is a container, give that container other "
     "upstream servers than {address}",
 )
 RESOLVED_UNTOLD = ProblemKind(
     "resolved-untold",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The daemon could not configure systemd-resolved.",
     "`smeg-cli manual dns` explains how to set it up by hand; or set dnsResolved to false",
 )
 RESOLVED_FALLBACK = ProblemKind(
     "resolved-fallback",
-    Gravity.NOTE,
+    Severity.NOTE,
     "systemd-resolved has only its `FallbackDNS=` servers, so the daemon uses the hosts file instead.",
     "if you need wildcards or split DNS, name the servers with DNS= in /etc/systemd/resolved.conf, and restart "
     "systemd-resolved",
 )
 HOSTS_UNWRITTEN = ProblemKind(
     "hosts-unwritten",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The hosts file cannot be written.",
     "run `smeg-cli service restart`; or remove hostsFile from the configuration",
     missing="create the file, then run `smeg-cli service restart`; or remove hostsFile from the configuration",
@@ -58,75 +58,75 @@ HOSTS_UNWRITTEN = ProblemKind(
 )
 ALIAS_TAKEN = ProblemKind(
     "alias-taken",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node's alias resolves to another member.",
     "the name resolves to that member; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
 )
 NAME_TAKEN = ProblemKind(
     "name-taken",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node's name is the alias of another member.",
     "the name resolves to that member; choose another alias with `smeg-cli put-alias {mesh} ALIAS`",
 )
 RECORD_FULL = ProblemKind(
     "record-full",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The configured services do not fit into the node's member record.",
     "announce fewer services",
 )
 NAME_SHARED = ProblemKind(
     "name-shared",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Another online member has the node's name.",
     "give this one another name with `smeg-cli rename NAME`",
 )
 ALIAS_SHARED = ProblemKind(
     "alias-shared",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Another online ephemeral member from the same token has the node's alias.",
     "this is normal during a deployment; when one of them stops, the alias resolves to the other",
 )
 NAME_GIVEN = ProblemKind(
     "name-given",
-    Gravity.NOTE,
+    Severity.NOTE,
     "An admin's DNS record points the node's name or alias at another machine.",
     "`smeg-cli name list` shows its target; give this node another name or alias",
 )
 NAMES_CONFLICT = ProblemKind(
     "names-conflict",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Two admins have changed a DNS record concurrently. A removal wins, and otherwise the later change.",
     "`smeg-cli name list` shows the records in force; repeat the command that you want to keep",
 )
 NAMES_UNREADABLE = ProblemKind(
     "names-unreadable",
-    Gravity.NOTE,
+    Severity.NOTE,
     "An admin has signed DNS records that the node cannot read.",
     "upgrade smegmesh here; changing DNS records on this node would discard them",
 )
 NAMES_NOT_ACCEPTED = ProblemKind(
     "names-not-accepted",
-    Gravity.NOTE,
+    Severity.NOTE,
     "A mesh has DNS records in a custom domain that the host has not accepted.",
     "if you trust the admins of {mesh} with this domain, run `smeg-cli name accept {mesh} {domain}`",
 )
 NAMES_NEED_DNS = ProblemKind(
     "names-need-dns",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The host uses only a hosts file, so wildcards and split DNS do not work.",
     "follow the steps for systemd-resolved, dnsmasq or unbound in `smeg-cli manual dns`; without these steps, "
     "installing systemd-resolved discards the DNS servers in /etc/resolv.conf",
 )
 OFFICE_DNS_SILENT = ProblemKind(
     "office-dns-silent",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The DNS server of a forwarded domain has not answered for 30 s, although the mesh has a route to it.",
     "check that the server runs, and that the access rules and its firewall allow port {port}; a Pi-hole ignores "
     "members by default (choose 'Permit all origins'), and so does a dnsmasq that is limited to other interfaces",
 )
 NAMES_NOT_FOUND = ProblemKind(
     "names-not-found",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The daemon has looked up one of its names through the host's resolver, and did not get the right address.",
     "`smeg-cli manual dns` shows how to set up split DNS for each domain; single names also work with `hostsFile`",
     files="add `files` at the beginning of that line",
@@ -137,7 +137,7 @@ NAMES_NOT_FOUND = ProblemKind(
 )
 UPSTREAM_UNUSABLE = ProblemKind(
     "upstream-unusable",
-    Gravity.NOTE,
+    Severity.NOTE,
     "In the last five minutes, a query in an accepted domain could not be forwarded upstream.",
     "if you need the public names there, accept narrower domains, or set dnsUpstream to a server that may be queried "
     "without TLS; `smeg-cli name list` shows the accepted domains",
@@ -145,32 +145,32 @@ UPSTREAM_UNUSABLE = ProblemKind(
 )
 UPSTREAM_UNKNOWN = ProblemKind(
     "upstream-unknown",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The host has accepted a domain, but the daemon does not know the upstream servers of its resolver. Set "
     "`dnsUpstream`.",
     "write these servers into the configuration, as in `dnsUpstream: [192.168.1.1]`, and run `smeg-cli reload`",
 )
 SHORT_NAME_TAKEN = ProblemKind(
     "short-name-taken",
-    Gravity.NOTE,
+    Severity.NOTE,
     "A member's short name, without `.MESH.smeg`, already has another meaning on the host.",
     "use {names}",
 )
 SHORT_NAME_HIDES = ProblemKind(
     "short-name-hides",
-    Gravity.NOTE,
+    Severity.NOTE,
     "A member's short name hides a name that the host's resolver knows.",
     "to reach a host outside the mesh, use its full name or its address",
 )
 SHORT_NAMES_UNSERVED = ProblemKind(
     "short-names-unserved",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The host's own resolver finds the long names, but no short names.",
     "use the long names, or add `hostsFile: /etc/hosts` to the configuration and run `smeg-cli reload`",
 )
 SHORT_NAMES_UNSAVED = ProblemKind(
     "short-names-unsaved",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The daemon could not save which machine each short name resolves to.",
     "check the disk of the state folder",
 )

@@ -2,126 +2,126 @@
 
 from __future__ import annotations
 
-from smeg.problems.kind import Gravity, ProblemKind
+from smeg.problems.kind import ProblemKind, Severity
 
 NETWORK_LOST = ProblemKind(
     "network-lost",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The host has no route to a subnet that it is set to share or advertise.",
     "restore the link or the route; the node then resumes advertising",
 )
 UPLINK_LOST = ProblemKind(
     "uplink-lost",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "No target of `exitProbe` accepts a connection.",
     "repair the connection to the targets; the node then resumes advertising",
 )
 IPV4_CLASH = ProblemKind(
     "ipv4-clash",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The mesh's IPv4 network overlaps a network of the host, and would make that network unreachable.",
     "to move the mesh to another network, run `smeg-cli ipv4 on --range {free}` on an admin's machine",
 )
 IPV4_FULL = ProblemKind(
     "ipv4-full",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The mesh has no free IPv4 address.",
     "evict members that are gone: `smeg-cli members` shows them",
 )
 IPV4_CHANGED = ProblemKind(
     "ipv4-changed",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node has lost its IPv4 address to another member.",
     "`smeg-cli members` shows the new one; DNS already has it",
 )
 IPV4_TAKEN = ProblemKind(
     "ipv4-taken",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Another node has the address in `ipv4Address`.",
     "this node takes it once {holder} moves or is evicted; or run `smeg-cli up --ipv4-address ADDRESS` here",
 )
 IPV4_UNFIT = ProblemKind(
     "ipv4-unfit",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "`ipv4Address` is outside the addresses for members.",
     "run `smeg-cli up --ipv4-address ADDRESS` here, with an address from {first} to {last}",
 )
 IPV4_UNUSED = ProblemKind(
     "ipv4-unused",
-    Gravity.NOTE,
+    Severity.NOTE,
     "`ipv4Address` is set, but IPv4 is off in the mesh.",
     "run `smeg-cli ipv4 on` on an admin's machine",
 )
 RANGE_CHANGED = ProblemKind(
     "range-changed",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A shared subnet has lost its mapped subnet (1:1 NAT) to another site.",
     "`smeg-cli shares` shows the mapped subnets",
 )
 RANGE_TAKEN = ProblemKind(
     "range-taken",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "Another site has the mapped subnet that was chosen with `share --as`.",
     "choose another one: `smeg-cli share {network} --as RANGE`",
 )
 ADVERTISE_REFUSED = ProblemKind(
     "advertise-refused",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node lacks the permission to share a subnet, advertise a route or be an exit node.",
     "run `smeg-cli grant {mesh} {node} {option}` on an admin's machine",
 )
 OFFER_LIMITED = ProblemKind(
     "offer-limited",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The node may be a subnet router or an exit node in only some of its meshes.",
     "if that mesh needs the offer, run `smeg-cli grant {mesh} {node} {option}` on an admin's machine",
 )
 ROUTE_REFUSED = ProblemKind(
     "route-refused",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A member advertises a route that it may not advertise.",
     "an admin can allow it with `smeg-cli grant`, or evict that node",
 )
 TOO_MANY_OFFERS = ProblemKind(
     "too-many-offers",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node has more routes than it can advertise.",
     "choose which to leave out with importRoutes or exportRoutes",
 )
 ANNEX_TOO_LARGE = ProblemKind(
     "annex-too-large",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node's list of advertised routes is too large to be published.",
     "advertise fewer routes",
 )
 BRIDGED_AROUND = ProblemKind(
     "bridged-around",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node is in two meshes that other nodes connect as bridges, but is not a bridge between them itself.",
     "set advertiseRoutes for all meshes that other nodes connect, or for none of them",
 )
 NAME_DOUBLED = ProblemKind(
     "name-doubled",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The key `meshes` in the configuration names a mesh, but two meshes of the node have that name.",
     "use ids instead of names in the configuration; this mesh is {mesh}",
 )
 SHARE_HIDDEN = ProblemKind(
     "share-hidden",
-    Gravity.NOTE,
+    Severity.NOTE,
     "A tunnel or a container network on the host overlaps a shared subnet.",
     "give {interface} other addresses; or use the mapped subnet, which `smeg-cli shares` shows",
 )
 OFFER_WITHHELD = ProblemKind(
     "offer-withheld",
-    Gravity.NOTE,
+    Severity.NOTE,
     "A member is set to be a subnet router or an exit node, but cannot serve at the moment.",
     "run `smeg-cli status` on {name}; the offer resumes once that is fixed",
     own="the offer resumes once that is fixed",
 )
 CONTAINERS_BLOCKED = ProblemKind(
     "containers-blocked",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A firewall rule, as Docker 28 and later add for each container, drops packets for a shared subnet before routing.",
     'Docker 28 and later add such rules for containers: set `"allow-direct-routing": true` in /etc/docker/daemon.json '
     "and restart Docker, or create the network with "

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from smeg.problems import names
-from smeg.problems.kind import Gravity, ProblemKind
+from smeg.problems.kind import ProblemKind, Severity
 
 _FOR_SILENT_TUNNELS = {
     "usual": "run `smeg-cli doctor` here and on {name}",
@@ -18,7 +18,7 @@ _NEW_CODE = "run `smeg-cli up` on an admin's machine, and here the command that 
 
 NO_PEER = ProblemKind(
     "no-peer",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "The node reaches no member, and they cannot connect to it: it is a client, is not reachable, or has a new "
     "address.",
     "smeg-node is connecting to them: run `smeg-cli status` again in a few seconds to see the results",
@@ -56,19 +56,19 @@ NO_PEER = ProblemKind(
 """`smeg/answers/paths/isolation.py` chooses among these remedies."""
 ONLY_CLIENTS = ProblemKind(
     "only-clients",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "All members are clients, so no member accepts connections.",
     "on a host that others can reach, set `role: auto` and run `smeg-cli reload`",
 )
 ENDPOINT_INSIDE_MESH = ProblemKind(
     "endpoint-inside-mesh",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A member publishes an endpoint that lies in the mesh itself.",
     "set publicEndpoint on that node to an address outside the mesh",
 )
 UNREACHABLE = ProblemKind(
     "unreachable",
-    Gravity.PROBLEM,
+    Severity.PROBLEM,
     "A peer is alive, but has not answered through its tunnel for 10 s, or for 20 s if no cause was found.",
     explains=(),
     **_FOR_SILENT_TUNNELS,
@@ -77,14 +77,14 @@ UNREACHABLE = ProblemKind(
 )
 RELAYS_CAN_READ = ProblemKind(
     "relays-can-read",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The packets of some members are not end-to-end encrypted, so their relays can read them.",
     "install this version of smegmesh there, or evict these members",
     relay="install this version of smegmesh there, and give containers the capability NET_RAW",
 )
 SMALL_PACKETS = ProblemKind(
     "small-packets",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The path MTU for UDP is too small, so a tunnel uses TCP.",
     "allow UDP fragments in the firewalls between them; smeg-node then uses UDP automatically",
     other_port="allow UDP packets of any size to and from WireGuard's port in the firewalls between them; if a "
@@ -93,7 +93,7 @@ SMALL_PACKETS = ProblemKind(
 )
 UDP_BLOCKED = ProblemKind(
     "udp-blocked",
-    Gravity.NOTE,
+    Severity.NOTE,
     "UDP packets got no answer, so a tunnel uses TCP.",
     explains=(),
     **_FOR_SILENT_TUNNELS,
@@ -101,7 +101,7 @@ UDP_BLOCKED = ProblemKind(
 )
 ALONE = ProblemKind(
     "alone",
-    Gravity.NOTE,
+    Severity.NOTE,
     "The node is a peer, and no other member answers, not even a member that should always be there.",
     "check the network connection of this host, and that the others are on; if they have new addresses, run "
     "`smeg-cli up` on an admin's machine, and on the others the command that it prints",
@@ -109,7 +109,7 @@ ALONE = ProblemKind(
 )
 NOT_ALIVE = ProblemKind(
     "not-alive",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Members are quarantined, or a member is offline that others depend on: a subnet router, an exit node, the last "
     "public peer, or a member with devices or services.",
     "check the power and the network connection of {names}, and run `smeg-cli status` there",
@@ -121,7 +121,7 @@ NOT_ALIVE = ProblemKind(
 )
 NOT_REACHED = ProblemKind(
     "not-reached",
-    Gravity.NOTE,
+    Severity.NOTE,
     "A member is alive, but packets do not reach it. The member is a client, or a peer that is reached through a "
     "relay.",
     explains=(),
@@ -129,7 +129,7 @@ NOT_REACHED = ProblemKind(
 )
 NO_ML_KEM = ProblemKind(
     "no-ml-kem",
-    Gravity.NOTE,
+    Severity.NOTE,
     "Tunnels have no post-quantum preshared keys, because the Python package `cryptography` lacks ML-KEM.",
     "install version 48 or later of it from PyPI, and restart smeg-node; or set `presharedKeys: false`",
 )

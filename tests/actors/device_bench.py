@@ -10,7 +10,7 @@ from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from actors.runtimes.virtual import VirtualRuntime
-from actors.runtimes.wiring import Directory
+from actors.runtimes.wiring import ActorRegistry
 from actors.wireguard_device import InterfaceSettings, WireGuardDeviceActor
 from scenarios.simulated.stand_ins import LiteralUnderlay
 from smeg import messages as m
@@ -139,7 +139,7 @@ class Bench:
         self._address = actor.address
         for each in (recipient, actor):
             host.start(each).tell(
-                Directory(1, {(kind, ""): recipient.address for kind in (ActorKind.CONTROL, ActorKind.HOST)})
+                ActorRegistry(1, {(kind, ""): recipient.address for kind in (ActorKind.CONTROL, ActorKind.HOST)})
             )
         self.move_members(endpoint)
         self.runtime.run(runs)

@@ -12,7 +12,7 @@ import pytest
 
 from actors.dns.container_actor import ContainerDnsActor
 from actors.runtimes.threads import ThreadedRuntime
-from actors.runtimes.wiring import Directory
+from actors.runtimes.wiring import ActorRegistry
 from smeg import messages as m
 from tests.edges.resolvers import giving, records, resolver_factory, silent
 from tests.edges.transports import free_port
@@ -32,7 +32,7 @@ class Bench:
     def start(self) -> ContainerDnsActor:
         runtime = ThreadedRuntime()
         actor = ContainerDnsActor(runtime, "smeg", (), self.port, lambda: [self.resolver.server])
-        directory = Directory(1, {(actor.kind, ""): runtime.start(actor)})
+        directory = ActorRegistry(1, {(actor.kind, ""): runtime.start(actor)})
         actor.address.tell(directory)
         actor.address.tell(m.ContainerBridges({}))
         self._stack.callback(actor.address.tell, m.Stop())

@@ -14,9 +14,9 @@ import pytest
 import zmq
 
 from actors.control.actor import LOADING_TIMEOUT, ControlActor
-from actors.runtimes.address import ActorKind, Work
+from actors.runtimes.address import ActorKind, CurrentMessage
 from actors.runtimes.virtual import VirtualRuntime
-from actors.runtimes.wiring import Directory
+from actors.runtimes.wiring import ActorRegistry
 from smeg import messages as m
 from smeg.config.configuration import defaults
 from smeg.control_protocol import Command, decode_reply, encode_request
@@ -159,8 +159,8 @@ def watched(manager: socket.socket, tmp_path: Path, monkeypatch: pytest.MonkeyPa
 
 
 def test_the_watchdog_is_not_fed_while_an_actor_is_stuck(watched: ControlActor, manager: socket.socket) -> None:
-    store = SimpleNamespace(actor_id=1, work=Work(1, "SaveMesh", 0.0))
-    watched.receive(Directory(1, {(ActorKind.STORE, ""): store}))
+    store = SimpleNamespace(actor_id=1, work=CurrentMessage(1, "SaveMesh", 0.0))
+    watched.receive(ActorRegistry(1, {(ActorKind.STORE, ""): store}))
 
     def fed_and_problems(now: float) -> tuple[bool, list[str]]:
         watched.settle(now)
@@ -173,7 +173,7 @@ def test_the_watchdog_is_not_fed_while_an_actor_is_stuck(watched: ControlActor, 
 
 
 def test_the_watchdog_is_fed_although_the_inbox_is_never_empty(watched: ControlActor, manager: socket.socket) -> None:
-    watched.receive(Directory(1, {}))
+    watched.receive(ActorRegistry(1, {}))
     discard_waiting(manager)
     for check in range(5):
         watched.handle(m.Tick(), 1000.0 + 15 * check)

@@ -15,7 +15,7 @@ from actors.dns.exit_actor import ExitDnsActor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.threads import ThreadedRuntime
-from actors.runtimes.wiring import LISTENERS, Directory
+from actors.runtimes.wiring import LISTENERS, ActorRegistry
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.serving.exit_dns import MAX_PENDING
@@ -48,7 +48,7 @@ class Bench:
         self.recorder = Recorder(runtime)
         self.actor = ExitDnsActor(runtime, "n" * 52, "smeg", self.port, lambda: self.servers)
         actors = (self.recorder, self.actor)
-        directory = Directory(1, {(each.kind, ""): runtime.start(each) for each in actors})
+        directory = ActorRegistry(1, {(each.kind, ""): runtime.start(each) for each in actors})
         for each in actors:
             each.address.tell(directory)
             stack.callback(each.address.tell, m.Stop())

@@ -8,7 +8,7 @@ from contextlib import closing
 from select import select
 from types import SimpleNamespace
 
-from actors.gossip.heartbeats import HEARTBEAT, PAUSE_SECONDS, READS_A_SECOND, Beats
+from actors.gossip.heartbeats import HEARTBEAT, MAX_READS_PER_SECOND, PAUSE_SECONDS, UdpHeartbeats
 from smeg import messages as m
 from smeg.edges.gossip.sealed_beats import mesh_hash, seal
 from smeg.liveness.beat import Beat
@@ -25,7 +25,7 @@ def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
     address_book, sent, curve = AddressBook(), [], EVERYBODY[CLIENT].certified.curve
     address_book.members_changed(changed(EVERYBODY))
     transport = SimpleNamespace(port=free_port(), send=lambda *parts: sent.append(parts[-1]), mark_used=lambda *_: None)
-    with closing(Beats(address_book)) as beats, socket.socket(type=socket.SOCK_DGRAM) as client:
+    with closing(UdpHeartbeats(address_book)) as beats, socket.socket(type=socket.SOCK_DGRAM) as client:
         beats.intercept(m.Received(MESH.id, HEARTBEAT, CLIENT, curve, BEAT), transport, HOST, 0.0)
         number, key = unpack(sent[0])[1]
 
@@ -36,7 +36,7 @@ def test_frequent_datagrams_wait_for_a_moment_and_none_is_lost() -> None:
             assert select([beats.descriptor], [], [], GENEROUS)[0]
             return len(beats.read(transport, now))
 
-        for counter in range(1, READS_A_SECOND + 2):
+        for counter in range(1, MAX_READS_PER_SECOND + 2):
             send(counter)
             assert read(0.0) == 1
         send(100)

@@ -103,7 +103,7 @@ def test_a_full_queue_drops_repairs_and_histories_first_and_then_news(monkeypatc
 
 
 def test_answers_to_strangers_take_no_room_from_members_and_none_from_an_eviction(queue) -> None:
-    for number in range(send_queue.MAX_MESSAGES_TO_STRANGERS + 5):
+    for number in range(send_queue.MAX_MESSAGES_TO_NON_MEMBERS + 5):
         queue.put(m.SendNonMember(MESH, m.Channel.WELCOME, b"%d" % number, b"Y"))
     queue.put(m.SendNonMember(MESH, MEMBERSHIP, b"evicted", EVICTION))
     queue.put(m.SendMember(MESH, MEMBERSHIP, PEER, b"R"))

@@ -8,9 +8,9 @@ from types import SimpleNamespace
 import pytest
 
 from actors.control.stuck_actors import CHECK_SECONDS, MAX_WAIT_SECONDS, StuckActors
-from actors.runtimes.address import ActorKind, Work
+from actors.runtimes.address import ActorKind, CurrentMessage
 from actors.runtimes.threads import ThreadedRuntime
-from actors.runtimes.wiring import Directory
+from actors.runtimes.wiring import ActorRegistry
 from smeg import messages as m
 from smeg.edges.firewalls import nftables
 from smeg.schedule import Schedule
@@ -25,8 +25,8 @@ def first_alarm(work_at, times=range(3600)) -> tuple[float, str] | None:
     """`work_at` gives the number of the actor's message and the processor time of its thread, for a time."""
     stuck = StuckActors()
     for now in times:
-        number, processor_seconds = work_at(now)
-        stuck.act({SLOT: SimpleNamespace(actor_id=1, work=Work(number, "Tick", processor_seconds))}, Schedule(now))
+        number, cpu_seconds = work_at(now)
+        stuck.act({SLOT: SimpleNamespace(actor_id=1, work=CurrentMessage(number, "Tick", cpu_seconds))}, Schedule(now))
         if stuck.found:
             return now, stuck.found[0]
     return None
@@ -76,7 +76,7 @@ def test_a_real_thread_is_stuck_while_it_is_blocked_and_not_while_it_is_idle() -
         stuck.act(actors, Schedule(next(times)))
         return stuck.found
 
-    for message in (Directory(1, {}), m.HostnameResolved()):
+    for message in (ActorRegistry(1, {}), m.HostnameResolved()):
         idle.address.tell(message)
         blocked.address.tell(message)
     try:

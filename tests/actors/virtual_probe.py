@@ -9,7 +9,7 @@ from actors.runtimes.address import ActorKind, Address
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
 from actors.runtimes.virtual import VirtualHost
-from actors.runtimes.wiring import Directory
+from actors.runtimes.wiring import ActorRegistry
 from smeg.core import Message
 
 
@@ -48,5 +48,5 @@ class Probe(Actor):
 def started(host: VirtualHost, **keywords: Any) -> tuple[Probe, Address]:
     probe = Probe(host, **keywords)
     address = host.start(probe)
-    address.tell(Directory(1, {}))
+    address.tell(ActorRegistry(1, {}))
     return probe, address

@@ -11,7 +11,7 @@ from typing import Any, get_args, get_origin, is_typeddict
 import pytest
 
 from actors.node import commands
-from actors.node.overrides import SWITCHES
+from actors.node.overrides import OVERRIDE_HANDLERS
 from smeg.answers.queries import QUERIES
 from smeg.commands.catalogue import COMMANDS, find
 from smeg.commands.checking import Field, fields_of, validate_arguments
@@ -28,7 +28,7 @@ BY_THE_ACTOR_ITSELF = {"metrics", "exit-check", "history", "evicted", "accept-lo
 
 @each_command
 def test_the_actor_that_answers_has_a_function_for_it(command: Command[Any, Any]) -> None:
-    functions = {"control": QUERIES, "node": commands.FUNCTIONS, "host": SWITCHES}
+    functions = {"control": QUERIES, "node": commands.HANDLERS, "host": OVERRIDE_HANDLERS}
     # tests/local/test_carrying_out.py looks for the functions of the Mesh actor.
     assert command.name in BY_THE_ACTOR_ITSELF or command.actor == "mesh" or command in functions[command.actor]
     assert find(command.name, dict.fromkeys(command.selected_by)) is command

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from actors.node.factory import host_settings
-from actors.node.overrides import SWITCHES, overridden_keys
+from actors.node.overrides import OVERRIDE_HANDLERS, overridden_keys
 from smeg.commands.catalogue import find
 from smeg.config.configuration import Config, parse
 from smeg.errors import LocalError
@@ -18,7 +18,7 @@ OFFICE = {"network": "10.1.0.0/24", "site": "node", "translated": True}
 
 
 def after(config: Config, command: str, **arguments: Any) -> Config:
-    return SWITCHES[find(command, arguments)](config, arguments, 1000)[0]
+    return OVERRIDE_HANDLERS[find(command, arguments)](config, arguments, 1000)[0]
 
 
 def reloaded(config: Config, text: str) -> Config:

@@ -181,7 +181,9 @@ def test_a_restored_backup_takes_the_place_of_the_original() -> None:
 def test_a_member_of_release_4_is_sent_no_greeting_and_another_member_is_enough() -> None:
     world = mesh_of({"protocol": Since.TWINS - 1}, {}, {"role": "client"})
     receivers: set[str] = set()
-    world.network.recorder = lambda _, to, payload: receivers.add(to) if payload[:1] == PayloadKind.TO_MIRROR else None
+    world.network.recorder = lambda _, to, payload: (
+        receivers.add(to) if payload[:1] == PayloadKind.DUPLICATE_HELLO else None
+    )
     assert gives_way(clone(world.hosts[2], role="client"))
     assert receivers == {world.hosts[1].name}
 
@@ -192,7 +194,7 @@ def test_a_mesh_at_rest_sends_no_greetings() -> None:
     kinds: set[bytes] = set()
     world.network.recorder = lambda _, to, payload: kinds.add(payload[:1])
     world.run(300.0)
-    assert kinds.isdisjoint({PayloadKind.TO_MIRROR.value, PayloadKind.MIRRORED.value})
+    assert kinds.isdisjoint({PayloadKind.DUPLICATE_HELLO.value, PayloadKind.DUPLICATE_HELLO_FORWARDED.value})
 
 
 def token_of(world: World) -> Secret:

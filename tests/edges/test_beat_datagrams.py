@@ -62,7 +62,7 @@ class Pair:
             return True
         for offer in self.receiver.offer(SENDER, (HOST, self.port), self.now):
             kind, items = unpack(offer)
-            if self.understands_brief_ones or kind is not PayloadKind.UDP_BEAT_SHORT:
+            if self.understands_brief_ones or kind is not PayloadKind.UDP_HEARTBEAT_SHORT:
                 self.sender.negotiate(RECEIVER, kind, items)
         return False
 

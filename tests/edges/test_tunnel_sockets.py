@@ -27,7 +27,7 @@ def test_after_the_end_of_a_tunnel_only_a_handshake_begins_another(now):
         sockets.set_members(MESH, [], 0.0)
         sockets.poll(Schedule(now))
         for packet in (DATA + b"late", INITIATION + b"new"):
-            sockets.receive(MESH, MEMBER, pack(PayloadKind.DATAGRAMS, (bytes(4), packet)), now)
+            sockets.receive(MESH, MEMBER, pack(PayloadKind.TUNNEL_PACKETS, (bytes(4), packet)), now)
         assert [list(report.served) for report in sockets.poll(Schedule(now + 10))] == [[MEMBER]]
         assert wireguard.recv(100) == INITIATION + b"new"
     sockets.close()

@@ -52,9 +52,9 @@ class TcpTunnel(Target):
 
     def examples(self):
         first = (1).to_bytes(4)
-        handshake = "message", pack(PayloadKind.DATAGRAMS, [first, b"\1\0\0\0 handshake", b"\4\0\0\0 data"])
+        handshake = "message", pack(PayloadKind.TUNNEL_PACKETS, [first, b"\1\0\0\0 handshake", b"\4\0\0\0 data"])
         for items in ([first], [first, b"n"]):
-            answered = ("packet", b"answer"), ("message", pack(PayloadKind.DATAGRAMS_ACK, items)), ("wait", b"\3")
+            answered = ("packet", b"answer"), ("message", pack(PayloadKind.TUNNEL_PACKETS_ACK, items)), ("wait", b"\3")
             yield as_steps(self.STEPS, handshake, *answered, handshake)
             yield as_steps(self.STEPS, ("choose", b"y"), *answered, ("choose", b""), handshake)
 
@@ -78,7 +78,9 @@ class TcpTunnel(Target):
                     now += sum(content)
                 for report in tunnels.poll(Schedule(now)):
                     ports = {**report.begun, **report.served}
-        assert all(unpack(payload)[0] in (PayloadKind.DATAGRAMS, PayloadKind.DATAGRAMS_ACK) for payload in sent)
+        assert all(
+            unpack(payload)[0] in (PayloadKind.TUNNEL_PACKETS, PayloadKind.TUNNEL_PACKETS_ACK) for payload in sent
+        )
         return has_delivered
 
     def close(self):
@@ -89,7 +91,7 @@ class UdpHeartbeats(Target):
     """A member negotiates, and sends datagrams. `sealed` and `brief` have a counter, and get the right tag."""
 
     STEPS = "negotiation", "sealed", "brief", "raw", "own beat", "ping", "wait"
-    _KINDS = PayloadKind.UDP_BEAT_OFFER, PayloadKind.UDP_BEAT_ACK, PayloadKind.UDP_BEAT_SHORT
+    _KINDS = PayloadKind.UDP_HEARTBEAT_OFFER, PayloadKind.UDP_HEARTBEAT_ACK, PayloadKind.UDP_HEARTBEAT_SHORT
     _BEAT = Beat(1, bytes(8), 0, 0).pack(PayloadKind.BEAT.value)
 
     def __init__(self) -> None:

@@ -18,7 +18,7 @@ _GOSSIP_PORT = "51800"
 
 
 class Finding(NamedTuple):
-    gravity: str
+    severity: str
     """`problem` or `note`."""
     code: str
     message: str
@@ -30,7 +30,7 @@ class Finding(NamedTuple):
         return set(re.findall(r"[\w-]+", self.message)) & set(MEMBERS)
 
     def __str__(self) -> str:
-        return f"{self.gravity} {self.code}: {self.message} (hint: {self.hint})"
+        return f"{self.severity} {self.code}: {self.message} (hint: {self.hint})"
 
 
 def is_true(finding: Finding, machine: str, missed: Set[str], just_started: Set[str], situation: Situation) -> bool:
@@ -64,7 +64,7 @@ def is_true_of_doctor(finding: Finding, machine: str, missed: Set[str], situatio
         case "dns":
             return not situation.has_dns(machine)
         case check:
-            return finding.gravity == "note" and check in _CHECKS_OF_THIS_COMPUTER
+            return finding.severity == "note" and check in _CHECKS_OF_THIS_COMPUTER
 
 
 class NobodyAnswers(NamedTuple):
@@ -75,7 +75,7 @@ class NobodyAnswers(NamedTuple):
 
     def is_named_by(self, finding: Finding) -> bool:
         wordings = (f"{self.address}:{_GOSSIP_PORT} ({result})" for result in self.results)
-        return finding.gravity == "problem" and any(wording in finding.message for wording in wordings)
+        return finding.severity == "problem" and any(wording in finding.message for wording in wordings)
 
     def __str__(self) -> str:
         return f"a problem with {self.address}:{_GOSSIP_PORT} ({' or '.join(self.results)})"

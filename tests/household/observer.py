@@ -72,7 +72,7 @@ class Observer:
 
 def _findings(status: Any) -> list[Finding]:
     return [
-        Finding(gravity, row["code"], row["message"], row["hint"])
-        for gravity in ("problem", "note")
-        for row in status[f"{gravity}s"]
+        Finding(severity, row["code"], row["message"], row["hint"])
+        for severity in ("problem", "note")
+        for row in status[f"{severity}s"]
     ]

@@ -13,8 +13,8 @@ from tests.household.situation import MEMBERS, SERVER_IN_CLOUD, Situation
 CLOSED_PORT = Finding("note", "firewall", "packets from server to TCP port 51800 of this host did not arrive", "")
 
 
-def no_peer(result: str = "no answer", gravity: str = "problem") -> Finding:
-    return Finding(gravity, "no-peer", f"no peer of home answers: server at {SERVER_IN_CLOUD}:51800 ({result})", "")
+def no_peer(result: str = "no answer", severity: str = "problem") -> Finding:
+    return Finding(severity, "no-peer", f"no peer of home answers: server at {SERVER_IN_CLOUD}:51800 ({result})", "")
 
 
 def not_alive(message: str) -> Finding:
@@ -62,7 +62,7 @@ def test_a_laptop_in_the_hotel_has_30_seconds_to_name_the_cause_and_has_to_keep_
     assert (bench.watch(1, "ada"), bench.judge.is_waiting) == ({("no cause", "ada")}, False)
 
 
-@pytest.mark.parametrize("finding", [no_peer("no route"), no_peer(gravity="note"), no_peer()._replace(message="none")])
+@pytest.mark.parametrize("finding", [no_peer("no route"), no_peer(severity="note"), no_peer()._replace(message="none")])
 def test_a_wrong_result_a_mere_note_or_a_problem_without_the_address_is_no_cause(
     bench: Bench, finding: Finding
 ) -> None:

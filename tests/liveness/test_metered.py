@@ -104,7 +104,7 @@ def test_a_metered_laptop_that_slept_is_back_soon() -> None:
     assert bench.run(30.0, bench.agree)
 
 
-@pytest.mark.parametrize("protocol", [1, Since.CALM - 1])
+@pytest.mark.parametrize("protocol", [1, Since.IDLE_EPOCHS - 1])
 def test_no_client_is_metered_while_a_member_runs_an_older_version(protocol: int) -> None:
     """An older version would take the client's silence for death."""
     metered = CLIENTS[0]

@@ -235,7 +235,7 @@ class PlayedClients:
                 self._heard(client)
             case PayloadKind.PING:
                 self._answer_ping(client)
-            case PayloadKind.UDP_BEAT_OFFER:
+            case PayloadKind.UDP_HEARTBEAT_OFFER:
                 self._datagrams.accept_offer(client.number, *unpack(payload)[1])
             case PayloadKind.REFRESH:
                 self._receive_answers(client, payload)
@@ -343,7 +343,7 @@ class PlayedClients:
 
     def _receive_membership(self, client: _Client, payload: bytes) -> None:
         match payload[:1]:
-            case PayloadKind.CLOCK | PayloadKind.TAKEN_NUMBERS:
+            case PayloadKind.CLOCK | PayloadKind.TAKEN_HOST_NUMBERS:
                 return
             case PayloadKind.DOCUMENTS:
                 self._known.read_documents(payload)

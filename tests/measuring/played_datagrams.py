@@ -74,7 +74,7 @@ class PlayedDatagrams:
         wait = OFFER_FIRST_WAIT if before is None or before.contents else min(OFFER_MAX_WAIT, 2 * before.wait)
         offer = self._of_clients[client] = _ClientsOffer(os.urandom(MAC_KEY_BYTES), now, wait)
         items = [client.to_bytes(KEY_ID_BYTES), offer.key]
-        return [pack(PayloadKind.UDP_BEAT_OFFER, items), pack(PayloadKind.UDP_BEAT_SHORT, [])]
+        return [pack(PayloadKind.UDP_HEARTBEAT_OFFER, items), pack(PayloadKind.UDP_HEARTBEAT_SHORT, [])]
 
     def receive(self) -> Iterator[tuple[int, bytes, bytes | None]]:
         """For each waiting datagram: the client, the heartbeat, and the acknowledgement to send, if any."""
@@ -91,4 +91,8 @@ class PlayedDatagrams:
                 # The datagram was sealed for an earlier offer, or repeats a lost datagram.
                 continue
             needs_answer = counter <= MAX_ATTEMPTS
-            yield client, beats[0][1], pack(PayloadKind.UDP_BEAT_ACK, [counter.to_bytes(4)]) if needs_answer else None
+            yield (
+                client,
+                beats[0][1],
+                pack(PayloadKind.UDP_HEARTBEAT_ACK, [counter.to_bytes(4)]) if needs_answer else None,
+            )

@@ -7,7 +7,7 @@ import pytest
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.virtual import VirtualRuntime
-from actors.runtimes.wiring import Directory
+from actors.runtimes.wiring import ActorRegistry
 from scenarios.real.limits import Abilities, limits
 from scenarios.script.reading import parse
 from scenarios.simulated import costs
@@ -28,7 +28,7 @@ class Worker(Actor):
         super().__init__(host)
         self.began = []
         self.ticks = 0
-        self.address.tell(Directory(1, {}))
+        self.address.tell(ActorRegistry(1, {}))
 
     def handle(self, message, now):
         if isinstance(message, Tick):

@@ -177,7 +177,7 @@ def _device_presence(view: MeshView, peer: NodeKey, client: StaticClient) -> Pre
         return "disabled"
     if peer in view.pruned:
         return "offline"
-    is_older = peer not in view.table or view.table[peer].record.protocol < Since.SIGHTINGS
+    is_older = peer not in view.table or view.table[peer].record.protocol < Since.DEVICE_STATUS
     if is_older or view.state_of(peer) == "unknown":
         return "unknown"
     return "online" if _is_connected(view, peer, client.wireguard) else "offline"

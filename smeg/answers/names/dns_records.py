@@ -73,7 +73,7 @@ class NamesReport:
             "accepted": self._accepted(),
             "applied": self._is_applied,
             "undecided": sorted(f"{label}.{self._zone}" for label in undecided & self._given.labels.keys()),
-            "older_members": sorted(each.name for each in records if each.protocol < Since.GIVEN_NAMES),
+            "older_members": sorted(each.name for each in records if each.protocol < Since.DNS_RECORDS),
             "notes": list(map(problem_row, self.notes())),
             "warnings": list(old_version_warnings(view.facts, self._given.outside)),
         }

@@ -30,7 +30,7 @@ from smeg.commands.names import (
 )
 from smeg.config.accepted_domains import with_domain
 from smeg.default_paths import default_config_file
-from smeg.domains import is_within, outside_domain
+from smeg.domains import external_domain, is_within
 from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
 from smeg.edges.disk.keyfiles import store_errors
 from smeg.edges.system.user_files import PUBLIC
@@ -226,7 +226,7 @@ def _change(settings: CliSettings, call: Call[ChangedDomain], mesh: str | None, 
     with store_errors(f"create the folder {folder}"):
         folder.mkdir(0o755, exist_ok=True)
     before = read_accepted(folder)
-    write_accepted(folder, with_domain(before, outside_domain(str(call.arguments["domain"])), mesh), PUBLIC)
+    write_accepted(folder, with_domain(before, external_domain(str(call.arguments["domain"])), mesh), PUBLIC)
     try:
         return settings.ask(call)
     except SmegError as error:

@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from smeg.domains import outside_domain
+from smeg.domains import external_domain
 from smeg.edges.disk.keyfiles import write_file
 from smeg.errors import LocalError
 from smeg.text_decoding import decode
@@ -33,7 +33,7 @@ def read_accepted(folder: Path) -> dict[str, str]:
         try:
             if words := line.partition("#")[0].split():
                 domain, mesh = words
-                found[outside_domain(domain)] = _mesh_id(mesh)
+                found[external_domain(domain)] = _mesh_id(mesh)
         except ValueError:
             message = f"{path}:{number}: expected a domain and the id of a mesh"
             raise LocalError("bad-configuration", message, "correct or remove this line") from None

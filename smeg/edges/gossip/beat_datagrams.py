@@ -154,7 +154,7 @@ class BeatDatagrams:
         if len(self._inbound) > MAX_SENDERS:
             _, oldest = self._inbound.popitem(last=False)
             del self._key_ids[oldest.curve]
-        return [pack(PayloadKind.UDP_BEAT_OFFER, [key_id, inbound.key]), pack(PayloadKind.UDP_BEAT_SHORT, [])]
+        return [pack(PayloadKind.UDP_HEARTBEAT_OFFER, [key_id, inbound.key]), pack(PayloadKind.UDP_HEARTBEAT_SHORT, [])]
 
     def receive(self) -> list[Arrival]:
         """Drain the sockets, and return only each member's newest valid datagram, so that a backlog costs little."""
@@ -177,7 +177,7 @@ class BeatDatagrams:
                 inbound.return_path = origin.without_interface()
             count_traffic(self.counts, "in", Channel.HEARTBEAT.value, len(datagram))
             acknowledgement = (
-                pack(PayloadKind.UDP_BEAT_ACK, [counter.to_bytes(4, "big")]) if counter <= MAX_ATTEMPTS else None
+                pack(PayloadKind.UDP_HEARTBEAT_ACK, [counter.to_bytes(4, "big")]) if counter <= MAX_ATTEMPTS else None
             )
             arrivals[key_id] = Arrival(inbound.curve, beats, acknowledgement, age)
         return list(reversed(arrivals.values()))
@@ -191,12 +191,12 @@ class BeatDatagrams:
 
     def negotiate(self, curve: bytes, kind: PayloadKind, items: list[bytes]) -> None:
         """Handle a member's offer, acknowledgement or announcement of brief datagrams. Raises `RemoteError`."""
-        if kind is PayloadKind.UDP_BEAT_OFFER:
+        if kind is PayloadKind.UDP_HEARTBEAT_OFFER:
             key_id, key = expect(items, KEY_ID_BYTES, MAC_KEY_BYTES)
             self._outbound[curve] = _Outbound(key_id, key)
             return
         outbound = self._outbound.get(curve)
-        if kind is PayloadKind.UDP_BEAT_SHORT:
+        if kind is PayloadKind.UDP_HEARTBEAT_SHORT:
             if outbound is not None:
                 outbound.brief = True
             return

@@ -121,7 +121,7 @@ class TunnelSockets:
             packets = _read(proxy.socket)
             if not packets:
                 continue
-            payload = pack(PayloadKind.DATAGRAMS, (_SEQUENCE_NUMBER.pack(proxy.window.next_number()), *packets))
+            payload = pack(PayloadKind.TUNNEL_PACKETS, (_SEQUENCE_NUMBER.pack(proxy.window.next_number()), *packets))
             proxy.window.expire(now)
             if proxy.window.is_open(now) and self._send(mesh, key, payload):
                 proxy.window.sent(len(payload), now)
@@ -136,11 +136,11 @@ class TunnelSockets:
         if (
             not items
             or len(items[0]) != _SEQUENCE_NUMBER.size
-            or kind not in (PayloadKind.DATAGRAMS, PayloadKind.DATAGRAMS_ACK)
+            or kind not in (PayloadKind.TUNNEL_PACKETS, PayloadKind.TUNNEL_PACKETS_ACK)
         ):
             raise RemoteError("wrong-parts", "the message holds neither WireGuard packets nor a report about them")
         number, *rest = items
-        if kind is PayloadKind.DATAGRAMS_ACK:
+        if kind is PayloadKind.TUNNEL_PACKETS_ACK:
             self._handle_ack(mesh, key, _SEQUENCE_NUMBER.unpack(number)[0], rest, now)
         else:
             self._acknowledge(mesh, key, number)
@@ -158,7 +158,7 @@ class TunnelSockets:
     def _acknowledge(self, mesh: str, key: NodeKey, number: bytes) -> None:
         proxy = self._proxies.get((mesh, key))
         flags = () if proxy is not None and proxy.is_initiator else (_NOT_INITIATOR,)
-        self._send(mesh, key, pack(PayloadKind.DATAGRAMS_ACK, (number, *flags)))
+        self._send(mesh, key, pack(PayloadKind.TUNNEL_PACKETS_ACK, (number, *flags)))
 
     def _accept_tunnel(self, mesh: str, key: NodeKey, now: float) -> None:
         """Become the responder. Only reviving a lingering socket requires a request for TCP: if there is no socket,

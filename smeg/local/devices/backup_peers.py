@@ -61,7 +61,7 @@ def find_backup_peer(context: MeshContext, name: str, renewed: StaticClient | No
         reason = "it is hidden or in quarantine"
     elif spare.role is not Role.PEER or not spare.record.wireguard:
         reason = "it is a client, so devices cannot connect to it"
-    elif spare.record.protocol < Since.SPARES:
+    elif spare.record.protocol < Since.BACKUP_PEERS:
         reason = "it runs an older release"
     elif len(devices_backed_by(spare.key, directory.members, devices)) >= MAX_BACKUP_DEVICES:
         reason = f"it is the spare of {MAX_BACKUP_DEVICES} devices already"

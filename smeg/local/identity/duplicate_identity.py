@@ -130,9 +130,13 @@ class DuplicateDetector:
             raise RemoteError("member-rate", "the member sends too many greetings")
         kind, items = unpack(message.payload)
         (sealed,) = expect(items, MESSAGE_BYTES)
-        if kind is PayloadKind.TO_MIRROR and message.sender is not None:
-            return [m.SendToKeyHolders(message.mesh, message.curve, (), pack(PayloadKind.MIRRORED, [sealed]))]
-        if kind is not PayloadKind.MIRRORED or message.mesh not in self._calls:
+        if kind is PayloadKind.DUPLICATE_HELLO and message.sender is not None:
+            return [
+                m.SendToKeyHolders(
+                    message.mesh, message.curve, (), pack(PayloadKind.DUPLICATE_HELLO_FORWARDED, [sealed])
+                )
+            ]
+        if kind is not PayloadKind.DUPLICATE_HELLO_FORWARDED or message.mesh not in self._calls:
             return []
         calls, greeting = self._calls[message.mesh], unseal(sealed, message.mesh, self._identity)
         if greeting.daemon == self._id:
@@ -216,6 +220,6 @@ class DuplicateDetector:
         own, mesh = calls.witnesses, calls.witnesses.mesh
         greeting = IdentityMessage(purpose, self._id, challenge, now - self._started_at, own.restored, own.counter)
         # A connection with this node's own key leads straight to the twin.
-        kind = PayloadKind.MIRRORED if witness.curve == self._curve else PayloadKind.TO_MIRROR
+        kind = PayloadKind.DUPLICATE_HELLO_FORWARDED if witness.curve == self._curve else PayloadKind.DUPLICATE_HELLO
         payload = pack(kind, [seal(greeting, mesh, self._identity)])
         return m.SendToKeyHolders(mesh, witness.curve, witness.endpoints, payload)

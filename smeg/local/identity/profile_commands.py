@@ -28,7 +28,7 @@ from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import node_id
 from smeg.documents.profile import PROTOCOLS, NodeProfile, read_service
 from smeg.documents.records import Record
-from smeg.errors import LocalError, Problem, set_by_key
+from smeg.errors import LocalError, Problem, set_in_configuration_error
 from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import Behaviour, MeshContext
@@ -133,7 +133,7 @@ class OwnProfile(Behaviour):
         if not self._settings.alias:
             return self._change(PUT_ALIAS.name, lambda profile: replace(profile, alias=alias))
         if alias != self._settings.alias or alias != self._granted_alias:
-            raise set_by_key("alias", "the alias of this node")
+            raise set_in_configuration_error("alias", "the alias of this node")
         return self._change(PUT_ALIAS.name, lambda profile: profile)
 
     @method_handles(PUT_DESCRIPTION)
@@ -161,7 +161,7 @@ class OwnProfile(Behaviour):
 
     def _check_not_configured(self, name: str, protocol: str | None) -> None:
         if any(each.name == name and protocol in (None, each.protocol) for each in self._settings.services):
-            raise set_by_key("services", f"the service {name}")
+            raise set_in_configuration_error("services", f"the service {name}")
 
     def _change(self, command: str, revised: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedProfile]:
         publisher, stored = self._context.publisher, self._context.committer.stored

@@ -254,7 +254,7 @@ class Members(Mapping[NodeKey, Member]):
     @property
     def all_support_calm(self) -> bool:
         """Whether all members accept that epochs, and the heartbeats of metered clients, may be further apart."""
-        return self._oldest_protocol >= Since.CALM
+        return self._oldest_protocol >= Since.IDLE_EPOCHS
 
     @property
     def all_support_forgetting(self) -> bool:

@@ -18,7 +18,7 @@ from ipaddress import IPv4Address
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
-from smeg.domains import USUAL_ZONE, domain, is_within, outermost, outside_domain, with_parents
+from smeg.domains import USUAL_ZONE, domain, external_domain, is_within, outermost, with_parents
 from smeg.errors import LocalError
 
 MAX_NAMES = 1000
@@ -160,7 +160,7 @@ def key_of(text: str, mesh_labels: Collection[str], zone: str) -> str:
 def checked_key(key: str) -> str:
     """Raises `ValueError` unless this is a key in its only valid spelling."""
     base = key.removeprefix(WILDCARD)
-    if base != (f"{outside_domain(base)}." if key.endswith(".") else domain(base)):
+    if base != (f"{external_domain(base)}." if key.endswith(".") else domain(base)):
         raise ValueError("is not written in lower case and ASCII")
     if not key.endswith(".") and len(key) > MAX_INSIDE_LENGTH:
         raise ValueError(f"has more than {MAX_INSIDE_LENGTH} characters before the zone of the mesh")

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from actors.node.overrides import SWITCHES, save_switches, with_switches
+from actors.node.overrides import OVERRIDE_HANDLERS, save_overrides, with_overrides
 from smeg.commands.catalogue import find
 from smeg.config.configuration import Config
 from tests.helpers.builders import WALL
@@ -25,6 +25,6 @@ from tests.helpers.builders import WALL
 )
 def test_a_setting_outlasts_the_daemon(tmp_path: Path, command: str, arguments: dict[str, Any]) -> None:
     in_file = Config(tmp_path, tmp_path, "configured")
-    switched, _ = SWITCHES[find(command, arguments)](in_file, arguments, WALL)
-    save_switches(in_file, switched)
-    assert with_switches(in_file) == switched != in_file
+    switched, _ = OVERRIDE_HANDLERS[find(command, arguments)](in_file, arguments, WALL)
+    save_overrides(in_file, switched)
+    assert with_overrides(in_file) == switched != in_file

@@ -8,7 +8,7 @@ import pytest
 
 from actors.runtimes.address import ActorKind
 from actors.runtimes.virtual import VirtualRuntime
-from actors.runtimes.wiring import MESH_ACTORS, Directory
+from actors.runtimes.wiring import MESH_ACTORS, ActorRegistry
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import Problem
@@ -27,7 +27,7 @@ def repeater() -> tuple[Probe, Callable[..., list[Message]]]:
     host = runtime.host("a")
     sender, address = started(host, does=lambda message, now: [message])
     control, control_address = started(host)
-    address.tell(Directory(2, {(ActorKind.CONTROL, ""): control_address}))
+    address.tell(ActorRegistry(2, {(ActorKind.CONTROL, ""): control_address}))
     runtime.run(0.0)
 
     def passed_on(*messages: Message) -> list[Message]:

@@ -13,7 +13,7 @@ import pytest
 from actors.runtimes.address import ActorKind, Address
 from actors.runtimes.runtime import MAX_INBOX_MESSAGES
 from actors.runtimes.threads import MAX_HELPED_MESSAGES, ThreadedRuntime
-from actors.runtimes.wiring import Directory
+from actors.runtimes.wiring import ActorRegistry
 from smeg import messages as m
 from smeg.core import Message
 from smeg.errors import LocalError
@@ -43,7 +43,7 @@ def _start(pipe: tuple[int, int]) -> Iterator[Start]:
         probe.supervisor, probe.address.actor_id = supervisor, actor_id
         probes.append(probe)
         address = runtime.start(probe)
-        address.tell(Directory(1, {}))
+        address.tell(ActorRegistry(1, {}))
         return probe, address
 
     yield begin

@@ -6,7 +6,7 @@ import re
 from pathlib import Path
 
 from actors.runtimes.address import ActorKind
-from actors.runtimes.wiring import LISTENERS, STATES, UNCOMPARED, Directory
+from actors.runtimes.wiring import LISTENERS, STATES, UNCOMPARED, ActorRegistry
 from smeg import messages as m
 
 ROOT = Path(__file__).parents[3]
@@ -21,7 +21,7 @@ def test_every_message_with_listeners_is_made_somewhere() -> None:
 
 def test_a_message_about_the_host_reaches_its_listeners_in_every_mesh() -> None:
     slots = [(ActorKind.CONTROL, ""), (ActorKind.PATHS, "home"), (ActorKind.PATHS, "work")]
-    directory = Directory(1, {slot: slot for slot in slots})
+    directory = ActorRegistry(1, {slot: slot for slot in slots})
     assert list(directory.addresses(m.SleptOrMoved(has_slept=True, has_moved=False))) == slots
 
 

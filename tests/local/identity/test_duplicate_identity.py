@@ -38,7 +38,7 @@ def daemon(started_at: float, keys: Keys = KEYS) -> DuplicateDetector:
 def mirrored(sent: list[Message]) -> m.Received:
     greeting = sent[0]
     assert isinstance(greeting, m.SendToKeyHolders)
-    payload = pack(PayloadKind.MIRRORED, unpack(greeting.payload)[1])
+    payload = pack(PayloadKind.DUPLICATE_HELLO_FORWARDED, unpack(greeting.payload)[1])
     return m.Received(MESH, m.Channel.TWINS, None, WITNESS.curve, payload)
 
 
