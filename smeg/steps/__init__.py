@@ -1,7 +1,7 @@
-"""The commands that take several requests to the daemon, or work beside it. The command line and the API share them.
+"""Client-side workflows: commands that need several requests to the daemon, or do I/O of their own.
 
-`smeg-cli share 192.168.1.0/24` and `PUT /shares` both call `share_network` in `sharing.py`. It asks which meshes allow
-the share, grants it where this node is an admin, sends `share`, and waits until the members can see the network.
+The CLI and the HTTP API share them. `smeg-cli share 192.168.1.0/24` and `PUT /shares` both call `sharing.py`, which
+grants this node the permission if it is an admin, sends `share`, and waits until the subnet is advertised.
 
-A step gets an `Ask`, returns a typed answer, and prints nothing.
+A workflow gets an `Ask` (a function that sends one request to the daemon), returns a typed result, and prints nothing.
 """

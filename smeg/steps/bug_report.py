@@ -28,7 +28,7 @@ _COMMANDS = (
 _MAX_OUTPUT_LINES = 5000
 _HOOKS = ("pre_up", "post_up", "pre_down", "post_down")
 _SECRET = re.compile(r"smeg\d+\.[\w-]{16,}|[A-Za-z0-9+/]{43}=")
-"""A token, or a key as WireGuard writes it. A public key looks like a private key, so both are left out."""
+"""A token or a WireGuard key. Public and private keys look alike, so both are redacted."""
 _ABOUT_HOOK = re.compile(r"\b((?:pre|post)(?:Up|Down))\b.*")
 """The command and the output of a hook may contain passwords."""
 
@@ -82,5 +82,5 @@ def _output(command: Sequence[str]) -> str:
     if not result.worked:
         return f"not collected: {result.error}"
     lines = result.output.splitlines()
-    further = [f"({len(lines) - _MAX_OUTPUT_LINES} more lines)"] if len(lines) > _MAX_OUTPUT_LINES else []
-    return "\n".join([*lines[:_MAX_OUTPUT_LINES], *further])
+    omitted = [f"({len(lines) - _MAX_OUTPUT_LINES} more lines)"] if len(lines) > _MAX_OUTPUT_LINES else []
+    return "\n".join([*lines[:_MAX_OUTPUT_LINES], *omitted])

@@ -1,4 +1,4 @@
-"""Finds, reads and checks a configuration file."""
+"""Finds, loads and checks the configuration file."""
 
 from __future__ import annotations
 
@@ -42,11 +42,8 @@ class CheckedConfiguration(TypedDict):
 
 
 def check_config_text(text: str, name: str, meshes: Mapping[str, str] | None = None) -> CheckedConfiguration:
-    """The settings in a configuration, or the translation of each key if it is for the predecessor. Raises
-    `LocalError`.
-
-    `meshes` are the names of this node's meshes by id, if they are known.
-    """
+    """Validate a configuration, and return its non-default settings. A file of smegd, the predecessor of smegmesh, is
+    translated instead. `meshes` maps the ids of this node's meshes to their names, if known. Raises `LocalError`."""
     try:
         changed = _changed_settings(parse(text, name, default_config()))
         return {"predecessor": False, "set": changed, "notes": lint(text, name, meshes), "keys": []}
@@ -65,8 +62,7 @@ def default_config_file() -> Path:
 
 
 def load_config(file: Path | None) -> Config:
-    """The configuration in the environment and a file. By default this is the usual file, if it exists. Raises
-    `LocalError`."""
+    """Load a file, by default the standard one if it exists, and apply the environment. Raises `LocalError`."""
     path = file or default_config_file()
     text = "" if file is None and not os.path.exists(path) else read_text(str(path))
     config = with_variables(parse(text, str(path), default_config()), os.environ)
@@ -74,12 +70,10 @@ def load_config(file: Path | None) -> Config:
 
 
 def default_config() -> Config:
-    """The default configuration on this host."""
     return defaults(socket.gethostname(), os.geteuid() == 0, os.environ)
 
 
 def _changed_settings(parsed: Config) -> dict[str, str]:
-    """The settings that differ from the defaults."""
     base = default_config()
     keys = [key for key in KEYS if getattr(parsed, key.field) != getattr(base, key.field)]
     changed = {key.name: readable(value_text(getattr(parsed, key.field))) for key in keys}

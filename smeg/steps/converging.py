@@ -1,4 +1,4 @@
-"""Decides when the other members have this node's changes."""
+"""Decides from repeated `converge` requests when the other members have received this node's changes."""
 
 from __future__ import annotations
 
@@ -6,18 +6,16 @@ from smeg.commands.meshes import Convergence
 
 CONVERGE_INTERVAL_SECONDS = 0.25
 STABLE_ANSWERS = 4
-"""The number of equal results in a row that are required. A change that was just made may not show in the first one."""
+"""The number of equal responses in a row that is required, because a very recent change may not show in the first."""
 
 
 class ConvergenceCheck:
-    """Decides from consecutive answers of `converge` whether the members agree."""
-
     def __init__(self) -> None:
         self._equal_answers = 0
         self._digest: str | None = None
 
     def record_answer(self, answer: Convergence) -> bool:
-        """Count the next answer. Returns whether the members have agreed on one digest for `STABLE_ANSWERS`."""
+        """Count a response. Returns True once `STABLE_ANSWERS` in a row report convergence on the same digest."""
         if answer.get("converged") is not True:
             self._equal_answers = 0
         elif answer.get("digest") == self._digest:

@@ -1,4 +1,4 @@
-"""Finds out who would notice if this node went away, other than by missing the node itself."""
+"""Lists what the other members lose if this node goes away: a relay, devices, shared subnets or an exit node."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ def dependency_warnings(listed: MemberList) -> Iterator[str]:
         outlook = "they have to move to another peer" if has_other_peer else "no other peer is online"
         yield f"clients in {mesh} use this machine as their relay, and {outlook}: {first_few(clients)}"
     devices = [row for row in listed["statics"] if row["peer"] == own["node"] and not row["disabled"]]
-    if alone := [row["name"] for row in devices if not row["spare"]]:
-        yield f"devices reach {mesh} only through this machine: {first_few(alone)}"
-    if with_spare := [row["name"] for row in devices if row["spare"]]:
-        yield f"devices in {mesh} have to switch to their spare tunnel: {first_few(with_spare)}"
+    if without_backup := [row["name"] for row in devices if not row["spare"]]:
+        yield f"devices reach {mesh} only through this machine: {first_few(without_backup)}"
+    if with_backup := [row["name"] for row in devices if row["spare"]]:
+        yield f"devices in {mesh} have to switch to their spare tunnel: {first_few(with_backup)}"
     shared_by_others = {network for row in others for network in row["shares"]}
     if networks := set(own["shares"]) - shared_by_others:
         yield f"{mesh} reaches subnets only through this machine: {first_few(networks)}"

@@ -1,4 +1,5 @@
-"""Names for the files of a device. wg-quick and the apps name a tunnel after its file, and refuse many names."""
+"""Names a device's WireGuard config files. wg-quick and the apps name the tunnel after the file, and reject many
+names."""
 
 from __future__ import annotations
 
@@ -19,7 +20,8 @@ def is_valid_file_name(file: str) -> bool:
 
 
 def file_name(device: str, suffix: str = "") -> str:
-    """`device` is a DNS label. A name that has to be changed gets a checksum, so that similar names stay different."""
+    """`device` is a DNS label. A name that has to be altered gets a hash suffix, so that similar names stay
+    distinct."""
     name = readable(device)
     if is_valid_file_name(unchanged := f"{name}{suffix}.conf"):
         return unchanged

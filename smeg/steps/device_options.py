@@ -1,4 +1,5 @@
-"""Reads the options for the file of a device, as a user has typed them."""
+"""Validates the user's options for a device's WireGuard config file: `--networks`, `--endpoint`, `--dns` and
+`--mtu`."""
 
 from __future__ import annotations
 
@@ -16,20 +17,24 @@ _DEFAULT = "auto"
 
 
 def read_options(given: ConfigFileOptions, before: ChosenOptions) -> FileOptions:
-    """An option that is not `given` stays as it was `before`. Raises `LocalError`."""
-    with _explaining("networks", "write shared subnets such as 192.168.2.0/24, or `ranges`"):
-        words = _words(given.get("networks", before["networks"]), MAX_NETWORKS)
+    """An option that is missing from `given` keeps its value from `before`. Raises `LocalError`."""
+    with _option_errors("networks", "write shared subnets such as 192.168.2.0/24, or `ranges`"):
+        words = _split_values(given.get("networks", before["networks"]), MAX_NETWORKS)
         networks = tuple(word if word == RANGES else str(ip_network(word)) for word in words)
-    with _explaining("endpoint", "write a host name or an address, such as home.example.org:443 or [2001:db8::1]:443"):
+    with _option_errors(
+        "endpoint", "write a host name or an address, such as home.example.org:443 or [2001:db8::1]:443"
+    ):
         text = given.get("endpoint", before["endpoint"]).strip()
         endpoint = "" if text.lower() in ("", _DEFAULT) else str(public_endpoint(text))
-    with _explaining("dns", "write addresses such as 192.168.1.1, `mesh` for the peer, or only `none`"):
-        words = _words(given.get("dns", before["dns"]), MAX_DNS_SERVERS)
-        dns = (NO_DNS,) if words == [NO_DNS] else tuple(word if word == MESH_DNS else _server(word) for word in words)
+    with _option_errors("dns", "write addresses such as 192.168.1.1, `mesh` for the peer, or only `none`"):
+        words = _split_values(given.get("dns", before["dns"]), MAX_DNS_SERVERS)
+        dns = (
+            (NO_DNS,) if words == [NO_DNS] else tuple(word if word == MESH_DNS else _dns_server(word) for word in words)
+        )
     return FileOptions(networks, endpoint, given.get("mtu") or before["mtu"] or 0, dns)
 
 
-def _words(texts: Iterable[str], limit: int) -> list[str]:
+def _split_values(texts: Iterable[str], limit: int) -> list[str]:
     words = [word for word in dict.fromkeys(" ".join(texts).lower().replace(",", " ").split()) if word != _DEFAULT]
     if len(words) > limit:
         raise ValueError(f"at most {limit} values are allowed")
@@ -38,7 +43,7 @@ def _words(texts: Iterable[str], limit: int) -> list[str]:
     return words
 
 
-def _server(text: str) -> str:
+def _dns_server(text: str) -> str:
     server = address(text)
     if server.is_unspecified or server.is_multicast:
         raise ValueError(f"{server} is not the address of a server")
@@ -46,7 +51,7 @@ def _server(text: str) -> str:
 
 
 @contextmanager
-def _explaining(option: str, hint: str) -> Iterator[None]:
+def _option_errors(option: str, hint: str) -> Iterator[None]:
     try:
         yield
     except ValueError as error:

@@ -1,4 +1,4 @@
-"""Decides what goes into the files of a device, before the device is added or renewed."""
+"""Decides the endpoint, AllowedIPs, DNS servers and MTU of a device's WireGuard config files, before it is added."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ Resolve = Callable[[str], Collection[str]]
 
 
 def plan_files(
-    wishes: DeviceOptions, device: PreparedDevice, peer: FileTemplate, host: PeerHost, resolve: Resolve
+    request: DeviceOptions, device: PreparedDevice, peer: FileTemplate, host: PeerHost, resolve: Resolve
 ) -> FilePlan:
-    """Raises `LocalError` if the wishes cannot be met."""
-    options = read_options(wishes, device["options"])
+    """Raises `LocalError` if the request cannot be met."""
+    options = read_options(request, device["options"])
     endpoints = [parse_endpoint(device["endpoint"])]
     if options.endpoint:
         chosen = public_endpoint(options.endpoint)
@@ -35,27 +35,29 @@ def plan_files(
     if "spare" in device:
         endpoints.append(parse_endpoint(best_endpoint(map(parse_endpoint, device["spare"]["endpoints"]))))
     addresses = {each: parse_networks([each.host]) or parse_networks(resolve(each.host)) for each in endpoints}
-    plan = FilePlan(device, peer, host, options, wishes.get("exit", device["exit"]), endpoints, addresses, wishes)
+    plan = FilePlan(device, peer, host, options, request.get("exit", device["exit"]), endpoints, addresses, request)
     if not plan.uses_exit:
         for network in parse_networks(options.networks):
-            plan.check_is_delivered(network)
-    elif wishes.get("networks") and options.networks:
+            plan.check_routable(network)
+    elif request.get("networks") and options.networks:
         message = "with --exit the file routes all networks, so --networks would have no effect"
         raise LocalError("bad-argument", message, "leave out --networks, or give --no-exit")
     return plan
 
 
 class FilePlan(Struct, frozen=True, dict=True):
+    """The contents of the file for this peer, and of the file for the device's backup peer (`spare`) if it has one."""
+
     device: PreparedDevice
     peer: FileTemplate
     host: PeerHost
     options: FileOptions
     uses_exit: bool
     endpoints: list[Endpoint]
-    """The endpoint of each file."""
+    """The endpoint of this peer, and then that of the backup peer."""
     addresses: dict[Endpoint, list[Network]]
     """The addresses of each endpoint, as networks with one address."""
-    wishes: DeviceOptions | None = None
+    request: DeviceOptions | None = None
 
     @property
     def mtu(self) -> int:
@@ -66,8 +68,8 @@ class FilePlan(Struct, frozen=True, dict=True):
         return self.endpoints[0]
 
     @property
-    def avoided(self) -> list[Network]:
-        """A file must not route these addresses, because its tunnel would lead through itself."""
+    def endpoint_addresses(self) -> list[Network]:
+        """AllowedIPs must not contain these addresses, or the tunnel would be routed through itself."""
         return [address for addresses in self.addresses.values() for address in addresses]
 
     @property
@@ -80,16 +82,15 @@ class FilePlan(Struct, frozen=True, dict=True):
         addresses = (str(each[0]) for each in self.addresses[self.endpoint] if each.version == 4)
         return any(not is_private(each) and each not in self.host["addresses"] for each in addresses)
 
-    # Networks.
-
-    def check_is_delivered(self, network: Network) -> None:
+    def check_routable(self, network: Network) -> None:
+        """Raises `LocalError` unless the peer can forward the device's packets to this network."""
         peer = self.peer
         here = parse_networks((peer["ipv4_network"], *peer["private_ipv6"], *peer["shared_here"]))
         elsewhere = parse_networks((*peer["networks"], *peer["shared_elsewhere"]))
         if str(network) != ALL_MESHES and not is_within(network, merged([*here, *elsewhere])):
             reason = f"{peer['name']} neither shares this network nor reaches it through a member"
             hint = "`smeg-cli shares` lists the shared subnets; for the internet, use --exit"
-        elif not apart_from([network], self.avoided):
+        elif not apart_from([network], self.endpoint_addresses):
             reason = "it contains an endpoint of the device, which would cause a routing loop"
             hint = "use its mapped subnet, which `smeg-cli shares` shows, or give another --endpoint"
         elif not is_within(network, merged(here)) and not apart_from([network], parse_networks(self.host["routed"])):
@@ -102,71 +103,77 @@ class FilePlan(Struct, frozen=True, dict=True):
         raise LocalError("bad-argument", f"the file cannot route {network}: {reason}", hint)
 
     @cached_property
-    def wanted(self) -> list[Network]:
-        """The networks that the options ask for, whether or not the file can have them."""
+    def requested_networks(self) -> list[Network]:
+        """The networks that the options ask for. The keyword `RANGES` leaves out real IPv4 subnets, and keeps only
+        mapped subnets (1:1 NAT), which cannot clash with the device's LAN."""
         peer, chosen = self.peer, self.options.networks
         if RANGES in chosen:
-            usual = [each for each in peer["networks"] if each not in peer["without_range"]]
+            defaults = [each for each in peer["networks"] if each not in peer["without_range"]]
         else:
-            usual = [*peer["shared_here"], *peer["networks"]]
-        return parse_networks(dict.fromkeys((*chosen, *usual, *peer["private_ipv6"])))
+            defaults = [*peer["shared_here"], *peer["networks"]]
+        return parse_networks(dict.fromkeys((*chosen, *defaults, *peer["private_ipv6"])))
 
     @cached_property
-    def _of_meshes(self) -> list[Network]:
-        """The networks with which the file begins."""
-        everywhere = [] if RANGES in self.options.networks else apart_from([ip_network(ALL_MESHES)], self.avoided)
-        own = [each for each in self.wanted if is_within(ip_network(self.peer["address"]), [each])]
+    def _mesh_networks(self) -> list[Network]:
+        """The overlay prefixes, with which AllowedIPs begins."""
+        everywhere = (
+            [] if RANGES in self.options.networks else apart_from([ip_network(ALL_MESHES)], self.endpoint_addresses)
+        )
+        own = [each for each in self.requested_networks if is_within(ip_network(self.peer["address"]), [each])]
         return [*(everywhere or merged(own)), ip_network(self.peer["ipv4_network"])]
 
     @cached_property
-    def further_networks(self) -> list[Network]:
-        usable = [each for each in apart_from(self.wanted, self.avoided) if not is_within(each, self._of_meshes)]
+    def extra_networks(self) -> list[Network]:
+        """The requested networks outside the overlay prefixes, aggregated and cut to `MAX_NETWORKS`."""
+        usable = [
+            each
+            for each in apart_from(self.requested_networks, self.endpoint_addresses)
+            if not is_within(each, self._mesh_networks)
+        ]
         while len(merged(usable)) > MAX_NETWORKS:
             usable.pop()
         return merged(usable)
 
     @cached_property
-    def routed(self) -> list[Network]:
-        """The `AllowedIPs` of both files."""
-        return parse_networks(EVERYTHING) if self.uses_exit else [*self._of_meshes, *self.further_networks]
-
-    # Names.
+    def allowed_ips(self) -> list[Network]:
+        return parse_networks(EVERYTHING) if self.uses_exit else [*self._mesh_networks, *self.extra_networks]
 
     @property
     def dns_servers(self) -> tuple[str, ...]:
         if self.options.dns:
             return tuple(server for server in self.options.dns if server != NO_DNS)
-        return (MESH_DNS, self.second_dns_server) if self.second_dns_server else (MESH_DNS,)
+        return (MESH_DNS, self.fallback_dns_server) if self.fallback_dns_server else (MESH_DNS,)
 
     @cached_property
-    def second_dns_server(self) -> str:
-        """A DNS server of the peer that the device can ask outside a failed tunnel. Empty if the file gets none.
+    def fallback_dns_server(self) -> str:
+        """A resolver of the peer that the device can query while the tunnel is down. Empty if the file gets none.
 
-        A device may also ask this server while the tunnel works. So a file has it only where the tunnel is likely to
-        fail, and never where it would bypass a DNS filter or learn the names of an office."""
+        Devices may also query it while the tunnel works. So it is added only if the tunnel is likely to fail (NAT or a
+        dynamic address), and never if it would bypass a DNS filter or receive the queries for split DNS domains.
+        """
         host = self.host
         if self.options.dns or not (self.is_behind_nat or self.has_host_name):
             return ""
         if host["runs_dns_server"] or host["has_device_dns"] or host["has_outside_domains"]:
             return ""
-        # A later server of the peer may be only its last resort, which filters nothing.
+        # Use only the first resolver: a later one may be an unfiltered last resort.
         remote = [each for each in parse_networks(host["resolvers"]) if not (each.is_loopback or each.is_link_local)]
-        return next((str(server[0]) for server in apart_from(remote[:1], self.routed)), "")
+        return next((str(server[0]) for server in apart_from(remote[:1], self.allowed_ips)), "")
 
     @property
     def search_domains(self) -> tuple[str, ...]:
         domain, shared = self.peer["domain"], parse_networks(self.peer["shared_here"])
         # The search list of a host may have the domains of its other meshes.
         zone = domain[domain.index(".") :]
-        of_host = [each for each in self.host["search_domains"] if not f".{each}".endswith(zone)]
-        reaches_home = apart_from(shared, self.routed) != shared
+        host_domains = [each for each in self.host["search_domains"] if not f".{each}".endswith(zone)]
+        routes_peer_lan = apart_from(shared, self.allowed_ips) != shared
         return (
             *([domain] if MESH_DNS in self.dns_servers else ()),
-            *(of_host[:MAX_SEARCH_DOMAINS] if reaches_home else ()),
+            *(host_domains[:MAX_SEARCH_DOMAINS] if routes_peer_lan else ()),
         )
 
     @property
-    def name_in_mesh(self) -> str:
-        """A name that leads only to this device."""
+    def fqdn(self) -> str:
+        """The device's DNS name. It includes the peer's name if the device's own name is ambiguous."""
         peer = [self.peer["name"]] if self.device["namesakes"] else []
         return ".".join((self.device["name"], *peer, self.peer["domain"]))

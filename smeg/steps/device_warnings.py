@@ -1,4 +1,4 @@
-"""Tells the user of a new file where the file will not work, and what to do then."""
+"""Builds the warnings and notes for a device's new WireGuard config file: where it will not work, and what to do."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from smeg.steps.device_plan import FilePlan
 
 
 def private_endpoint_warning(endpoint: Endpoint) -> str:
-    """Empty unless the best endpoint that a peer knows of itself is private."""
+    """A warning if the peer's best endpoint is a private address. Otherwise empty."""
     if not is_private(endpoint.host):
         return ""
     return (
@@ -24,7 +24,7 @@ def private_endpoint_warning(endpoint: Endpoint) -> str:
 
 
 def default_endpoint_warning(device: PreparedDevice, command: str) -> str:
-    """Empty unless a device may not reach the endpoint that it gets by default. `command` adds it on another peer."""
+    """A warning if the device may not reach its default endpoint, else empty. `command` adds it on another peer."""
     endpoint, peer = parse_endpoint(device["endpoint"]), device.get("better_peer")
     if not peer:
         return private_endpoint_warning(endpoint)
@@ -36,7 +36,7 @@ def default_endpoint_warning(device: PreparedDevice, command: str) -> str:
 
 
 def endpoint_warnings(plan: FilePlan) -> Iterator[str]:
-    """The reasons why a device may not connect at all. The user should see them before the device is made."""
+    """The reasons why the device may not connect at all. The user should see them before the device is added."""
     if not plan.options.endpoint and (warning := default_endpoint_warning(plan.device, _command_to_add(plan))):
         yield warning
     for endpoint in plan.endpoints[1:]:
@@ -48,8 +48,8 @@ def endpoint_warnings(plan: FilePlan) -> Iterator[str]:
 
 
 def _command_to_add(plan: FilePlan) -> str:
-    """The command with those options that mean the same on another peer."""
-    expires, tags = (plan.wishes.get("expires"), plan.wishes.get("tags", [])) if plan.wishes else (None, [])
+    """The `device add` command to run on another peer, with the options that do not depend on this peer."""
+    expires, tags = (plan.request.get("expires"), plan.request.get("tags", [])) if plan.request else (None, [])
     words = ["smeg-cli", "device", "add", plan.peer["mesh"]["name"], plan.device["name"]]
     words += ["--exit"] if plan.uses_exit else []
     words += ["--expires", duration_text(expires)] if expires else []
@@ -63,7 +63,7 @@ def other_warnings(plan: FilePlan) -> Iterator[str]:
     yield from device["warnings"]
     if device["namesakes"]:
         others = " and of ".join(device["namesakes"])
-        yield f"{device['name']} is also the name of {others}; to reach this device, use {plan.name_in_mesh}"
+        yield f"{device['name']} is also the name of {others}; to reach this device, use {plan.fqdn}"
     if not plan.host["forwards_ipv6"]:
         yield (
             "this host does not forward IPv6, so the device cannot reach other members; remove `forwarding: none` from "
@@ -77,44 +77,48 @@ def notes(plan: FilePlan) -> Iterator[str]:
     if (peer := plan.device.get("better_peer")) and not plan.options.endpoint:
         command = f"smeg-cli device remove {plan.peer['mesh']['name']} {plan.device['name']}"
         yield f"before you add the device on {peer}, remove it here with `{command}`"
-    yield _port(plan)
+    yield _port_note(plan)
     if plan.host["has_public_port"] and not plan.options.endpoint:
         yield (
             f"the file has UDP port {plan.endpoint.port}, because the port in `publicEndpoint` is for gossip; "
             "`--endpoint HOST:PORT` chooses another port"
         )
     if not plan.uses_exit:
-        yield from _networks(plan)
-    yield from _names(plan)
+        yield from _routing_notes(plan)
+    yield from _dns_notes(plan)
     if plan.is_behind_nat or plan.has_host_name:
-        yield from _failures(plan)
+        yield from _outage_notes(plan)
 
 
-def _port(plan: FilePlan) -> str:
-    inner, outer = plan.peer["port"], plan.endpoint.port
-    text = f"the device connects to {plan.endpoint}: open UDP port {inner} on this host"
-    return f"{text}, and forward the router's UDP port {outer} to it" if plan.is_behind_nat or inner != outer else text
+def _port_note(plan: FilePlan) -> str:
+    local_port, public_port = plan.peer["port"], plan.endpoint.port
+    text = f"the device connects to {plan.endpoint}: open UDP port {local_port} on this host"
+    return (
+        f"{text}, and forward the router's UDP port {public_port} to it"
+        if plan.is_behind_nat or local_port != public_port
+        else text
+    )
 
 
-def _networks(plan: FilePlan) -> Iterator[str]:
-    own_addresses = parse_networks((*plan.peer["shared_here"], *plan.peer["without_range"], *plan.options.networks))
-    if hiding := [each for each in own_addresses if each.version == 4 and is_within(each, plan.further_networks)]:
+def _routing_notes(plan: FilePlan) -> Iterator[str]:
+    unmapped = parse_networks((*plan.peer["shared_here"], *plan.peer["without_range"], *plan.options.networks))
+    if shadowing := [each for each in unmapped if each.version == 4 and is_within(each, plan.extra_networks)]:
         yield (
-            f"the file routes {_listed(hiding)}: on another LAN with the same addresses, local machines are "
+            f"the file routes {_comma_list(shadowing)}: on another LAN with the same addresses, local machines are "
             "unreachable and wg-quick may not start; `--networks ranges` avoids that"
         )
-    missing = [each for each in plan.wanted if not is_within(each, plan.routed)]
-    without_room = apart_from(missing, plan.avoided)
-    if looping := [each for each in missing if each not in without_room]:
+    missing = [each for each in plan.requested_networks if not is_within(each, plan.allowed_ips)]
+    excess = apart_from(missing, plan.endpoint_addresses)
+    if looping := [each for each in missing if each not in excess]:
         yield (
-            f"the file leaves out {_listed(looping)}, because an endpoint of the device is there; `smeg-cli shares` "
+            f"the file leaves out {_comma_list(looping)}, because an endpoint of the device is there; `smeg-cli shares` "
             "shows whether it has a mapped subnet"
         )
-    if without_room:
-        yield f"a file holds {MAX_NETWORKS} networks, so it leaves out {_listed(without_room)}; --exit routes all"
+    if excess:
+        yield f"a file holds {MAX_NETWORKS} networks, so it leaves out {_comma_list(excess)}; --exit routes all"
 
 
-def _names(plan: FilePlan) -> Iterator[str]:
+def _dns_notes(plan: FilePlan) -> Iterator[str]:
     if plan.dns_servers[:1] != (MESH_DNS,):
         yield (
             "with this --dns the device cannot resolve the mesh's names, such as "
@@ -125,14 +129,14 @@ def _names(plan: FilePlan) -> Iterator[str]:
             "a DNS server listens on port 53 of this host, but devices use the servers in /etc/resolv.conf; to use "
             "that server, such as a Pi-hole, set `deviceDns` to its address and run `smeg-cli reload`"
         )
-    delivered = parse_networks((plan.peer["ipv4_network"], *plan.peer["shared_elsewhere"], *plan.peer["shared_here"]))
+    reachable = parse_networks((plan.peer["ipv4_network"], *plan.peer["shared_elsewhere"], *plan.peer["shared_here"]))
     for server in parse_networks(plan.options.dns):
-        is_reached = is_within(server, plan.routed) and is_within(server, (*delivered, *plan.wanted))
+        is_reached = is_within(server, plan.allowed_ips) and is_within(server, (*reachable, *plan.requested_networks))
         if is_private(str(server[0])) and not is_reached:
             yield f"the tunnel has no route to the DNS server {server[0]}; see `smeg-cli share` and --networks"
 
 
-def _failures(plan: FilePlan) -> Iterator[str]:
+def _outage_notes(plan: FilePlan) -> Iterator[str]:
     if plan.is_behind_nat:
         yield "inside this node's own network the tunnel needs a router with hairpin NAT; otherwise turn it off there"
     if plan.has_host_name:
@@ -144,18 +148,18 @@ def _failures(plan: FilePlan) -> Iterator[str]:
         yield f"if the address {plan.endpoint.host} changes, the device needs a new file; --endpoint takes a host name"
     if plan.uses_exit:
         yield "while the tunnel is on but broken, the device has no internet"
-    elif server := plan.second_dns_server:
+    elif server := plan.fallback_dns_server:
         where = ", which answers only in its own network" if is_private(server) else ""
         yield (
             f"while the tunnel is broken, the device asks the DNS server {server}{where}, except on Linux with "
             "systemd-resolved, where DNS fails; `--dns mesh` leaves that server out"
         )
-    elif plan.dns_servers and not apart_from(parse_networks(plan.dns_servers), plan.routed):
+    elif plan.dns_servers and not apart_from(parse_networks(plan.dns_servers), plan.allowed_ips):
         yield (
             "while the tunnel is on but broken, all DNS lookups on the device fail; `--dns mesh,ADDRESS` adds a "
             "public DNS server as a fallback"
         )
 
 
-def _listed(networks: Iterable[Network]) -> str:
+def _comma_list(networks: Iterable[Network]) -> str:
     return ", ".join(map(str, dict.fromkeys(networks)))

@@ -1,4 +1,7 @@
-"""Adds, renews and removes devices without a daemon, and writes their files for wg-quick."""
+"""Adds, renews and removes devices (plain WireGuard clients, such as phones), and builds their wg-quick config files.
+
+A device connects to the peer that added it, and can have a second file for a backup peer (`spare` in the JSON).
+"""
 
 from __future__ import annotations
 
@@ -53,15 +56,15 @@ class NewClient(Changed):
 
 
 def _dns_zone() -> str:
-    """The DNS zone in the configuration, or the default if this user cannot read that."""
+    """The DNS zone in the configuration, or the default if this user cannot read the configuration."""
     with suppress(LocalError):
         return load_config(None).dns_zone
     return "smeg"
 
 
 def add_static_client(ask: Ask, mesh: str, name: str, expires: int | None, dns: Sequence[str]) -> tuple[NewClient, str]:
-    """Add a static client. Returns its name, address and expiry, and its configuration file. This file has the only
-    copy of the private key."""
+    """Add a device for the older command `export --static`. Returns its name, address and expiry, and its config file,
+    which holds the only copy of the private key."""
     key = new_secret(os.urandom)
     # The daemon gets only the public key.
     public = wireguard_text(x25519_public(key))
@@ -74,9 +77,9 @@ def add_static_client(ask: Ask, mesh: str, name: str, expires: int | None, dns: 
 
 
 def _shared_networks(ask: Ask, plan: InterfacePlan, endpoints: Iterable[str]) -> list[str]:
-    """The shared IPv4 networks for which a static client needs routes: each by its range from `--as`, if it has one.
+    """The shared IPv4 subnets for a device's AllowedIPs. A mapped subnet (1:1 NAT) replaces the real one.
 
-    Networks that overlap the mesh's own are left out. So are networks that contain one of the file's `endpoints`,
+    Subnets that overlap the mesh's network are left out. So are subnets that contain one of the file's `endpoints`,
     because the tunnel would be routed through itself.
     """
     rows = [row for row in ask(SHARES({}))["shares"] if row["mesh"] == plan["mesh"]["name"]]
@@ -116,44 +119,45 @@ class NewFiles(NewClient):
 @contextmanager
 def new_device(
     ask: Ask,
-    wishes: DeviceOptions,
+    options: DeviceOptions,
     public_key: str | None,
     renew: bool = False,
     warn: Callable[[list[str]], None] = lambda warnings: None,
 ) -> Iterator[NewFiles]:
-    """Add or `renew` a device, and yield its files. Without `public_key`, they have the only copy of a new private key.
-    So a new device is removed again if the block fails to hand them over.
+    """Add or `renew` a device, and yield its config files. Without `public_key`, the files hold the only copy of a new
+    private key, so a new device is removed again if the `with` block raises.
 
-    If the device may be unable to connect, `warn` gets the reasons before anything is changed, and may raise."""
-    mesh = wishes["mesh"]
+    Before anything is changed, `warn` gets the reasons why the device may be unable to connect. It may raise to abort.
+    """
+    mesh = options["mesh"]
     template = ask(DEVICE_TEMPLATE({"mesh": mesh}))
-    spare = wishes.get("spare") and without_zone(wishes["spare"] or "", _zones(template))
-    device = ask(PREPARE_DEVICE({"mesh": mesh, "name": wishes["name"], "renew": renew, "spare": spare}))
-    plan = plan_files(wishes, device, template, ask(DEVICE_HOST({"mesh": mesh})), _addresses_of)
-    seed = _seed_beside_peer(template)
+    spare = options.get("spare") and without_zone(options["spare"] or "", _zones(template))
+    device = ask(PREPARE_DEVICE({"mesh": mesh, "name": options["name"], "renew": renew, "spare": spare}))
+    plan = plan_files(options, device, template, ask(DEVICE_HOST({"mesh": mesh})), _resolve)
+    seed = _seed_in_shard_of_peer(template)
     key = device_key(seed)
     wireguard = wireguard_text(x25519_public(key)) if public_key is None else _checked_key(public_key)
-    arguments = _request(wishes, plan, wireguard)
+    arguments = _request(options, plan, wireguard)
     if public_key is None:
         arguments["proof"] = base64(proof(seed, template["mesh"]["id"], template["id"]))
-    on_spare = _remarks_on_spare(ask, plan)
+    backup_notes = _backup_peer_notes(ask, plan)
     if warnings := list(endpoint_warnings(plan)):
         warn(warnings)
     added = ask(RENEW_DEVICE({**arguments, "replaces": device.get("wireguard")}) if renew else ADD_DEVICE(arguments))
     try:
         files = _files(plan, added, wireguard_text(key.reveal()) if public_key is None else None)
-        files["remarks"] += on_spare
+        files["remarks"] += backup_notes
         yield files
     except BaseException as error:
         if not renew:
-            _take_back(ask, mesh, added["name"], wireguard)
+            _roll_back(ask, mesh, added["name"], wireguard)
         elif isinstance(error, SmegError | OSError):
             message = f"the old key of {added['name']} is revoked, but its new file could not be delivered: {error}"
             raise LocalError("file-failed", message, "run `smeg-cli device renew` again") from error
         raise
 
 
-def _take_back(ask: Ask, mesh: str, name: str, wireguard: str) -> None:
+def _roll_back(ask: Ask, mesh: str, name: str, wireguard: str) -> None:
     """Remove a new device, unless somebody else has removed or renewed it meanwhile."""
     try:
         ask(DELETE_STATIC({"mesh": mesh, "name": name, "wireguard": wireguard}))
@@ -162,8 +166,8 @@ def _take_back(ask: Ask, mesh: str, name: str, wireguard: str) -> None:
             raise
 
 
-def _addresses_of(host: str) -> list[str]:
-    """Empty if the name is not found, of which `endpoint_warnings` tells the user."""
+def _resolve(host: str) -> list[str]:
+    """The addresses of a host name. Empty if it does not resolve, which `endpoint_warnings` reports."""
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
     except OSError:
@@ -171,27 +175,27 @@ def _addresses_of(host: str) -> list[str]:
     return sorted({str(address[0]) for *_, address in found})[:MAX_ENDPOINTS]
 
 
-def _request(wishes: DeviceOptions, plan: FilePlan, wireguard: str) -> AddDeviceRequest:
+def _request(options: DeviceOptions, plan: FilePlan, wireguard: str) -> AddDeviceRequest:
     return {
-        "mesh": wishes["mesh"],
-        "name": wishes["name"],
-        "expires": wishes.get("expires"),
-        "never_expires": wishes.get("never_expires", False),
-        "tags": wishes.get("tags", []),
+        "mesh": options["mesh"],
+        "name": options["name"],
+        "expires": options.get("expires"),
+        "never_expires": options.get("never_expires", False),
+        "tags": options.get("tags", []),
         "wireguard": wireguard,
         "exit": plan.uses_exit,
         "spare": plan.device["spare_id"],
         "domain": plan.peer["domain"],
-        "networks": list(map(str, plan.further_networks)),
+        "networks": list(map(str, plan.extra_networks)),
         "endpoint": str(plan.endpoint),
-        "endpoint_addresses": [str(address[0]) for address in plan.avoided],
+        "endpoint_addresses": [str(address[0]) for address in plan.endpoint_addresses],
         "options": plan.options.fields(),
     }
 
 
-def _seed_beside_peer(template: FileTemplate) -> Secret:
-    """The seed of a key whose address has the position of the peer's. Among several bridges, other meshes choose by
-    that position, and the peer accepts only the one that it chooses itself. One key in 32 fits."""
+def _seed_in_shard_of_peer(template: FileTemplate) -> Secret:
+    """Draw key seeds until the device's address is in the same load-balancing shard as the peer's (1 in 32 is). Other
+    meshes choose a bridge by that shard, and the peer accepts packets only from the bridge for its own shard."""
     wanted = part_of(IPv6Address(template["address"]))
     while True:
         seed = new_secret(os.urandom)
@@ -199,14 +203,14 @@ def _seed_beside_peer(template: FileTemplate) -> Secret:
             return seed
 
 
-def _remarks_on_spare(ask: Ask, plan: FilePlan) -> list[str]:
+def _backup_peer_notes(ask: Ask, plan: FilePlan) -> list[str]:
     if "spare" not in plan.device:
         return []
     mesh, spare = plan.peer["mesh"]["name"], plan.device["spare"]["name"]
     remarks = [
         f"the device does not fail over automatically: while {plan.peer['name']} is down, turn on the spare tunnel"
     ]
-    # Members do not publish whether they use an exit.
+    # Members do not publish whether they use an exit node, so only a backup peer that is one is known to work.
     if plan.uses_exit and not any((row["mesh"], row["name"]) == (mesh, spare) for row in ask(EXITS({}))["exits"]):
         commands = "`smeg-cli exit use` or `exit offer`"
         remarks.append(f"the spare tunnel reaches the internet only if {commands} was run on {spare}")
@@ -214,7 +218,7 @@ def _remarks_on_spare(ask: Ask, plan: FilePlan) -> list[str]:
 
 
 def _checked_key(text: str) -> str:
-    """Raises `LocalError`, which does not repeat the text: it may be a private key."""
+    """Validate a public key. The `LocalError` does not quote the text, which may be a private key."""
     with suppress(ValueError):
         if any(key := from_wireguard_text(text.strip())):
             return wireguard_text(key)
@@ -224,12 +228,12 @@ def _checked_key(text: str) -> str:
 
 def _files(plan: FilePlan, added: AddedDevice, private_key: str | None) -> NewFiles:
     name, peer = added["name"], plan.peer
-    addresses, networks = (f"{added['address']}/128", f"{added['ipv4']}/32"), tuple(map(str, plan.routed))
+    addresses, networks = (f"{added['address']}/128", f"{added['ipv4']}/32"), tuple(map(str, plan.allowed_ips))
     file = DeviceFile(name, addresses, plan.dns_servers, plan.search_domains, networks, plan.mtu, private_key)
     warnings = [*endpoint_warnings(plan), *other_warnings(plan)]
     files: NewFiles = {
         "name": name,
-        "dns_name": plan.name_in_mesh,
+        "dns_name": plan.fqdn,
         "address": added["address"],
         "ipv4": added["ipv4"],
         "expires": added["expires"],
@@ -252,7 +256,7 @@ def _files(plan: FilePlan, added: AddedDevice, private_key: str | None) -> NewFi
 
 class RemovedDevice(DeletedDevice):
     evicted: bool
-    """Whether it was the device of another peer. Then its key never counts again."""
+    """Whether the device belonged to another peer. Then its key is revoked for good."""
     address: NotRequired[str]
     """The IPv6 address of an evicted device."""
     peer: NotRequired[str]
@@ -260,13 +264,13 @@ class RemovedDevice(DeletedDevice):
 
 
 def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
-    """Remove a device of this node, or else evict that of another peer. `text` is its name, `NAME.PEER`, its long
-    name or an address."""
-    name = _without_mesh(ask, mesh, text)
-    if removed := _remove_own(ask, mesh, name):
+    """Remove a device of this node, or else evict that of another peer. `text` is its name, `NAME.PEER`, its FQDN or an
+    address."""
+    name = _canonical_identifier(ask, mesh, text)
+    if removed := _try_remove_own(ask, mesh, name):
         return removed
     row = _find(ask(LIST_DEVICES({"mesh": mesh}))["devices"], name)
-    if row["added_here"] and (removed := _remove_own(ask, mesh, row["name"])):
+    if row["added_here"] and (removed := _try_remove_own(ask, mesh, row["name"])):
         return removed
     try:
         evicted = ask(EVICT({"mesh": mesh, "node": row["address"]}))
@@ -286,12 +290,12 @@ def own_device_name(ask: Ask, mesh: str, text: str) -> str:
     daemon will refuse the result."""
     if "." not in text and ":" not in text:
         return text
-    name, rows = _without_mesh(ask, mesh, text), ask(LIST_DEVICES({"mesh": mesh}))["devices"]
-    return next((row["name"] for row in rows if row["added_here"] and name in _forms(row)), name)
+    name, rows = _canonical_identifier(ask, mesh, text), ask(LIST_DEVICES({"mesh": mesh}))["devices"]
+    return next((row["name"] for row in rows if row["added_here"] and name in _identifiers(row)), name)
 
 
-def _without_mesh(ask: Ask, mesh: str, text: str) -> str:
-    """A device as `device list` has it, from any form in which it may be typed."""
+def _canonical_identifier(ask: Ask, mesh: str, text: str) -> str:
+    """Normalise an address, a name or an FQDN to the form that `device list` shows."""
     with suppress(ValueError):
         return str(ip_address(text))
     if text.count(".") > 1:
@@ -303,7 +307,7 @@ def _zones(template: FileTemplate) -> tuple[str, ...]:
     return template["domain"], f"{template['mesh']['name']}.{USUAL_ZONE}"
 
 
-def _remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
+def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
     """None if this node has no such device."""
     try:
         deleted = ask(DELETE_STATIC({"mesh": mesh, "name": name}))
@@ -316,18 +320,18 @@ def _remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:
 
 def _find(rows: Iterable[DeviceRow], name: str) -> DeviceRow:
     """Raises `LocalError` unless exactly one device is meant."""
-    found = [row for row in rows if name in _forms(row)]
+    found = [row for row in rows if name in _identifiers(row)]
     if not found:
         raise LocalError("unknown-static", f"there is no device called {name[:40]!r}", "see `smeg-cli device list`")
     if len(found) > 1:
-        hint = f"choose one of {', '.join(sorted(map(_with_peer, found)))}"
+        hint = f"choose one of {', '.join(sorted(map(_qualified_name, found)))}"
         raise LocalError("ambiguous-node", f"several peers have a device called {name}", hint)
     return found[0]
 
 
-def _forms(row: DeviceRow) -> tuple[str | None, ...]:
-    return row["name"], _with_peer(row), row["address"], row.get("ipv4")
+def _identifiers(row: DeviceRow) -> tuple[str | None, ...]:
+    return row["name"], _qualified_name(row), row["address"], row.get("ipv4")
 
 
-def _with_peer(row: DeviceRow) -> str:
+def _qualified_name(row: DeviceRow) -> str:
     return f"{row['name']}.{row['first_peer']}"

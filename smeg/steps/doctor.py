@@ -1,6 +1,6 @@
-"""Checks this host, its configuration and its daemon for problems that affect meshes.
+"""Gathers the facts for `smeg-cli doctor`: from the host, from the daemon, and from members that probe this host's
+ports.
 
-This file gathers the facts: from the host, from the daemon if one runs, and from members that test this host's ports.
 `smeg/answers/doctor/checks.py` turns the facts into findings with advice.
 """
 
@@ -32,7 +32,7 @@ from smeg.steps.configuring import default_config, load_config
 from smeg.steps.inviting import may_be_admin
 
 _MAX_MEMBER_PORTS = 16
-"""The most WireGuard ports of other members for which the firewall is checked."""
+"""The maximum number of other members' WireGuard ports for which the outgoing firewall rules are checked."""
 _MAX_PARALLEL_TESTS = 8
 
 
@@ -49,26 +49,26 @@ class Checkup(TypedDict):
 
 
 def commands_to_open_ports(ask: Ask, code_port: int = 0) -> list[str]:
-    """Commands that open the active firewall for other members. Empty if its rules show that the ports are open.
+    """The commands that open the active firewall for other members. Empty if its rules already allow the ports.
 
-    `code_port` is the TCP port of a short code, if there is one. No member is asked to test the ports, because there
-    may be no other member yet.
+    `code_port` is the TCP port that serves an invitation code, or 0. No member is asked to probe the ports, because
+    there may be no other member yet.
     """
-    config, _ = _configuration(None)
+    config, _ = _config_or_defaults(None)
     return commands_to_open(_with_firewalls(_gather_facts(ask, config, code_port), config), config)
 
 
 def lan_only_hint(ask: Ask, mesh: str, name: str, others_exist: bool) -> str:
-    """If a mesh works only in one private network: a text that says so, and how to change that. Empty if `others_exist`
-    but the daemon does not know them yet."""
+    """A warning with advice if the mesh works only within one LAN. Empty otherwise, and also if `others_exist` but the
+    daemon does not know those members yet."""
     members = ask(MEMBERS({"mesh": mesh})).get("members", [])
     if others_exist and len(members) < 2:
         return ""
-    return "; ".join(lan_only_warning(name, members, _configuration(None)[0]) or ())
+    return "; ".join(lan_only_warning(name, members, _config_or_defaults(None)[0]) or ())
 
 
 def active_firewall(commands: list[str]) -> tuple[str, str]:
-    """The name of the firewall that these commands change, and how to make the changes permanent if they are not."""
+    """The name of the firewall that these commands change, and advice on making the changes persistent."""
     firewall_of = {"firewall-cmd": "firewalld", "nft": "nftables", "ip6tables": "iptables"}
     programs = (command.partition(" ")[0].removesuffix("-legacy") for command in commands)
     names = list(dict.fromkeys(firewall_of.get(program, program) for program in programs))
@@ -77,7 +77,7 @@ def active_firewall(commands: list[str]) -> tuple[str, str]:
 
 def checkup(ask: Ask, config_file: Path | None) -> Checkup:
     """The results of all checks, and whether none of them found an error."""
-    config, errors = _configuration(config_file)
+    config, errors = _config_or_defaults(config_file)
     found = [Finding("config", State.WRONG, message, hint) for message, hint in errors]
     facts = _gather_facts(ask, config)
     facts = replace(facts, tests=_run_port_tests(ask, facts.daemon))
@@ -98,7 +98,7 @@ def _gather_facts(ask: Ask, config: Config, code_port: int = 0) -> Facts:
 
 
 def _with_firewalls(facts: Facts, config: Config) -> Facts:
-    """Add what the active firewalls do with the ports of this host and of other members."""
+    """Add whether the active firewalls allow this host's ports, and outgoing packets to other members."""
     daemon = facts.daemon
     tunnels = [name for name, _ in daemon.tunnels] if daemon is not None else []
     udp_ports = daemon.member_ports[:_MAX_MEMBER_PORTS] if daemon is not None else ()
@@ -110,7 +110,7 @@ def _with_firewalls(facts: Facts, config: Config) -> Facts:
 
 
 def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshPortTest, ...]:
-    """Have members of each mesh send packets to this host. Takes five seconds if one of them does not answer."""
+    """Ask members of each mesh to probe this host's ports. Takes five seconds if one of them does not respond."""
 
     def test(tunnel: tuple[str, int]) -> MeshPortTest:
         try:
@@ -130,8 +130,8 @@ def _run_port_tests(ask: Ask, daemon: DaemonFacts | None) -> tuple[MeshPortTest,
         return tuple(pool.map(test, daemon.tunnels))
 
 
-def _configuration(config_file: Path | None) -> tuple[Config, list[tuple[str, str]]]:
-    """The configuration. If it has an error, the defaults and the error."""
+def _config_or_defaults(config_file: Path | None) -> tuple[Config, list[tuple[str, str]]]:
+    """The configuration and no errors; or the defaults, and the error's message and hint."""
     try:
         return load_config(config_file), []
     except LocalError as error:
@@ -139,7 +139,7 @@ def _configuration(config_file: Path | None) -> tuple[Config, list[tuple[str, st
 
 
 def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem | None, list[str]]:
-    """The daemon's description of itself, or the reason why there is none; and the hosts in the members' endpoints."""
+    """The facts from the daemon or the error in asking it, and the host names in the members' endpoints."""
     try:
         status = ask(STATUS({"mesh": None}))
         meshes = status.get("meshes", [])
@@ -180,7 +180,7 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
 
 
 def _may_invite(ask: Ask, mesh: str) -> bool:
-    """Also true if the daemon does not say, so that no port is missing from the advice."""
+    """True if unknown, so that the firewall advice includes the port for invitation codes."""
     try:
         return may_be_admin(ask, mesh)
     except SmegError:

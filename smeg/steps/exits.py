@@ -1,4 +1,7 @@
-"""Uses, pauses or offers an exit, with the checks and the grant that this needs."""
+"""Makes this host use an exit node, pause that, or become one, with the checks and the permission that this needs.
+
+In the daemon's responses, `withheld` lists the exit nodes that have withdrawn their default route for now.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,7 @@ from smeg.steps.granting import grant_hint, try_grant
 from smeg.steps.polling import poll_for
 
 EXIT_CHECK_SECONDS = 20.0
-"""Seconds that `exit use` waits for the exit to answer."""
+"""Seconds that `exit use` waits for the exit node to respond."""
 _NOT_IN_TIME = Problem("exit-no-answer", "the test of the exit node timed out", "allow more time with --timeout")
 
 
@@ -43,20 +46,20 @@ class UsedExits(Changed):
 def use_exit(
     ask: Ask, node: str | None, or_direct: bool, local_names: bool = False, seconds: float = EXIT_CHECK_SECONDS
 ) -> UsedExits:
-    """Use the exit `node`, or all exits, and wait so many `seconds` for that to work. Returns their names, and the
-    result of the test. Raises `LocalError`."""
-    known = ask(EXITS({}))
-    check_not_withdrawn(known, node)
-    chosen = _matching_exits(known, node)
+    """Use the exit node `node`, or any if it is None, and wait up to `seconds` for it to work. `or_direct` turns off
+    the kill switch, and `local_names` keeps using the LAN's DNS server. Raises `LocalError`."""
+    exit_list = ask(EXITS({}))
+    check_not_withdrawn(exit_list, node)
+    chosen = _matching_exits(exit_list, node)
     ipv6_only = " and ".join(str(row["name"]) for row in chosen if not row.get("ipv4"))
     if ipv6_only and not or_direct:
         hint = "run `smeg-cli exit offer` there; or add --or-direct to let IPv4 bypass the exit node"
         raise LocalError("exit-ipv6-only", f"{ipv6_only} would carry only IPv6", hint)
     if local_names:
-        _refuse_older_daemon(known, "--local-names")
-    if known.get("offers"):
+        _check_daemon_supports(exit_list, "--local-names")
+    if exit_list.get("offers"):
         hint = "choose an exit node that does not route through this host, or run `smeg-cli exit offer --stop` first"
-        check_no_loop(known, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
+        check_no_loop(exit_list, str(ask(STATUS({}))["node"]), [row["node"] for row in chosen], hint)
     choice: UseExitRequest = {"use": True, "node": "", "or_direct": or_direct, "local_names": local_names}
     saved = ask(EXIT_USE({**choice, "node": chosen[0]["node"], "name": chosen[0]["name"]} if node else choice))
     test = _wait_until_it_works(ask, seconds)
@@ -72,14 +75,14 @@ def use_exit(
 
 
 def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
-    """The last result of the daemon's test (`actors/control/exit_check.py`). Raises `LocalError`."""
+    """Poll the daemon's connectivity check until it passes or fails for good. Raises `LocalError`."""
     result: ExitTest = {"works": None, "problem": None, "notes": []}
     for _ in poll_for(seconds):
         try:
             result = ask(EXIT_CHECK({}))
         except LocalError as error:
             if error.problem.code == "unknown-command":
-                # The daemon is of release 3.
+                # A daemon of release 3 has no such check.
                 break
             if error.problem.code != "timeout":
                 raise
@@ -89,23 +92,23 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
     return result
 
 
-def _refuse_older_daemon(known: ExitList, option: str) -> None:
-    """A daemon of release 3 would ignore the option. `known` is its answer to `exits`. Raises `LocalError`."""
-    if "paused_until" not in known:
+def _check_daemon_supports(exit_list: ExitList, option: str) -> None:
+    """Raises `LocalError` for a daemon of release 3, which would ignore the option."""
+    if "paused_until" not in exit_list:
         message = f"the running smeg-node is too old for {option}"
         raise LocalError("daemon-outdated", message, "run `smeg-cli service restart`")
 
 
-def _matching_exits(known: ExitList, node: str | None) -> list[ExitRow]:
-    """The rows of the exit that `node` names, or all rows if it is None. Raises `LocalError` if there is none."""
-    rows = known["exits"]
+def _matching_exits(exit_list: ExitList, node: str | None) -> list[ExitRow]:
+    """The rows of the exit node `node`, or all rows if it is None. Raises `LocalError` if none or several match."""
+    rows = exit_list["exits"]
     if not rows:
         hint = f"run `smeg-cli exit offer` on {node or 'the machine that should be the exit node'}, then run this again"
         raise LocalError("no-exit", "no member offers to be an exit node", hint)
     if node is None:
         return rows
-    meant = _exits_called(known, node)
-    found = [row for row in rows if row["node"] in meant]
+    named_ids = _exit_ids_named(exit_list, node)
+    found = [row for row in rows if row["node"] in named_ids]
     if len({row["node"] for row in found}) == 1:
         return found
     names = ", ".join(sorted({f"{row['name']} ({str(row['node'])[:SHORT_ID_LENGTH]})" for row in rows}))
@@ -113,17 +116,17 @@ def _matching_exits(known: ExitList, node: str | None) -> list[ExitRow]:
     raise LocalError("no-exit", message, f"the exit nodes are {names}")
 
 
-def _exits_called(known: ExitList, text: str) -> list[str]:
-    """The ids of the exits that a text may mean, whether they have withdrawn or not."""
-    rows: list[Advertiser] = [*known["exits"], *known.get("withheld", ())]
+def _exit_ids_named(exit_list: ExitList, text: str) -> list[str]:
+    """The ids of the exit nodes that match a name or id, including withdrawn ones."""
+    rows: list[Advertiser] = [*exit_list["exits"], *exit_list.get("withheld", ())]
     return Naming(Named(row["node"], row["node"], (row["name"],)) for row in rows).meanings(text)
 
 
 def pause_exit(ask: Ask, seconds: int) -> ExitList:
-    """Let traffic leave directly for so many seconds from now. Returns the answer to `exits`. Raises `LocalError`."""
-    known = ask(EXITS({}))
-    _refuse_older_daemon(known, "--for")
-    if not known["uses"] and not known["paused_until"]:
+    """Bypass the exit node for `seconds`. Returns the new response to `exits`. Raises `LocalError`."""
+    exit_list = ask(EXITS({}))
+    _check_daemon_supports(exit_list, "--for")
+    if not exit_list["uses"] and not exit_list["paused_until"]:
         message = "this host uses no exit node, so there is nothing to pause"
         raise LocalError("no-exit-used", message, "to use one, run `smeg-cli exit use`")
     ask(EXIT_PAUSE({"use": False, "for": seconds}))
@@ -131,34 +134,32 @@ def pause_exit(ask: Ask, seconds: int) -> ExitList:
 
 
 def offer_exit(ask: Ask) -> bool:
-    """Let this node be an exit in all meshes that allow it. Returns whether anything has changed. Raises `LocalError`
-    if none does, or if that would be a loop."""
-    known = ask(EXITS({}))
-    meshes = known["meshes"]
+    """Make this node an exit node in all meshes that allow it. Returns whether anything has changed. Raises
+    `LocalError` if no mesh allows it, or if it would form a loop."""
+    exit_list = ask(EXITS({}))
+    meshes = exit_list["meshes"]
     if not meshes:
         raise LocalError("no-mesh", "this node is not in a mesh", "join one with `smeg-cli up CODE`")
     node = str(ask(STATUS({}))["node"])
-    check_no_loop(known, node, known.get("uses_exits", ()), "run `smeg-cli exit off` here or on one of these first")
-    refused = [
-        mesh for mesh in meshes if not mesh["may_offer"] and not try_grant(ask, str(mesh["id"]), node, exit_=True)
-    ]
-    if len(refused) == len(meshes):
-        hint = grant_hint(ask, str(refused[0]["id"]), refused[0]["name"], node, "--exit")
+    check_no_loop(
+        exit_list, node, exit_list.get("uses_exits", ()), "run `smeg-cli exit off` here or on one of these first"
+    )
+    grant_results = [try_grant(ask, mesh["id"], node, exit_=True) for mesh in meshes if not mesh["may_offer"]]
+    if not any(grant_results) and not any(mesh["may_offer"] for mesh in meshes):
+        hint = grant_hint(ask, meshes[0]["id"], meshes[0]["name"], node, "--exit")
         raise LocalError("exit-not-allowed", "this node may not be an exit node yet", hint)
-    has_granted = any(not mesh["may_offer"] and mesh not in refused for mesh in meshes)
-    return ask(EXIT_OFFER({"offer": True})).get("changed", True) or has_granted
+    return ask(EXIT_OFFER({"offer": True})).get("changed", True) or any(grant_results)
 
 
-def check_not_withdrawn(known: ExitList, node: str | None) -> None:
-    """Raises `LocalError` if `node` names only exits that have withdrawn, or if it is None and all have. `known` is the
-    daemon's answer to `exits`."""
-    meant = _exits_called(known, node or "")
+def check_not_withdrawn(exit_list: ExitList, node: str | None) -> None:
+    """Raises `LocalError` if every exit node that matches `node` (None matches all) has withdrawn its route."""
+    named_ids = _exit_ids_named(exit_list, node or "")
 
     def is_named(row: Advertiser) -> bool:
-        return not node or row["node"] in meant
+        return not node or row["node"] in named_ids
 
-    others = [row for row in known.get("withheld", ()) if is_named(row) and row["state"] != "self"]
-    if others and not any(map(is_named, known["exits"])):
+    others = [row for row in exit_list.get("withheld", ()) if is_named(row) and row["state"] != "self"]
+    if others and not any(map(is_named, exit_list["exits"])):
         name, reason = others[0]["name"], others[0]["reason"]
         hint = f"run `smeg-cli status` on {name}, and this command again when that is fixed"
         raise LocalError("no-exit", f"{name} is not available as an exit node: {reason}", hint)

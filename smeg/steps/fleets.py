@@ -1,8 +1,9 @@
-"""Turns the members of a mesh into an inventory for Ansible, and into targets for Prometheus.
+"""Turns the members of a mesh into an inventory for Ansible, and into service discovery targets for Prometheus.
 
-Dead members are included, because a machine that is missing from a list raises no alert. Quarantined ones are not.
+Failed members are included, because a machine that is missing from the list raises no alert. Quarantined members (those
+that joined with an overused token) are left out.
 
-Ansible evaluates templates in the variables of an inventory. So no free text of a member gets into one.
+Ansible evaluates templates in inventory variables, so free text from members is never put into them.
 """
 
 from __future__ import annotations
@@ -30,8 +31,8 @@ class TargetGroup(TypedDict):
 
 
 def inventory(ask: Ask, mesh: str) -> dict[str, Any]:
-    """The answer that Ansible expects of an inventory script: the groups, and `_meta` with the variables of all hosts.
-    Groups have a `_` in their names, so no member can take one."""
+    """The output that Ansible expects of an inventory script: the groups, and `_meta` with the host variables. Every
+    group name contains `_`, so it cannot collide with a member's name."""
     _, hosts = _hosts(ask, mesh)
     groups: dict[str, list[str]] = {"state_alive": []}
     variables = {}
@@ -68,8 +69,8 @@ def targets(ask: Ask, mesh: str, port: int | None, service: str | None, tags: Co
 
 
 def _hosts(ask: Ask, mesh: str) -> tuple[str, dict[str, MemberRow]]:
-    """The name of the mesh, and its members by unique names, sorted. If members share a name, none of them gets it
-    alone, so the secrets of one host never go to a namesake."""
+    """The name of the mesh, and its members by unique host names, sorted. Members with the same name all get an id
+    suffix, so that Ansible never sends one host's secrets to the other."""
     answer = ask(MEMBERS({"mesh": mesh}))
     rows = [row for row in answer["members"] if row["state"] != "quarantined"]
     counts = Counter(row["name"] for row in rows)
@@ -93,7 +94,7 @@ def _port_of(row: MemberRow, service: str) -> int | None:
 
 
 def _labels(mesh: str, name: str, row: MemberRow) -> dict[str, str]:
-    """Prometheus keeps only `instance`. A label that changes, such as the state, would begin a new series."""
+    """Prometheus drops `__meta_` labels after relabelling. If it kept the state, each change would start a series."""
     fields = {field: str(value).lower() for field in _VARIABLES if (value := row.get(field)) is not None}
     fields |= {"mesh": mesh, "tags": f",{','.join(_tags(row))},"}
     return {"instance": name, **{f"__meta_smegmesh_{field}": value for field, value in fields.items()}}

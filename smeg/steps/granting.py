@@ -1,4 +1,4 @@
-"""Gives this node a right that it needs, if it is an admin, and otherwise says how to get it from one."""
+"""Grants a node a missing permission if this node is an admin, and otherwise builds hints on how to ask an admin."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from smeg.errors import LocalError, SmegError
 
 
 def try_grant(ask: Ask, mesh: str, node: str, prefixes: Sequence[str] = (), exit_: bool = False) -> bool:
-    """Grant rights to a node. Returns False if this node is no admin or no active member of the mesh. Raises
-    `LocalError` for any other failure."""
+    """Allow a node to advertise `prefixes`, or to be an exit node. Returns False if this node is not an admin or not an
+    active member of the mesh. Raises `LocalError` for any other failure."""
     try:
         ask(GRANT({"mesh": mesh, "node": node, "prefixes": list(prefixes), "exit": exit_}))
     except LocalError as error:
@@ -34,17 +34,17 @@ def grant_hint(ask: Ask, mesh: str, mesh_name: str, node: str, options: str) -> 
 
 
 def name_for_command(ask: Ask, mesh: str, node: str) -> str:
-    """The name of the member with this id, or its short id if the name is ambiguous or unknown."""
+    """How a suggested command refers to a member: by its name, or its short id if the name is ambiguous or unknown."""
     with suppress(SmegError):
         if (member := ask(SHOW({"mesh": mesh, "name": node}))["member"]) and is_label(member["name"]):
-            meant = ask(SHOW({"mesh": mesh, "name": member["name"]}))["member"]
-            if meant is not None and meant["node"] == member["node"]:
+            resolved = ask(SHOW({"mesh": mesh, "name": member["name"]}))["member"]
+            if resolved is not None and resolved["node"] == member["node"]:
                 return member["name"]
     return node[:SHORT_ID_LENGTH]
 
 
 def hint_with_admins(ask: Ask, mesh: str, hint: str) -> str:
-    """The hint with the names of the admins of a mesh, if the daemon gives them."""
+    """Insert the names of the mesh's admins into a hint, if the daemon reports them."""
     with suppress(SmegError):
         for row in ask(STATUS({"mesh": mesh})).get("meshes", ()):
             return naming_admins(hint, row.get("admins", ()))
@@ -52,7 +52,7 @@ def hint_with_admins(ask: Ask, mesh: str, hint: str) -> str:
 
 
 def not_an_admin(ask: Ask, mesh: MeshName) -> LocalError:
-    """The error of a command that stops before the daemon would refuse it."""
+    """The `not-an-admin` error, for a command that checks the permission before it sends a request."""
     hint = f"run this on an admin's machine; `smeg-cli admin list {mesh['name']}` lists all admins"
     return LocalError(
         "not-an-admin", f"this node is not an admin of {mesh['name']}", hint_with_admins(ask, mesh["id"], hint)

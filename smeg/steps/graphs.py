@@ -1,4 +1,4 @@
-"""Collects the graph of this node's meshes, and draws it."""
+"""Fetches the topology of this node's meshes from the daemon, and renders it as text or with Graphviz."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from smeg.errors import LocalError
 TEXTS = ("dot", "mermaid")
 PICTURES = ("svg", "png")
 _GRAPHVIZ_TIMEOUT_SECONDS = 300.0
-_RADIAL_LAYOUT = ("-Ksfdp", "-Goverlap=prism", "-Gsplines=line")
+_FORCE_LAYOUT = ("-Ksfdp", "-Goverlap=prism", "-Gsplines=line")
 """The options of Graphviz for large graphs. 3,000 nodes take five seconds."""
 MAX_LAYERED_NODES = 60
-"""The most nodes that are drawn in layers. More would form a long strip, so they get `_RADIAL_LAYOUT`."""
+"""The largest graph that gets Graphviz's layered layout, which would turn more nodes into a long strip."""
 
 GraphEdge = TypedDict("GraphEdge", {"from": str, "to": str, "kind": str, "label": str})
 
@@ -81,7 +81,7 @@ def draw(text: str, kind: str, nodes: int) -> bytes:
     if program is None:
         hint = "install Graphviz (on Debian: `apt install graphviz`), or use --format dot or mermaid"
         raise LocalError("no-graphviz", f"{kind.upper()} needs Graphviz, which is not installed", hint)
-    layout = _RADIAL_LAYOUT if nodes > MAX_LAYERED_NODES else ("-Kdot",)
+    layout = _FORCE_LAYOUT if nodes > MAX_LAYERED_NODES else ("-Kdot",)
     command = [program, f"-T{kind}", *layout]
     try:
         done = subprocess.run(

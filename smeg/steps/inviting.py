@@ -1,4 +1,4 @@
-"""Makes and lists tokens, and offers the short codes that stand for them (`smeg/edges/serving/code_offering.py`)."""
+"""Creates and lists join tokens, and serves short codes: one-time passwords with which a new node fetches a token."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def new_token(ask: Ask, arguments: InviteRequest) -> str:
 
 
 def new_token_with_id(ask: Ask, arguments: InviteRequest) -> tuple[str, str | None]:
-    """An older daemon does not report the id."""
+    """The token and its id. The id is None with an older daemon."""
     answer = ask(INVITE(arguments))
     match answer:
         case {"token": str(token)} if token.isascii() and token.isprintable():
@@ -37,26 +37,25 @@ def new_token_with_id(ask: Ask, arguments: InviteRequest) -> tuple[str, str | No
     raise RemoteError("bad-reply", "smeg-node sent no token", "use the same release of smeg-cli and smeg-node")
 
 
-def new_code(ask: Ask, rights: AdmissionArguments, control: Path | None = None) -> Code:
-    """Create a code with which one node can join a mesh. Raises `LocalError`.
+def new_code(ask: Ask, permissions: AdmissionArguments, control: Path | None = None) -> Code:
+    """Create a single-use token, and start serving it under a new short code. Raises `LocalError`.
 
-    `rights` are those of a request to invite. `control` is the control socket of smeg-node: the members of its group
-    can offer codes on the same port at the same time.
+    `permissions` go into the token. `control` is the daemon's control socket: all users in the socket's Unix group can
+    serve codes on the same port at the same time.
     """
-    token = new_token(ask, {**rights, "uses": 1, "expires": CODE_TOKEN_SECONDS})
-    rows = ask(MEMBERS({"mesh": rights["mesh"]})).get("members", [])
+    token = new_token(ask, {**permissions, "uses": 1, "expires": CODE_TOKEN_SECONDS})
+    rows = ask(MEMBERS({"mesh": permissions["mesh"]})).get("members", [])
     published = (str(each) for row in rows if row.get("self") is True for each in row.get("endpoints") or [])
     endpoints = list(map(parse_endpoint, published))
     endpoint = easiest_endpoint(endpoints)
     if endpoint is None:
         hint = "set publicEndpoint in the configuration, or create a token with `smeg-cli invite --output FILE`"
         raise LocalError("no-endpoint", "this node does not know an address where others can reach it", hint)
-    inner = lan_endpoint(endpoints, endpoint)
-    own = inner or endpoint
+    lan = lan_endpoint(endpoints, endpoint)
+    own = lan or endpoint
     number, words = offer_token(token, CODE_SECONDS, own.port, group_of(control or default_socket()))
-    if is_private(own.host) and _uses_port_mapping(ask) and (outer := open_at_router(own.port)) is not None:
-        return Code(number, words, outer, own)
-    return Code(number, words, endpoint, inner)
+    mapped = open_at_router(own.port) if is_private(own.host) and _uses_port_mapping(ask) else None
+    return Code(number, words, endpoint, lan) if mapped is None else Code(number, words, mapped, own)
 
 
 def _uses_port_mapping(ask: Ask) -> bool:
@@ -65,7 +64,7 @@ def _uses_port_mapping(ask: Ask) -> bool:
 
 
 def may_be_admin(ask: Ask, mesh: str) -> bool:
-    """An attempt to invite would tell that, too, but the daemon logs every command that fails."""
+    """Check by the list of admins. Trying to invite would tell too, but the daemon logs every failed command."""
     listed = ask(ADMIN_LIST({"mesh": mesh}))
     return listed["root"] or any(admin["self"] or not admin["node"] for admin in listed["admins"])
 
@@ -76,7 +75,7 @@ def may_belong_to_code(token: TokenRow) -> bool:
 
 
 def private_address_note(ask: Ask, code: Code) -> str:
-    """If the address in a code is private: how a machine in another network can use the code. Otherwise empty."""
+    """If the code has a private address, advice on using the code from another network. Otherwise empty."""
     host, port = code.endpoint.host, code.endpoint.port
     if not is_private(host):
         return ""
@@ -88,7 +87,7 @@ def private_address_note(ask: Ask, code: Code) -> str:
 
 
 def tokens_of(ask: Ask, mesh: str, everything: bool) -> Tokens:
-    """The daemon's answer to `list-tokens`: all tokens, or only the valid ones."""
+    """The daemon's response to `list-tokens`: all tokens, or only the valid ones."""
     result = ask(LIST_TOKENS({"mesh": mesh}))
     rows = [row for row in result.get("tokens", []) if everything or row.get("state") == "valid"]
     return {**result, "tokens": rows}

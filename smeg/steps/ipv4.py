@@ -1,7 +1,7 @@
-"""Gives the members of a mesh IPv4 addresses, or takes them back.
+"""Turns IPv4 addresses on or off for the members of a mesh.
 
-An admin's node signs the IPv4 network of the mesh. Any other node can only ask the members to use IPv4, and that
-request applies to all of its meshes.
+An admin signs the mesh's IPv4 network (`range` in the JSON). Any other node can only publish a request that the members
+use IPv4, and that request applies to all of its meshes.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ NO_IPV4 = "none"
 
 def enable_ipv4(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
     """Give all members IPv4 addresses. `net` and the result are as in `sign_ipv4_range`. Raises `LocalError`."""
-    if (signed := sign_ipv4_range(ask, mesh, net))["range"]:
+    signed = sign_ipv4_range(ask, mesh, net)
+    if signed["range"]:
         return signed
     if not any(each["may_ask_for_ipv4"] for each in ask(SHARES({}))["meshes"]):
         hint = hint_with_admins(ask, mesh, "run `smeg-cli ipv4 on` on an admin's machine")
@@ -28,14 +29,14 @@ def enable_ipv4(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
 def disable_ipv4(ask: Ask, mesh: str) -> SignedIpv4Network:
     """Undo `enable_ipv4`. The result is as in `sign_ipv4_range`. Raises `LocalError`."""
     signed = sign_ipv4_range(ask, mesh, NO_IPV4)
-    return {**signed, "changed": ask(IPV4({"on": False})).get("changed", True) or signed["changed"]}
+    withdrawal = ask(IPV4({"on": False}))
+    return {**signed, "changed": withdrawal.get("changed", True) or signed["changed"]}
 
 
 def sign_ipv4_range(ask: Ask, mesh: str, net: str) -> SignedIpv4Network:
     """Sign the IPv4 network of a mesh: `net`, `NO_IPV4`, or the mesh's present network if `net` is empty.
 
-    The `range` of the result is empty if this node is not an admin. Raises `LocalError`, also if
-    `net` is a network and this node is not an admin.
+    On a node that is not an admin, this raises `LocalError` if `net` is a network, and else returns an empty `range`.
     """
     try:
         signed = ask(SET_IPV4({"mesh": mesh, "range": net}))

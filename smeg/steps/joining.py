@@ -1,4 +1,4 @@
-"""Prepares the request to join a mesh, from a token or a short code."""
+"""Prepares the request to join a mesh, from a token or from a short code (a one-time password for fetching a token)."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from smeg.edges.serving.code_client import fetch_token
 from smeg.local.codes.short_codes import Code
 
 MAX_TOKEN = 32 * 1024
-"""The most characters of a token. A request to the daemon has room for them."""
+"""The maximum length of a token. A token of this length still fits into a request to the daemon."""
 
 
 def join_arguments(ask: Ask, invitation: str | Code) -> JoinMeshRequest:

@@ -21,8 +21,8 @@ OLD_FIELDS: Mapping[str, Callable[[MemberRow], Any]] = {
     "wgEndpoint": lambda row: next(iter(row.get("endpoints") or []), None),
     "type": lambda row: row.get("role"),
 }
-"""Fields of a member under the names that the predecessor used. They are added if an expression contains such a
-name."""
+"""The field names of smegd, the predecessor of smegmesh. A field is added to the rows only if the expression uses
+it."""
 
 
 def search(expression: str, members: list[MemberRow]) -> Any:

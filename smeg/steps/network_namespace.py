@@ -1,4 +1,4 @@
-"""Tells whether this process sees the same interfaces and routes as the daemon."""
+"""Detects whether this process is in the daemon's network namespace, and so sees the same interfaces and routes."""
 
 from __future__ import annotations
 
@@ -9,6 +9,6 @@ from smeg.edges.system.interfaces import ipv6_addresses
 
 
 def shares_namespace_with_daemon(meshes: Iterable[MeshRow]) -> bool:
-    """False if the daemon has no interfaces, or if only its socket is here, as that of a daemon in a container."""
+    """False if the daemon has no interfaces, or runs in a container that only exposes its control socket."""
     here = {str(each.address) for each in ipv6_addresses() if each.in_mesh}
     return any(mesh.get("address") in here for mesh in meshes)

@@ -29,8 +29,8 @@ def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> JoinedMesh:
 
 
 def _unused_range(mesh_id: str) -> str:
-    """The network that is derived from the id of a mesh, or another one if this host has a route into that.
-    `NO_IPV4` if none is free."""
+    """The IPv4 network derived from the mesh id, or another one if it overlaps a route of this host. `NO_IPV4` if none
+    is free."""
     derived = derived_network(mesh_id)
     routed = routed_ipv4()
     if not any(map(derived.overlaps, routed)):

@@ -1,4 +1,4 @@
-"""Pings a destination to which the daemon knows a path."""
+"""Runs `ping` for a destination that the daemon has traced, and explains if the access rules (ACL) block it."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from smeg.errors import LocalError, Problem
 from smeg.steps.granting import hint_with_admins
 
 _NO_VERDICT = ("unknown-node", "ambiguous-node", "documents-lost", "unknown-command")
-"""The errors with which the daemon says that it cannot judge an address by the rules."""
+"""The error codes with which the daemon says that it cannot evaluate the access rules for an address."""
 _SUMMARY = re.compile(r"(\d+) packets transmitted, (\d+) received")
 _TIMES = re.compile(r"= ([\d.]+)/([\d.]+)/([\d.]+)/")
 
@@ -33,8 +33,8 @@ class Pinged(Trace, PingSummary):
 
 
 def ping_along(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
-    """The answer of `why`, and the result of pinging its destination `count` times. Raises `LocalError`: `no-ping`,
-    `not-reached`. With `ask`, the notes say if the access rules block the pings."""
+    """Ping the destination of a `why` response `count` times, and add the statistics. With `ask`, the notes say if the
+    access rules block the pings. Raises `LocalError`: `no-ping`, `not-reached`."""
     done = subprocess.run(ping_command(path, count), capture_output=True, check=False, env=c_locale_environment())
     result: Pinged = {**path, **parse_ping_summary(done.stdout.decode(errors="replace"))}
     if ask is not None and not result["received"] and (denial := denial_of_ping(ask, path)):
@@ -43,7 +43,7 @@ def ping_along(path: Trace, count: int, ask: Ask | None = None) -> Pinged:
 
 
 def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
-    """None unless the access rules of a mesh on the path deny pings from this node."""
+    """The problem if the access rules of a mesh on the path deny pings from this node. Otherwise None."""
     try:
         verdict = ask(ALLOWED({"destination": path["destination"], "port": "icmp"}))
     except LocalError as error:
@@ -61,7 +61,7 @@ def denial_of_ping(ask: Ask, path: Trace) -> Problem | None:
 
 
 def ping_command(path: Trace, count: int) -> list[str]:
-    # A path with steps is tried even if its first tunnel was silent, because the tunnel may work again.
+    # Ping even if the tunnel to the first hop is not responding, because it may have recovered.
     if path.get("reached") is not True and not path.get("steps"):
         message = f"there is no path to {path.get('name') or path.get('destination')}: {path.get('problem')}"
         raise LocalError("not-reached", message, "run `smeg-cli doctor` to check this host")
@@ -72,8 +72,7 @@ def ping_command(path: Trace, count: int) -> list[str]:
 
 
 def parse_ping_summary(output: str) -> PingSummary:
-    """Parse the summary that ping prints: the number of packets, and the times in milliseconds, or None if no packet
-    came back."""
+    """Parse ping's packet counts and RTTs. The RTTs are None if no reply has arrived."""
     counts = _SUMMARY.search(output)
     times = _TIMES.search(output)
     return {

@@ -1,5 +1,7 @@
-"""Tries the TCP port that `why --port` asks about. `smeg-cli` connects as the user who runs it; the daemon never does,
-because those who may only view the meshes could otherwise use its rights."""
+"""Probes the TCP port of `why --port` with a real connection, and explains a failure.
+
+The CLI connects with its user's privileges. The daemon never connects, because read-only users could abuse that.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ from smeg.rules.services import read_service
 from smeg.steps.network_namespace import shares_namespace_with_daemon
 
 CONNECT_SECONDS = 5.0
-"""TCP sends its request three times in this time, so a tunnel can wake up meanwhile."""
+"""TCP sends three SYNs in this time, which lets an idle tunnel complete its handshake."""
 _ECHO_SECONDS = 2.0
 _NO_SINGLE_MACHINE = ("unknown-node", "ambiguous-node", "bad-argument")
 
@@ -28,49 +30,49 @@ class Attempt(TypedDict):
     port: int
     result: Literal["answers", "refused", "no answer", "failed"]
     error: str
-    """The kernel's words if the result is `failed`, such as "No route to host"."""
+    """The `strerror` text if the result is `failed`, such as "No route to host"."""
 
 
 class PortProbeResult(Allowed):
     tried: list[Attempt]
     """One attempt for each address of the destination. Empty if nothing was sent."""
     problem: str
-    """Why packets do not reach the destination through the mesh, whatever the rules say."""
+    """Why packets do not reach the destination through the mesh, regardless of the access rules."""
     hint: str
 
 
 def probe_port(ask: Ask, connection: Connection, verdict: Allowed) -> PortProbeResult:
-    """Adds to the verdict of the rules what happens to a connection, if it is one from this machine."""
-    answer: PortProbeResult = {**verdict, "tried": [], "problem": "", "hint": ""}
+    """Add the result of a real connection to the verdict of the access rules (ACL), if the source is this machine."""
+    result: PortProbeResult = {**verdict, "tried": [], "problem": "", "hint": ""}
     source, port = connection.get("source"), connection.get("port")
     if not port or (source and not _is_this_node(_trace(ask, source))):
-        return answer
+        return result
     trace = _trace(ask, connection["destination"])
-    # Without the kernel's answer, the daemon has no interfaces, or is of an older release.
+    # `interface` comes from a kernel route lookup. A daemon without interfaces, or an older one, omits it.
     if trace is None or "interface" not in trace:
-        return answer
-    notes = [*answer.get("notes", ())]
+        return result
+    notes = [*result.get("notes", ())]
     if (number := _single_tcp_port(port)) is None:
         notes.append("nothing was sent, because only a single TCP port can be tested")
     elif not shares_namespace_with_daemon(ask(LIST_MESHES({}))["meshes"]):
         notes.append("nothing was sent, because smeg-cli sees no mesh interface")
     else:
         with ThreadPoolExecutor() as pool:
-            answer["tried"] = list(pool.map(lambda address: _attempt(address, number), trace["addresses"]))
-        # By now the daemon may know more about the tunnel.
+            result["tried"] = list(pool.map(lambda address: _attempt(address, number), trace["addresses"]))
+        # Trace again, because the attempts may have revealed that the tunnel is down.
         trace = _trace(ask, connection["destination"]) or trace
     if not trace["reached"]:
-        return {**answer, "notes": notes + trace["notes"], "problem": trace["problem"], "hint": trace.get("hint", "")}
-    if all(each["result"] == "answers" for each in answer["tried"]):
-        return {**answer, "notes": notes}
+        return {**result, "notes": notes + trace["notes"], "problem": trace["problem"], "hint": trace.get("hint", "")}
+    if all(each["result"] == "answers" for each in result["tried"]):
+        return {**result, "notes": notes}
     is_member = all(step["mesh"] for step in trace["steps"])
-    # A note about a member says that the kernel sends the packets for one of its addresses elsewhere.
-    hint = "" if is_member and trace["notes"] else _hint(verdict, answer["tried"], is_member)
-    return {**answer, "notes": notes + trace["notes"], "hint": hint}
+    # For a member, a note already names the cause: the kernel routes one of its addresses outside the mesh.
+    hint = "" if is_member and trace["notes"] else _hint(verdict, result["tried"], is_member)
+    return {**result, "notes": notes + trace["notes"], "hint": hint}
 
 
 def _trace(ask: Ask, text: str) -> Trace | None:
-    """None for a group, a tag or a network."""
+    """The daemon's response to `why`. None if the text names no single machine, but a group, a tag or a network."""
     try:
         return ask(WHY({"destination": text}))
     except LocalError as error:
@@ -102,8 +104,8 @@ def _attempt(address: str, port: int) -> Attempt:
 
 
 def _hint(verdict: Allowed, attempts: Sequence[Attempt], is_member: bool) -> str:
-    """The possible causes, for attempts of which at least one has failed. A sender cannot see which cause it is."""
-    there = verdict["to"] if is_member else attempts[0]["address"]
+    """The possible causes if at least one attempt has failed. The sender cannot tell them apart."""
+    target = verdict["to"] if is_member else attempts[0]["address"]
     results = {each["result"] for each in attempts}
     if not verdict["allowed"]:
         return "an admin can allow the port with `smeg-cli rules edit`"
@@ -113,19 +115,19 @@ def _hint(verdict: Allowed, attempts: Sequence[Attempt], is_member: bool) -> str
         return f"the service answers only over IPv{family}; for both addresses, let it listen on `{other}` as well"
     if results == {"refused"}:
         return (
-            f"nothing listens on that port at {there}, or a firewall rejects the connection; run `ss -ltn` there: "
+            f"nothing listens on that port at {target}, or a firewall rejects the connection; run `ss -ltn` there: "
             "a service on 127.0.0.1 or ::1 cannot be reached from other machines"
         )
     if "failed" in results and is_member:
-        return f"a firewall on {there} or on this host may reject the connection; allow the port for the mesh there"
+        return f"a firewall on {target} or on this host may reject the connection; allow the port for the mesh there"
     if results & {"answers", "refused"}:
         return (
-            f"{there} responds at only one of its addresses; a firewall there or on this host may drop packets for "
+            f"{target} responds at only one of its addresses; a firewall there or on this host may drop packets for "
             "the other"
         )
     if is_member and any(":" in each["address"] and echoes(each["address"], _ECHO_SECONDS) for each in attempts):
         return (
-            f"{there} answers pings, so a firewall there or on this host probably drops the packets for this port; "
+            f"{target} answers pings, so a firewall there or on this host probably drops the packets for this port; "
             "allow the port for the mesh's interface in that firewall"
         )
-    return f"{there} may be off, or a firewall on the way may drop the packets; try `smeg-cli ping {there}`"
+    return f"{target} may be off, or a firewall on the way may drop the packets; try `smeg-cli ping {target}`"

@@ -1,4 +1,4 @@
-"""Keeps tokens that were given by mistake out of error messages."""
+"""Redacts join tokens from error messages, in case a user has passed one as the wrong argument."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ _TOKEN = re.compile(r"(smeg\d+\.)[\w-]+")
 
 
 def problem_fields(problem: Problem) -> dict[str, str]:
-    """A problem as fields for JSON, without any token that was given by mistake."""
+    """A problem as JSON fields, with tokens redacted and unencodable characters replaced."""
     return {name: without_token(text).encode(errors="replace").decode() for name, text in asdict(problem).items()}
 
 
 def without_token(text: str) -> str:
-    """Shorten everything that looks like a token."""
+    """Cut off everything that looks like a token after its version prefix."""
     return _TOKEN.sub(r"\1…", text)

@@ -1,4 +1,4 @@
-"""Asks what a mesh would lose together with a member."""
+"""Asks the daemon what a mesh would lose if a member left or were evicted, such as its last admin or its root key."""
 
 from __future__ import annotations
 
@@ -9,10 +9,7 @@ from smeg.errors import LocalError
 
 
 def removal_warnings(ask: Ask, mesh: str, node: str | None) -> list[ProblemRow]:
-    """The losses of a mesh without `node`, such as its last admin or its root key. None stands for this node.
-
-    The list is empty if the daemon is too old to know.
-    """
+    """The warnings about removing `node`, or this node if it is None. Empty if the daemon is too old to know."""
     try:
         return ask(REMOVAL_LOSSES({"mesh": mesh, "node": node})).get("losses", [])
     except LocalError as error:

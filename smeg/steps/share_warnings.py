@@ -1,4 +1,8 @@
-"""Finds the signs that a network is about to be shared on the wrong machine, and says who would lose its packets."""
+"""Warns if a subnet is about to be shared from the wrong machine, or would divert traffic from another subnet router.
+
+A site is the name that tells equal IPv4 subnets at different locations apart. The subnet's real addresses lead to the
+site whose name sorts first. Subnet routers of one site are redundant, and so are all those of one IPv6 subnet.
+"""
 
 from __future__ import annotations
 
@@ -11,29 +15,29 @@ from smeg.errors import Problem
 from smeg.model.host_setup.kernel_routing import DEAD_END, ListedRoute, Network
 
 SITE_HAS_LOWER_PRIORITY = "site-comes-later"
-"""The code of the only warning after which the other members lose nothing."""
+"""The code of the only warning that leaves the routes of the other members unchanged."""
 
 
 def share_warnings(
     networks: Sequence[str], site: str, others: Collection[ShareRow], routes: Collection[ListedRoute]
 ) -> list[Problem]:
-    """`networks` are the network and the range that was chosen for it, if any. `others` are the shares of the other
-    members. `routes` are this host's routes to the network."""
-    shared, *chosen = map(ip_network, networks)
-    found = [*_by_default_route(shared, routes)]
-    is_elsewhere = bool(found)
+    """`networks` are the subnet and, optionally, its mapped subnet (1:1 NAT). `others` are the subnets that the other
+    members share. `routes` are this host's kernel routes to the subnet."""
+    shared, *mapped = map(ip_network, networks)
+    found = [*_default_route_warning(shared, routes)]
+    is_remote = bool(found)
     for mesh in sorted({row["mesh"] for row in others}):
         rows = [row for row in others if row["mesh"] == mesh]
-        found += _same_network(shared, site, rows, is_elsewhere)
-        # A machine at the same site leads to the same machines.
-        rivals = [row for row in rows if is_elsewhere or row["site"] != site]
-        found += (warning for each in (shared, *chosen) for warning in _part_of_wider(each, rivals))
+        found += _duplicate_warnings(shared, site, rows, is_remote)
+        # Another subnet router of the same site reaches the same hosts, so it does not compete.
+        competing = [row for row in rows if is_remote or row["site"] != site]
+        found += (warning for each in (shared, *mapped) for warning in _more_specific_warning(each, competing))
     return found
 
 
-def _by_default_route(network: Network, routes: Collection[ListedRoute]) -> Iterator[Problem]:
-    """That is right for some networks, such as another subnet in a cloud. The routes of a VPN for all traffic count as
-    a default route."""
+def _default_route_warning(network: Network, routes: Collection[ListedRoute]) -> Iterator[Problem]:
+    """Warn if only a default route, including that of a full-tunnel VPN, leads to the subnet. This can be intended, as
+    for another subnet in a cloud."""
     outside = (each for each in routes if not each.interface.startswith(MESH_PREFIX) and each.interface != DEAD_END)
     usable = [each for each in outside if each.kind in ("unicast", "local") and not each.is_own]
     if usable and all(each.is_wide for each in usable):
@@ -41,9 +45,8 @@ def _by_default_route(network: Network, routes: Collection[ListedRoute]) -> Iter
         yield Problem("only-default-route", message, "if the network is elsewhere, run `share` on a member in it")
 
 
-def _same_network(network: Network, site: str, rows: Collection[ShareRow], is_elsewhere: bool) -> Iterator[Problem]:
-    """The plain addresses of an IPv4 network lead to the site whose name comes first (`smeg/model/routes/shares.py`).
-    Members at one site replace each other, and so do all that share an IPv6 network."""
+def _duplicate_warnings(network: Network, site: str, rows: Collection[ShareRow], is_remote: bool) -> Iterator[Problem]:
+    """Warn if other members share the same subnet. `is_remote`: this host reaches it only by its default route."""
     same = [row for row in rows if ip_network(row["network"]) == network]
     if not same:
         return
@@ -51,9 +54,9 @@ def _same_network(network: Network, site: str, rows: Collection[ShareRow], is_el
     holders = [row for row in same if row["site"] == first]
     names, mesh = _names(holders), holders[0]["mesh"]
     # The warning about the default route has the better hint.
-    hint = "" if is_elsewhere else _remedy(holders[0])
+    hint = "" if is_remote else _remedy(holders[0])
     if network.version == 6 or first == site:
-        if is_elsewhere:
+        if is_remote:
             message = f"members of {mesh} may then route {network} through this machine instead of {names}"
             yield Problem("displaces-share", message)
     elif site < first:
@@ -61,22 +64,22 @@ def _same_network(network: Network, site: str, rows: Collection[ShareRow], is_el
         yield Problem("displaces-share", message, hint)
     else:
         message = f"for the other members of {mesh}, {network} keeps leading to {names}"
-        if is_elsewhere:
+        if is_remote:
             message += ", but this machine then loses its route to it"
         yield Problem(SITE_HAS_LOWER_PRIORITY, message, hint)
 
 
-def _part_of_wider(network: Network, rows: Collection[ShareRow]) -> Iterator[Problem]:
-    """The longer prefix wins."""
-    around: dict[Network, list[ShareRow]] = {}
+def _more_specific_warning(network: Network, rows: Collection[ShareRow]) -> Iterator[Problem]:
+    """Warn if the subnet lies within a wider shared subnet, and would take its traffic by longest prefix match."""
+    covering: dict[Network, list[ShareRow]] = {}
     for row in rows:
         for wider in (ip_network(each) for each in (row["network"], row["range"]) if each):
             if network.network_address in wider and wider.prefixlen < network.prefixlen:
-                around.setdefault(wider, []).append(row)
+                covering.setdefault(wider, []).append(row)
     is_new = not any(ip_network(row["network"]) == network for row in rows)
-    if around and is_new:
-        wider = max(around, key=lambda each: each.prefixlen)
-        names, mesh = _names(around[wider]), around[wider][0]["mesh"]
+    if covering and is_new:
+        wider = max(covering, key=lambda each: each.prefixlen)
+        names, mesh = _names(covering[wider]), covering[wider][0]["mesh"]
         message = (
             f"this takes {network} out of {wider} of {names}: the members of {mesh} then route it through this machine"
         )

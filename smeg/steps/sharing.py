@@ -1,4 +1,5 @@
-"""Shares a network behind this host, with the grant that this needs."""
+"""Makes this host a subnet router (`smeg-cli share`): checks for conflicts, gets the permission, and shares the
+subnet."""
 
 from __future__ import annotations
 
@@ -25,7 +26,7 @@ from smeg.steps.share_warnings import share_warnings
 PUBLISH_TIMEOUT = 10.0
 """Seconds to wait until a new share is published."""
 WITHHELD_TIMEOUT = 2.0
-"""Seconds to wait while a share is withheld. The reason may be from before the command."""
+"""Seconds to keep waiting while the daemon withholds the advertisement, because its reason may be stale."""
 _ANY_PORT = 9
 
 
@@ -57,27 +58,18 @@ def share_network(
     both_ways: bool = False,
     warn: Callable[[Sequence[Problem], bool], None] = lambda warnings, is_new: None,
 ) -> SharedNetwork:
-    """Share a network in all meshes that allow it. The arguments are the options of `share`. Raises `LocalError`.
+    """Share a subnet in all meshes that allow it. Raises `LocalError`.
 
-    `shares` in the result has a row for each mesh in which the share is published. `problems` is empty if these are
-    all. `router_routes` has the routes that the network's router needs for `both_ways`.
+    `site` tells equal subnets at different locations apart, `translate` turns on source NAT, `also_as` is a mapped
+    subnet (1:1 NAT), and `both_ways` lets the subnet's hosts open connections into the mesh.
 
-    Before anything is changed, `warn` gets the warnings, and whether the share is new. It may raise to stop this.
+    Before anything is changed, `warn` gets the warnings, and whether the share is new. It may raise to abort.
     """
     networks = [net, also_as] if also_as else [net]
     existing = ask(SHARES({"networks": networks}))
     status = ask(STATUS({}))
     own = str(status["node"])
-    meshes = existing["meshes"]
-    if not meshes:
-        raise LocalError("no-mesh", "this node is not in a mesh", "join one with `smeg-cli up CODE`")
-    if both_ways and "ipv4_network" not in meshes[0]:
-        hint = "run `smeg-cli service restart`, so that the new version runs"
-        raise LocalError("daemon-too-old", "the running smeg-node is too old for --both-ways", hint)
-    meshes = [row for row in meshes if row.get("exported", True)]
-    if not meshes:
-        hint = "change that key in the configuration, and run `smeg-cli reload`"
-        raise LocalError("share-not-exported", f"exportRoutes keeps {net} out of every mesh", hint)
+    meshes = _exporting_meshes(existing["meshes"], net, both_ways=both_ways)
     site_label = label_or_text(site or str(status["name"]))
     for row in existing["shares"]:
         is_same_network = (row["network"], row["site"]) == (net, site_label)
@@ -93,17 +85,12 @@ def share_network(
     warnings = share_warnings(networks, site_label, [row for row in present if row["node"] != own], routes)
     sites = [row["site"] or site_label for row in present if (row["node"], row["network"]) == (own, net)]
     warn(warnings, site_label not in sites)
-    refused = [row for row in meshes if not row["may_share"] and not try_grant(ask, str(row["id"]), own, networks)]
-    if len(refused) == len(meshes):
-        options = " ".join(f"--prefix {each}" for each in networks)
-        hint = grant_hint(ask, str(refused[0]["id"]), refused[0]["name"], own, options)
-        raise LocalError("share-not-allowed", f"this node may not share {net} yet", hint)
+    expected = _obtain_permission(ask, meshes, own, networks)
     saved = ask(
         SHARE({"network": net, "site": site_label, "translated": translate, "range": also_as, "both_ways": both_ways})
     )
-    expected = [row for row in meshes if row not in refused]
     changed = saved.get("changed", True) or not all(row["may_share"] for row in expected)
-    # The row of an earlier command for this network may still be there. Those of IPv6 have fewer details.
+    # Match the options too, because the row of an earlier `share` may still be listed. IPv6 rows have no site.
     details = {"site": site_label, "translated": translate} if ip_network(net).version == 4 else {}
     details |= {"both_ways": both_ways} | ({"range": also_as} if also_as else {})
     rows, withheld = _await_rows(ask, {"node": own, "network": net, **details}, len(expected))
@@ -112,30 +99,51 @@ def share_network(
     return {
         "shares": rows,
         "problems": problems,
-        "warnings": [*map(problem_row, warnings), *_blocked(ask, net)],
+        "warnings": [*map(problem_row, warnings), *_container_problems(ask, net)],
         "router_routes": _router_routes(net, published),
         "changed": changed,
     }
 
 
+def _exporting_meshes(meshes: list[MeshOfShare], net: str, *, both_ways: bool) -> list[MeshOfShare]:
+    if not meshes:
+        raise LocalError("no-mesh", "this node is not in a mesh", "join one with `smeg-cli up CODE`")
+    if both_ways and "ipv4_network" not in meshes[0]:
+        hint = "run `smeg-cli service restart`, so that the new version runs"
+        raise LocalError("daemon-too-old", "the running smeg-node is too old for --both-ways", hint)
+    if exporting := [row for row in meshes if row.get("exported", True)]:
+        return exporting
+    hint = "change that key in the configuration, and run `smeg-cli reload`"
+    raise LocalError("share-not-exported", f"exportRoutes keeps {net} out of every mesh", hint)
+
+
+def _obtain_permission(ask: Ask, meshes: list[MeshOfShare], own: str, networks: list[str]) -> list[MeshOfShare]:
+    """Grant this node the networks wherever it is an admin. Returns the meshes that now allow them, at least one."""
+    if allowed := [row for row in meshes if row["may_share"] or try_grant(ask, row["id"], own, networks)]:
+        return allowed
+    options = " ".join(f"--prefix {each}" for each in networks)
+    hint = grant_hint(ask, meshes[0]["id"], meshes[0]["name"], own, options)
+    raise LocalError("share-not-allowed", f"this node may not share {networks[0]} yet", hint)
+
+
 def _await_rows(ask: Ask, wanted: Mapping[str, object], count: int) -> tuple[list[ShareRow], list[WithheldShare]]:
-    """Wait until `shares` has this many rows with the `wanted` fields. Returns them, and the rows of `withheld`."""
+    """Poll `shares` until `count` rows have the `wanted` fields. Returns the matching advertised and withheld rows."""
 
     def matches(row: Mapping[str, object]) -> bool:
         return all(row.get(key, value) == value for key, value in wanted.items())
 
-    patient_until = time.monotonic() + WITHHELD_TIMEOUT
+    withheld_deadline = time.monotonic() + WITHHELD_TIMEOUT
     for _ in poll_for(PUBLISH_TIMEOUT):
-        answer = ask(SHARES({}))
-        rows = [row for row in answer["shares"] if matches(row)]
-        withheld = [row for row in answer.get("withheld", ()) if matches(row)]
-        if len(rows) >= count or (len(rows) + len(withheld) >= count and time.monotonic() > patient_until):
+        response = ask(SHARES({}))
+        rows = [row for row in response["shares"] if matches(row)]
+        withheld = [row for row in response.get("withheld", ()) if matches(row)]
+        if len(rows) >= count or (len(rows) + len(withheld) >= count and time.monotonic() > withheld_deadline):
             break
     return rows, withheld
 
 
 def _why_unpublished(ask: Ask, net: str, withheld: Sequence[WithheldShare]) -> list[ProblemRow]:
-    """At least one problem."""
+    """At least one problem. A problem in `status` has no field for its subnet, so the message has to be searched."""
     if found := [each for each in ask(STATUS({})).get("problems", []) if net in str(each["message"])]:
         return found
     reasons = [f"{net} is not offered in {row['mesh']}: {row['reason']}" for row in withheld]
@@ -143,7 +151,7 @@ def _why_unpublished(ask: Ask, net: str, withheld: Sequence[WithheldShare]) -> l
     return [problem_row(Problem("not-published", each, hint)) for each in reasons or [f"{net} is not published yet"]]
 
 
-def _blocked(ask: Ask, net: str) -> list[ProblemRow]:
+def _container_problems(ask: Ask, net: str) -> list[ProblemRow]:
     status = ask(STATUS({}))
     if net not in status.get("blocked_subnets", ()):
         return []
@@ -151,9 +159,9 @@ def _blocked(ask: Ask, net: str) -> list[ProblemRow]:
 
 
 def _router_routes(net: str, meshes: Sequence[MeshOfShare]) -> list[RouterRoute]:
-    """The route into each mesh. `via` is this host's address towards the network, or empty if it has none."""
+    """The static routes that the subnet's router needs: one into each mesh, via this host's address in the subnet."""
     shared = ip_network(net)
-    # The first address of a network may be one for broadcasts, to which no socket connects.
+    # Skip the subnet's first address, which may be a broadcast address that `connect` refuses.
     via = source_address(Endpoint(str(shared[min(1, shared.num_addresses - 1)]), _ANY_PORT))
     return [
         {"mesh": mesh["name"], "to": mesh["ipv4_network" if shared.version == 4 else "prefix"], "via": str(via or "")}

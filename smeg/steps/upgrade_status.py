@@ -1,7 +1,7 @@
-"""Keeps old faults from undoing an upgrade.
+"""Keeps problems that predate an upgrade from causing its rollback.
 
-`upgrade` goes back if `smeg-cli --json status` on the member lists a new code under `problems`. That `upgrade` may be
-of an earlier release, which cannot know the checks of this version. So the member itself sets such problems apart.
+`smeg-cli upgrade` rolls back if the member's `status` lists a new code under `problems`. But the new version may just
+detect more, and an older `upgrade` cannot know its checks. So the upgraded member lists such problems separately.
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ from smeg.problems.first_checked import was_overlooked
 
 class StatusDuringUpgrade(Status):
     overlooked: list[ProblemRow]
-    """The problems that the former version did not look for."""
+    """The problems that the previous version did not check for."""
 
 
 def separate_newly_checked_problems(status: Status) -> Status:
-    """While an upgrade of this machine waits for its confirmation, the problems that the former version did not look
-    for move to `overlooked`. The node stays unhealthy."""
-    former_version = version_before_upgrade(own_folder())
-    if former_version is None:
+    """While an upgrade of this machine awaits confirmation, move the problems that the previous version did not check
+    for to `overlooked`. The node stays unhealthy."""
+    previous_version = version_before_upgrade(own_folder())
+    if previous_version is None:
         return status
-    overlooked = [each for each in status["problems"] if was_overlooked(each["code"], former_version)]
+    overlooked = [each for each in status["problems"] if was_overlooked(each["code"], previous_version)]
     others = [each for each in status["problems"] if each not in overlooked]
-    answer: StatusDuringUpgrade = {**status, "problems": others, "overlooked": overlooked}
-    return answer
+    result: StatusDuringUpgrade = {**status, "problems": others, "overlooked": overlooked}
+    return result

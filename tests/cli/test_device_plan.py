@@ -52,12 +52,12 @@ def plan(device=(), peer=(), host=(), **wishes):
     ],
 )
 def test_the_networks_of_a_file(given, routed):
-    assert list(map(str, plan(**given).routed)) == routed
+    assert list(map(str, plan(**given).allowed_ips)) == routed
 
 
 def test_the_home_network_stays_in_a_full_file():
     full = plan(peer={"networks": [f"10.200.{2 * number}.0/24" for number in range(MAX_NETWORKS)]})
-    assert len(full.further_networks) == MAX_NETWORKS
+    assert len(full.extra_networks) == MAX_NETWORKS
     assert "leaves out 10.200.62.0/24;" in str(list(notes(full)))
 
 

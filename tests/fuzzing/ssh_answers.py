@@ -87,9 +87,9 @@ class SshAnswers(Target):
         machine.check_sources(upload)
         machine.install(upload, "upgrade", lambda step: None)
         machine.run_installer("confirm")
-        machine.cli(adding._Up, "up")
-        machine.cli(adding._Configuration, "config")
-        daemon = machine.cli(adding._Daemon, "status")
+        machine.cli(adding._UpOutput, "up")
+        machine.cli(adding._ConfigCheckOutput, "config")
+        daemon = machine.cli(adding._StatusOutput, "status")
         assert 0 <= daemon.gossip.port <= MAX_PORT
         describe_findings(daemon.notes)
         unreachable_error("it is silent", daemon, daemon.without_symptoms(), [], False)

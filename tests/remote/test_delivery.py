@@ -78,7 +78,7 @@ def test_compiling_is_announced_and_each_step_is_shown_while_it_lasts(prepare, t
 
     until_seen = """timeout 20 sh -c 'until [ -e "$FOLDER/seen" ]; do sleep 0.01; done'"""
     made = prepare("echo compiles=yes", f"echo chatter; echo 'Waiting for apt ...'; {until_seen}", progress)
-    made.withdraw(made.deliver())
+    made.discard(made.deliver())
     assert "compiled there, which may take up to 3 hours" in steps[-2]
     assert steps[-1] == "waiting for apt"
 
@@ -89,7 +89,7 @@ def test_only_compiling_gets_the_long_deadline_and_a_build_ends_at_its_deadline(
         prepare(build="sleep 20").deliver()
     monkeypatch.setattr(delivery, "_BUILD_MINUTES", 0.00001)
     compiling = prepare(check="echo compiles=yes", build="sleep 0.05")
-    compiling.withdraw(compiling.deliver())
+    compiling.discard(compiling.deliver())
 
 
 TALKING = "exec timeout 20 sh -c 'while echo y; do sleep 0.01; done'"

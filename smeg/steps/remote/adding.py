@@ -1,10 +1,11 @@
-"""Makes a machine a member: installs smegmesh if need be, runs `smeg-cli up` with a token, and tests the result.
+"""Adds a machine to a mesh over ssh: installs smegmesh if needed, runs `smeg-cli up` with a token, and tests the
+result.
 
-The newcomer may be unable to dial any member, for example if the only member is a laptop behind NAT. So the token also
-names a loopback port of the newcomer, which ssh forwards to this machine's daemon. After the join the members know the
-newcomer's endpoints, and dial it themselves.
+The new node may be unable to dial any member, for example if the only member is a laptop behind NAT. So the token also
+names a loopback port on the new node, which ssh forwards to this machine's daemon. After the join, the members know the
+new node's endpoints, and dial it themselves.
 
-Each step first looks at what is there, so a second run completes an interrupted one.
+Each step is idempotent, so a second run completes an interrupted one.
 """
 
 from __future__ import annotations
@@ -42,12 +43,12 @@ from smeg.steps.remote.own_node import OwnNode
 TOKEN_SECONDS = 600
 _UP_SECONDS = 240.0
 _FIRST_ANSWER_SECONDS = 25.0
-"""How long ssh stays open for a silent newcomer. Its daemon needs up to 20 s to report a silent tunnel."""
+"""How long ssh stays open if the new node does not respond. Its daemon needs up to 20 s to report a dead tunnel."""
 _ANSWER_SECONDS = 45.0
 """How long a new member has to answer. A member that has failed to dial it tries again within 30 s."""
 _STEADY_SECONDS = 10.0
-"""How long a member that cannot be dialled from here has to keep answering. It may have been reachable only by ssh,
-and the daemon needs some seconds to notice that."""
+"""How long a member that cannot be dialled from here has to keep responding. It may have been reachable only through
+ssh's forwarded port, and the daemon needs some seconds to notice that this is gone."""
 _DIAL_SECONDS = 3.0
 _POLL_SECONDS = 0.5
 
@@ -61,8 +62,8 @@ class AddResult(TypedDict):
     notes: list[str]
 
 
-class _Up(Struct):
-    """The fields of the answer of `smeg-cli up` that are needed here."""
+class _UpOutput(Struct):
+    """A part of the output of `smeg-cli up`. `already`: it was a member before. `closed`: firewall commands to run."""
 
     changed: bool
     at_boot: bool
@@ -75,14 +76,12 @@ class _Gossip(Struct):
     port: Annotated[int, Meta(ge=0, le=MAX_PORT)]
 
 
-class _Daemon(DaemonReport, frozen=True, kw_only=True):
-    """The same for `smeg-cli status`."""
-
+class _StatusOutput(DaemonReport, frozen=True, kw_only=True):
     node: str
     gossip: _Gossip
 
 
-class _Configuration(Struct):
+class _ConfigCheckOutput(Struct):
     set: dict[str, str]
 
 
@@ -96,10 +95,10 @@ def mesh_to_add_to(own: OwnNode, text: str) -> MeshName:
 
 
 def address_behind_nat(dialled: Endpoint | None, accepted_at: Endpoint | None) -> str | None:
-    """The address that ssh has dialled, if a NAT translates it and leaves the port alone, as a cloud does.
+    """The address that ssh has dialled, if it is the public side of a 1:1 NAT, as in a cloud. Otherwise None.
 
-    A machine that has the dialled address itself needs no `publicEndpoint`, and without one it follows a change of
-    its address. The address of a jump host or a forwarded port does not lead to the machine's other ports.
+    A machine that owns the dialled address needs no `publicEndpoint`, and without one it can follow address changes.
+    The address of a jump host or of a forwarded port does not lead to the machine's other ports.
     """
     if dialled is None or accepted_at is None or dialled.port != accepted_at.port or dialled.host == accepted_at.host:
         return None
@@ -109,7 +108,7 @@ def address_behind_nat(dialled: Endpoint | None, accepted_at: Endpoint | None) -
 
 @dataclass(frozen=True, slots=True)
 class AddRequest:
-    """The values that all machines of one command share."""
+    """The options that all machines of one `smeg-cli add` share. `rights` are the permissions in their tokens."""
 
     own: OwnNode
     mesh: MeshName
@@ -124,7 +123,7 @@ class AddRequest:
 
 
 class Addition:
-    """The work on one machine."""
+    """The process of adding one machine."""
 
     def __init__(self, request: AddRequest, newcomer: Newcomer) -> None:
         self._request = request
@@ -137,7 +136,7 @@ class Addition:
         self._notes: list[str] = []
 
     def interrupt(self) -> None:
-        """Make `run` cancel its token and fail soon. This is for another thread."""
+        """Make `run` cancel its token and fail soon. Call this from another thread."""
         self._interrupted.set()
         self._machine.connection.interrupt()
 
@@ -145,7 +144,7 @@ class Addition:
         """Raises `SmegError`. After a success the ssh connection is closed."""
         was_installed = self._newcomer.install()
         up = self._start_as_member() if self._is_member() else self._join()
-        has_moved = self._set_ipv4_address()
+        ipv4_changed = self._set_ipv4_address()
         has_answered = self._await_first_answer()
         daemon = self._status()
         login = read_login(self._machine.connection)
@@ -156,19 +155,19 @@ class Addition:
             remember_login(login, member["node"], address_of(self._mesh, member))
         except LocalError as error:
             self._notes.append(f"the login is not remembered for `smeg-cli upgrade`: {error}")
-        # If the first answer came after the status, the test has refuted the symptoms in that status.
+        # If the node only responded after its status was read, the connectivity problems in that status are stale.
         found = daemon if has_answered else daemon.without_symptoms()
         return AddResult(
             name=member["name"],
             node=member["node"],
             address=member["address"],
-            changed=up.changed or was_installed or has_moved,
+            changed=up.changed or was_installed or ipv4_changed,
             problems=describe_findings(found.problems),
-            notes=[*describe_findings(found.notes), *self._notes, *self._remarks(member, up)],
+            notes=[*describe_findings(found.notes), *self._notes, *self._final_notes(member, up)],
         )
 
     def _is_member(self) -> bool:
-        """Whether both daemons say so."""
+        """Whether both daemons list the machine as a member."""
         try:
             status = self._machine.status()
         except LocalError as error:
@@ -178,11 +177,11 @@ class Addition:
         is_in_mesh = any(mesh.id == self._mesh for mesh in status.meshes)
         return is_in_mesh and find_member(self._own, self._mesh, status.node) is not None
 
-    def _start_as_member(self) -> _Up:
+    def _start_as_member(self) -> _UpOutput:
         self._progress("it is a member already")
         return self._up(f"--mesh={self._request.mesh['name']}")
 
-    def _join(self) -> _Up:
+    def _join(self) -> _UpOutput:
         self._progress(f"joining {self._request.mesh['name']}")
         forwarded = self._machine.connection.forward_to(self._own_gossip())
         via = [] if forwarded is None else [str(forwarded)]
@@ -216,18 +215,19 @@ class Addition:
     def _own_gossip(self) -> Endpoint:
         """Where this machine's daemon listens."""
         host = "127.0.0.1"
-        # The usual `*` is no address. A user who cannot read the configuration gets the usual case, too.
+        # The default `*` does not parse as an address. It and an unreadable configuration both fall back to loopback.
         with suppress(LocalError, ValueError):
             address = ip_address(load_config(None).gossip_address)
             host = host if address.is_unspecified else str(address)
         return Endpoint(host, int(self._own.ask(STATUS({}))["gossip"]["port"]))
 
-    def _up(self, argument: str, token: str = "") -> _Up:
+    def _up(self, argument: str, token: str = "") -> _UpOutput:
         arguments = ["up", "--no-invite", argument, *([f"--name={self._request.name}"] if self._request.name else [])]
-        run_up = partial(self._machine.cli, _Up, *arguments, stdin=token, seconds=_UP_SECONDS)
+        run_up = partial(self._machine.cli, _UpOutput, *arguments, stdin=token, seconds=_UP_SECONDS)
         address = self._public_endpoint()
         try:
-            # This machine sends the first ping. Its NAT would drop the newcomer's, and the tunnel would move to TCP.
+            # Let this machine ping first. Its NAT would drop the new node's ping, and the tunnel would fall back to
+            # TCP.
             up = run_up("--no-ping", *([f"--public-endpoint={address}"] if address else []))
         except LocalError as error:
             if error.problem.code != "usage":
@@ -241,12 +241,12 @@ class Addition:
         return up
 
     def _set_ipv4_address(self) -> bool:
-        """Returns whether the configuration has changed. The newcomer's `status` says why an address is refused."""
+        """Returns whether the configuration has changed. The new node's `status` says why an address is refused."""
         if (address := self._request.ipv4_address) is None:
             return False
         options = f"--mesh={self._request.mesh['name']}", f"--ipv4-address={address}"
         try:
-            up = self._machine.cli(_Up, "up", "--no-invite", "--no-ping", *options, seconds=_UP_SECONDS)
+            up = self._machine.cli(_UpOutput, "up", "--no-invite", "--no-ping", *options, seconds=_UP_SECONDS)
         except LocalError as error:
             why = "its smegmesh is too old: run `smeg-cli upgrade`" if error.problem.code == "usage" else error
             self._notes.append(f"its IPv4 address is not set to {address}: {why}")
@@ -254,12 +254,12 @@ class Addition:
         self._notes += [f"its IPv4 address is {up.ipv4}"] if up.ipv4 else []
         return up.changed
 
-    def _status(self) -> _Daemon:
-        return self._machine.cli(_Daemon, "status", self._mesh)
+    def _status(self) -> _StatusOutput:
+        return self._machine.cli(_StatusOutput, "status", self._mesh)
 
     def _await_first_answer(self) -> bool:
-        """Whether the newcomer answers while ssh is open. The two daemons may need the forwarded port to get to know
-        each other, and only through ssh can a silent newcomer say what is wrong."""
+        """Wait for the new node to respond while ssh is still open. The daemons may need the forwarded port to exchange
+        their records, and an unreachable node can report its problems only through ssh."""
         self._progress("waiting for its first answer")
         node = self._status().node
         for _ in poll_for(_FIRST_ANSWER_SECONDS, _POLL_SECONDS):
@@ -270,36 +270,39 @@ class Addition:
         return False
 
     def _public_endpoint(self) -> str | None:
-        """The `publicEndpoint` to set. One that the machine's owner has set stays."""
+        """The `publicEndpoint` to set, if any. An existing value is never overwritten."""
         connection = self._machine.connection
         address = address_behind_nat(connection.dialled, connection.accepted_at)
         if address is None or self._request.is_for_clients or may_be_overlay(address):
             return None
         try:
-            return None if "publicEndpoint" in self._machine.cli(_Configuration, "config", "check").set else address
+            return None if "publicEndpoint" in self._machine.cli(_ConfigCheckOutput, "config", "check").set else address
         except LocalError as error:
             if error.problem.code == "config-unreadable":
                 return address
             raise
 
-    def _await_answer(self, daemon: _Daemon, up: _Up) -> MemberRow:
+    def _await_answer(self, daemon: _StatusOutput, up: _UpOutput) -> MemberRow:
+        """Wait until the new member responds without ssh. Raises `LocalError` with a diagnosis if it does not."""
         dialled = None if self._request.is_for_clients else self._machine.connection.dialled
-        refusal = None if dialled is None else _why_closed(Endpoint(dialled.host, daemon.gossip.port))
-        needed = 0.0 if dialled is not None and refusal is None else _STEADY_SECONDS
+        dial_error = None if dialled is None else _dial_error(Endpoint(dialled.host, daemon.gossip.port))
+        steady_for = 0.0 if dialled is not None and dial_error is None else _STEADY_SECONDS
         last_failure, reason = time.monotonic(), "the test was interrupted"
-        for _ in poll_for(_ANSWER_SECONDS + needed, _POLL_SECONDS):
+        for _ in poll_for(_ANSWER_SECONDS + steady_for, _POLL_SECONDS):
             if self._interrupted.is_set():
                 break
-            if silence := why_unreachable(self._own, self._mesh, daemon.node):
-                last_failure, reason = time.monotonic(), silence
-            elif time.monotonic() >= last_failure + needed and (row := find_member(self._own, self._mesh, daemon.node)):
-                self._notes += [refusal] if refusal else []
+            if failure := why_unreachable(self._own, self._mesh, daemon.node):
+                last_failure, reason = time.monotonic(), failure
+            elif time.monotonic() >= last_failure + steady_for and (
+                row := find_member(self._own, self._mesh, daemon.node)
+            ):
+                self._notes += [dial_error] if dial_error else []
                 return row
-        seen = f"it has joined, but {reason}" + (f"; {refusal}" if refusal else "")
+        observation = f"it has joined, but {reason}" + (f"; {dial_error}" if dial_error else "")
         here = convert(self._own.ask(STATUS({"mesh": self._mesh})), DaemonReport)
-        raise unreachable_error(seen, daemon, here, self._port_advice(daemon, up), refusal is not None)
+        raise unreachable_error(observation, daemon, here, self._port_advice(daemon, up), dial_error is not None)
 
-    def _port_advice(self, daemon: _Daemon, up: _Up) -> list[str]:
+    def _port_advice(self, daemon: _StatusOutput, up: _UpOutput) -> list[str]:
         if self._request.is_for_clients:
             return []
         member = find_member(self._own, self._mesh, daemon.node)
@@ -308,7 +311,7 @@ class Addition:
         ports += "" if known else ", unless its WireGuard uses another port"
         return [f"its firewall, and that of its cloud or router, must allow {ports}", *_firewall_advice(up)]
 
-    def _remarks(self, member: MemberRow, up: _Up) -> Iterator[str]:
+    def _final_notes(self, member: MemberRow, up: _UpOutput) -> Iterator[str]:
         if not self._request.is_for_clients:
             yield from _firewall_advice(up)
         if member.get("path") == "tcp":
@@ -324,7 +327,7 @@ class Addition:
             yield "it is not ephemeral, because it was a member already"
 
 
-def _why_closed(endpoint: Endpoint) -> str | None:
+def _dial_error(endpoint: Endpoint) -> str | None:
     try:
         connect(endpoint, _DIAL_SECONDS).close()
     except OSError as error:
@@ -332,12 +335,12 @@ def _why_closed(endpoint: Endpoint) -> str | None:
     return None
 
 
-def _firewall_advice(up: _Up) -> list[str]:
+def _firewall_advice(up: _UpOutput) -> list[str]:
     return [f"to open its own firewall, run there: `{' && '.join(up.closed)}`"] if up.closed else []
 
 
 def _lacking_options(wanted: AdmissionArguments, member: MemberRow) -> list[str]:
-    """The options of `smeg-cli grant` for what was asked for, and the member does not have."""
+    """The options of `smeg-cli grant` for the requested tags and permissions that the member lacks."""
     rights = member["rights"]
     return [
         *(f"--tag {tag}" for tag in wanted.get("tags", ()) if tag not in member["tags"]),

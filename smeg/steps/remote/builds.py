@@ -1,4 +1,4 @@
-"""Chooses what to send to a machine: a tar file of `make release`, this machine's own folder, or its sources."""
+"""Chooses the build to send to a machine: a tar file of `make release`, this machine's installation, or its sources."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ TOP_FOLDER = "smegmesh"
 _MANIFEST_WITHIN = 8
 """The manifest is among this many entries at the start of a tar file."""
 _COMPRESSION = 1
-"""gzip's quickest level. Higher levels take longer than they save on most connections."""
+"""gzip's fastest level. Higher levels take longer than they save on most connections."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,51 +29,48 @@ class Build:
     path: Path
     """A tar file or a folder."""
     is_sources: bool = False
-    """Whether the other machine has to build it. Then the manifest's `hash` and `processor` do not apply."""
+    """Whether the other machine has to build it. Then the manifest's `hash` and `processor` (CPU) do not apply."""
 
 
 class Builds:
-    """The builds at hand. A tar file is preferred to this machine's folder, and that folder to its sources. Raises
-    `LocalError` (`bad-package`)."""
+    """The available builds. A tar file is preferred to this machine's installation, and the installation to its
+    sources. The constructor reads the manifests, and raises `LocalError` (`bad-package`). Call `close` to delete
+    temporary files."""
 
     def __init__(self, files: Sequence[Path], *, only_sources: bool = False) -> None:
         self.only_sources = only_sources
-        self._by_processor: dict[str, Build] = {}
+        self._by_arch: dict[str, Build] = {}
         for file in files:
             manifest = _manifest_in(file)
-            first = self._by_processor.setdefault(manifest.processor, Build(manifest, file))
+            first = self._by_arch.setdefault(manifest.processor, Build(manifest, file))
             if first.path != file:
                 message = f"{first.path} and {file} are both for {manifest.processor}"
                 raise LocalError("bad-package", message, "give one file for each CPU architecture")
         folder, own, sources = own_folder(), own_manifest(), own_sources()
         if folder is not None and own is not None and own.self_contained:
-            self._by_processor.setdefault(own.processor, Build(own, folder))
+            self._by_arch.setdefault(own.processor, Build(own, folder))
         self._sources = Build(own, sources, is_sources=True) if own and sources else None
         self._temporary = TemporaryDirectory(prefix="smeg-build-")
         self._packing = Lock()
         self._packed: Path | None = None
 
-    def for_processor(self, processor: str, release_blockers: Sequence[str] = ()) -> Build:
-        """`release_blockers` are the reasons why the machine runs no self-contained build. Raises `LocalError`
-        (`package-needed`)."""
-        if processor in self._by_processor and not release_blockers and not self.only_sources:
-            return self._by_processor[processor]
+    def for_processor(self, arch: str, release_blockers: Sequence[str] = ()) -> Build:
+        """The build for a CPU architecture. `release_blockers` are the reasons why the machine cannot run a
+        self-contained build (one with its own Python). Raises `LocalError` (`package-needed`)."""
+        if arch in self._by_arch and not release_blockers and not self.only_sources:
+            return self._by_arch[arch]
         if self._sources is not None:
             return self._sources
         message = "this machine has no sources to send, because smegmesh was not installed by its installer"
         if release_blockers:
             message = f"{'; '.join(release_blockers)}; {message}"
-        elif self._by_processor and not self.only_sources:
-            message = (
-                f"its CPU architecture is {processor}, and smegmesh here is for {' and '.join(self._by_processor)}"
-            )
-        hint = (
-            f"run `sudo make install` in the repository on this machine; {release_advice(processor, release_blockers)}"
-        )
+        elif self._by_arch and not self.only_sources:
+            message = f"its CPU architecture is {arch}, and smegmesh here is for {' and '.join(self._by_arch)}"
+        hint = f"run `sudo make install` in the repository on this machine; {release_advice(arch, release_blockers)}"
         raise LocalError("package-needed", message, hint)
 
     def tar_file(self, build: Build) -> Path:
-        """A build as a tar file. This machine's folder is packed only once. Raises `LocalError`."""
+        """A build as a tar file. This machine's installation is packed on first use. Raises `LocalError`."""
         if not build.path.is_dir():
             return build.path
         with self._packing:
@@ -92,13 +89,13 @@ class Builds:
         self._temporary.cleanup()
 
 
-def release_advice(processor: str, release_blockers: Sequence[str]) -> str:
-    """Says how a machine gets a build that needs neither its Python nor its package index, or why it cannot."""
-    if processor not in ARCHITECTURES:
+def release_advice(arch: str, release_blockers: Sequence[str]) -> str:
+    """Advice on getting a self-contained build for a machine, or the reason why that is impossible."""
+    if arch not in ARCHITECTURES:
         return f"`make release` cannot help, because it builds only for {' and '.join(ARCHITECTURES)}"
     if release_blockers:
         return f"`make release` cannot help: {'; '.join(release_blockers)}"
-    return f"or build a tar file with `make release PROCESSOR={processor}`, and give that file with --package"
+    return f"or build a tar file with `make release PROCESSOR={arch}`, and give that file with --package"
 
 
 def _manifest_in(file: Path) -> Manifest:

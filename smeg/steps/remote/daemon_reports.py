@@ -1,7 +1,7 @@
-"""Tells the user of `add` what the daemons report, and decides whether a firewall may be to blame for a silence.
+"""Formats the problems that the two daemons report during `smeg-cli add`, and decides whether to blame a firewall.
 
-The newcomer may run any release, and may say anything. So its findings need no particular field, and only a limited
-amount of their text is passed on. `smeg/cli/output.py` escapes control characters when it prints that text.
+The new member may run any release, and its output is untrusted. So all fields are optional, and their number and length
+are limited. The CLI escapes control characters when it prints the text.
 """
 
 from __future__ import annotations
@@ -14,14 +14,14 @@ from smeg.errors import LocalError
 from smeg.problems.tunnels import ALONE, NO_PEER, NOT_ALIVE, NOT_REACHED, UDP_BLOCKED, UNREACHABLE
 
 MAX_FINDINGS = 10
-"""The most problems of one machine that are shown, and the most notes. A daemon lists the causes first."""
+"""How many problems, and how many notes, are shown for one machine. A daemon lists root causes first."""
 MAX_CHARACTERS = 1000
 """A longer message or hint is cut off."""
 _SYMPTOMS = frozenset(kind.code for kind in (NO_PEER, UNREACHABLE, NOT_REACHED, UDP_BLOCKED, ALONE, NOT_ALIVE))
 
 
 class Finding(Struct, frozen=True):
-    """A problem or a note in the answer of `smeg-cli status`."""
+    """A problem or a note in the output of `smeg-cli status`."""
 
     code: str = ""
     message: str = ""
@@ -29,13 +29,11 @@ class Finding(Struct, frozen=True):
 
     @property
     def is_symptom(self) -> bool:
-        """Whether it only says that packets to other members get no answer."""
+        """Whether it only says that other members do not respond, without naming a cause."""
         return self.code in _SYMPTOMS
 
 
 class DaemonReport(Struct, frozen=True):
-    """The findings of one daemon."""
-
     problems: tuple[Finding, ...] = ()
     notes: tuple[Finding, ...] = ()
 
@@ -45,37 +43,37 @@ class DaemonReport(Struct, frozen=True):
 
 
 def describe_findings(found: Sequence[Finding]) -> list[str]:
-    """One line for each of the newcomer's findings."""
+    """One line for each finding of the new member, with its hint."""
     lines = [
         "; ".join([*_messages("it reports", [each]), *_hints("on that machine", [each])])
         for each in found[:MAX_FINDINGS]
     ]
-    return [*lines, *_rest("it reports", found)]
+    return [*lines, *_omitted_line("it reports", found)]
 
 
 def unreachable_error(
-    seen: str, there: DaemonReport, here: DaemonReport, port_advice: Sequence[str], is_port_closed: bool
+    observation: str, remote: DaemonReport, local: DaemonReport, port_advice: Sequence[str], is_port_closed: bool
 ) -> LocalError:
-    """The error for a newcomer that has joined and does not answer.
+    """The error for a new member that has joined, but does not respond. `observation` says what this machine saw.
 
-    `port_advice` is empty for a newcomer that needs no open ports. The advice is given if a port was seen to be
-    closed, or if neither daemon knows a cause.
+    `port_advice` is empty if the member needs no open ports. It is shown if a port was found closed, or if neither
+    daemon knows a cause.
     """
-    own_causes = here.without_symptoms().problems
-    knows_cause = bool(own_causes or there.without_symptoms().problems)
-    # The hint for a symptom is about the ports of the other members. If the newcomer can be dialled, they need none.
-    advised = there.without_symptoms() if port_advice else there
+    local_causes = local.without_symptoms().problems
+    knows_cause = bool(local_causes or remote.without_symptoms().problems)
+    # A symptom's hint is to open ports on the other members. That is needless if the new member accepts connections.
+    remote_advice = remote.without_symptoms() if port_advice else remote
     messages = [
-        seen,
-        *_messages("it reports", there.problems),
-        *_messages("this machine reports", own_causes),
-        *_messages("it notes", there.notes),
+        observation,
+        *_messages("it reports", remote.problems),
+        *_messages("this machine reports", local_causes),
+        *_messages("it notes", remote.notes),
     ]
     hints = [
-        *_hints("on that machine", advised.problems),
-        *_hints("on this machine", own_causes),
+        *_hints("on that machine", remote_advice.problems),
+        *_hints("on this machine", local_causes),
         *(port_advice if is_port_closed or not knows_cause else ()),
-        *_hints("on that machine", advised.notes),
+        *_hints("on that machine", remote_advice.notes),
         "then run this command again",
     ]
     if len(hints) == 1:
@@ -85,10 +83,10 @@ def unreachable_error(
 
 def _messages(speaker: str, found: Sequence[Finding]) -> Iterator[str]:
     yield from (f"{speaker}: {_one_line(each.message or each.code)}" for each in found[:MAX_FINDINGS])
-    yield from _rest(speaker, found)
+    yield from _omitted_line(speaker, found)
 
 
-def _rest(speaker: str, found: Sequence[Finding]) -> list[str]:
+def _omitted_line(speaker: str, found: Sequence[Finding]) -> list[str]:
     omitted = len(found) - MAX_FINDINGS
     return [f"{speaker} {omitted} more, which `smeg-cli status` shows"] if omitted > 0 else []
 

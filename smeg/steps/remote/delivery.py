@@ -1,7 +1,7 @@
-"""Brings a build of smegmesh to another machine: copies a self-contained build, or builds the sources there.
+"""Stages a build of smegmesh on another machine: copies a self-contained build, or builds the sources there.
 
-A delivery never touches the installation or the service of that machine. So an upgrade can build for an hour before
-its timer starts.
+Staging never touches the machine's installation or service. So an upgrade can build for an hour before its rollback
+timer starts.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from smeg.steps.remote.builds import Builds, release_advice
 from smeg.steps.remote.machine import Progress, RemoteMachine, SourceBuildCheck
 
 _BUILD_MINUTES = 30
-"""This includes ten minutes of waiting for apt."""
+"""The timeout for a build from wheels. It includes ten minutes of waiting for apt's lock."""
 _COMPILE_HOURS = 3
 
 
 class Delivery:
-    """Creating it changes nothing, and raises `LocalError` if something is missing. The machine has to run commands as
-    root, because root's settings of pip count. With `paced`, files are sent as by `Connection.run_paced`."""
+    """The constructor runs the preflight checks over ssh, leaves nothing behind, and raises `LocalError` if one fails.
+    It needs root on the machine, because root's pip settings apply. `paced` uploads one block per round trip."""
 
     def __init__(self, machine: RemoteMachine, builds: Builds, progress: Progress, *, paced: bool = False) -> None:
         self._machine = machine
@@ -34,7 +34,7 @@ class Delivery:
         try:
             found = self._machine.check_sources(upload)
         finally:
-            self.withdraw(upload)
+            self.discard(upload)
         if found.missing:
             info = self._machine.info
             message = f"smegmesh cannot be built from its sources there: {'; '.join(found.missing)}"
@@ -43,7 +43,8 @@ class Delivery:
         return found
 
     def deliver(self) -> str:
-        """Returns the upload for `RemoteMachine.install`. Raises `LocalError`."""
+        """Upload, and build if necessary. Returns the remote folder for `RemoteMachine.install`. Raises
+        `LocalError`."""
         what = "the sources of smegmesh" if self._build.is_sources else "smegmesh"
         self._progress(f"copying {what} {self._build.manifest.full_version}")
         upload = self._upload()
@@ -55,12 +56,13 @@ class Delivery:
             self._machine.build(upload, _COMPILE_HOURS * 60 if self._compiles else _BUILD_MINUTES, self._progress)
         return upload
 
-    def withdraw(self, upload: str) -> None:
-        """Delete an upload that will not be installed. A failure is only reported, so it hides no earlier error."""
+    def discard(self, upload: str) -> None:
+        """Delete an upload that will not be installed. A failure is only reported, so that it masks no earlier
+        error."""
         try:
             self._machine.delete(upload)
         except LocalError as error:
             self._progress(f"{upload} may be left on that machine: {error.problem.message}")
 
     def _upload(self) -> str:
-        return self._machine.upload(self._builds.tar_file(self._build), self._paced)
+        return self._machine.upload(self._builds.tar_file(self._build), paced=self._paced)

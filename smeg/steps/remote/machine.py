@@ -1,4 +1,4 @@
-"""Another machine behind an ssh connection: what is installed there, and its installer and `smeg-cli`, run as root."""
+"""Inspects another machine over ssh, and runs the installer and `smeg-cli` there as root."""
 
 from __future__ import annotations
 
@@ -23,17 +23,17 @@ from smeg.steps.remote.builds import TOP_FOLDER
 AskPassword = Callable[[str], str | None]
 """Asks for the password of sudo at a destination. Returns None if there is no terminal."""
 Progress = Callable[[str], None]
-"""Is told which step begins."""
+"""Called with a description of each step as it begins."""
 
 _INSTALL_SECONDS = 900.0
 _CHECK_SOURCES_SECONDS = 600.0
 _TIMED_OUT = 124
-"""The exit status of the program `timeout` at its deadline."""
+"""The exit status of timeout(1) when the command has timed out."""
 _PASSWORD_ATTEMPTS = 3
 _SYSTEM_PATH = "PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"
 _MARK = "smegmesh-input-begins"
 _SKIP_TO_MARK = f'until read -r line || exit; [ "$line" = {_MARK} ]; do :; done'
-"""PAM may let the user in without reading the password. The password must not reach the command then."""
+"""Discards standard input up to the marker. If sudo has not read the password, the command must not get it."""
 _RUN = f'{_SKIP_TO_MARK}; {_SYSTEM_PATH}; umask 022; "$@"'
 # /tmp is often in memory, and small.
 _UNPACK = (
@@ -41,21 +41,21 @@ _UNPACK = (
     'tar -xzmof - -C "$folder" && echo "$folder" || { rm -rf "$folder"; exit 1; }'
 )
 _UPLOAD = re.compile(r"/var/tmp/smegmesh\.[A-Za-z0-9]{8}")
-# `echo` fails if the connection is lost, and then nobody would install or delete the upload.
+# The last `echo` fails if the connection is lost. The upload is then deleted, because nobody would install it.
 _BUILD = (
     f'trap : HUP PIPE; timeout "$2" sh "$1/{FROM_SOURCE}" build "$1" && echo || '
     '{ status=$?; rm -rf "$1"; exit $status; }'
 )
 _STEP_ENDING = " ..."
 """smegmesh's scripts end a line with this when a step begins."""
-_MAX_SURVEY_CHARACTERS = 16_000
-"""Values of a survey become arguments of commands and parts of messages."""
+_MAX_CHECK_CHARACTERS = 16_000
+"""Limits the untrusted output of a `check` script, whose values go into command arguments and messages."""
 _MALFORMED = (msgspec.DecodeError, RecursionError)
 _T = TypeVar("_T")
 
 
 class MachineInfo(Struct, frozen=True):
-    """The result of the installer's `check` on one machine."""
+    """The result of the installer's `check` on one machine. `processor` is its CPU architecture."""
 
     processor: str
     has_systemd: bool
@@ -64,13 +64,13 @@ class MachineInfo(Struct, frozen=True):
     cli: str
     prefix: str
     manifest: Manifest | None
-    """Only a folder has one."""
+    """None unless `installed` is `folder`."""
     is_pending: bool
     """Whether an upgrade waits for its confirmation."""
     missing: tuple[str, ...]
     """The reasons why a build cannot be installed."""
     release_blockers: tuple[str, ...] = ()
-    """The further reasons why a self-contained build cannot run."""
+    """The further reasons why a self-contained build (one with its own Python) cannot run."""
     ipv6: str = "on"
     """`on`, `off` or `absent`, for the interface of a mesh."""
 
@@ -134,7 +134,7 @@ class _Failure(Struct):
 
 
 class RemoteMachine:
-    """All methods raise `LocalError`."""
+    """The constructor runs the installer's read-only `check` over the connection. All methods raise `LocalError`."""
 
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
@@ -155,7 +155,7 @@ class RemoteMachine:
         return self.info
 
     def become_root(self, ask_password: AskPassword) -> None:
-        """Find out how to run commands as root. All later commands but the upload run that way."""
+        """Find out how to run commands as root. All later commands except the upload run that way."""
         if self._run(["id", "-u"]).text.strip() == "0":
             return
         hint = "log in as root, or as a user who may run all commands with sudo"
@@ -176,7 +176,7 @@ class RemoteMachine:
                 hint = "run this at a terminal to type a password, or log in as root"
                 break
             self._sudo, self._password_line = ["sudo", "-k", "-S", "-p", ""], f"{password}\n".encode()
-            # After a wrong password, sudo would take the mark for a second wrong password.
+            # Send no marker here: after a wrong password, sudo would read it as a second attempt.
             output = self.connection.run(self._as_root("true"), self._password_line)
         if output.status:
             raise LocalError("needs-root", f"sudo refuses: {output.reason}", hint)
@@ -185,13 +185,13 @@ class RemoteMachine:
         return self.connection.run(self._as_root(_RUN, command), self._input() + stdin, seconds)
 
     def _run_steps(self, command: Sequence[str], seconds: float, progress: Progress) -> Output:
-        """Run one of smegmesh's scripts, and pass on its steps, such as a wait for apt."""
+        """Run one of smegmesh's scripts, and report its progress lines, such as a wait for apt."""
 
-        def pass_on(line: str) -> None:
+        def report_step(line: str) -> None:
             if line.endswith(_STEP_ENDING):
                 progress(line[0].lower() + line[1:].removesuffix(_STEP_ENDING))
 
-        return self.connection.run_watched(self._as_root(_RUN, command), self._input(), seconds, pass_on)
+        return self.connection.run_watched(self._as_root(_RUN, command), self._input(), seconds, report_step)
 
     def _as_root(self, script: str, arguments: Sequence[str] = ()) -> str:
         # sudo always gets `sh`, so that the same line of sudoers applies to every command.
@@ -200,8 +200,8 @@ class RemoteMachine:
     def _input(self) -> bytes:
         return self._password_line + f"{_MARK}\n".encode()
 
-    def upload(self, tar_file: Path, paced: bool = False) -> str:
-        """Unpack a build or the sources in a new private folder. Returns the folder."""
+    def upload(self, tar_file: Path, *, paced: bool = False) -> str:
+        """Unpack a build or the sources into a new private folder, and return it. `paced` limits the rate."""
         if paced:
             output = self.connection.run_paced(_UNPACK, tar_file)
         else:
@@ -209,7 +209,7 @@ class RemoteMachine:
                 output = self.connection.run(_UNPACK, content, UPLOAD_SECONDS)
         if output.status:
             raise LocalError("remote-failed", f"cannot unpack smegmesh in /var/tmp: {output.reason}")
-        # Root runs and deletes what is in this folder.
+        # Validate the path, because root will run and delete its contents.
         if not _UPLOAD.fullmatch(folder := output.text.strip()):
             raise LocalError(
                 "remote-failed", f"expected the upload folder from that machine, but got {short_repr(folder)}"
@@ -233,7 +233,7 @@ class RemoteMachine:
 
     def build(self, upload: str, minutes: int, progress: Progress) -> None:
         """Turn uploaded sources into a build for `install`. After a failure the upload is deleted."""
-        # The deadline runs on that machine, so the compiler ends too.
+        # The timeout runs on the remote machine, so that it also stops the compiler.
         seconds = minutes * 60
         output = self._run_steps(["sh", "-c", _BUILD, "sh", upload, str(seconds)], seconds + COMMAND_SECONDS, progress)
         if output.status == _TIMED_OUT:
@@ -255,8 +255,8 @@ class RemoteMachine:
             raise _script_error("install-failed", "the installer has failed", output)
         self.refresh_info()
 
-    def cli(self, answer: type[_T], *arguments: str, stdin: str = "", seconds: float = COMMAND_SECONDS) -> _T:
-        """Run `smeg-cli`, and return its answer. An error of the command keeps its code."""
+    def cli(self, result_type: type[_T], *arguments: str, stdin: str = "", seconds: float = COMMAND_SECONDS) -> _T:
+        """Run `smeg-cli --json`, and decode its output. An error of the command is raised with the same code."""
         output = self._run([self.info.cli, "--json", *arguments], stdin.encode(), seconds)
         with suppress(*_MALFORMED):
             problem = msgspec.json.decode(output.text, type=_Failure).error
@@ -265,7 +265,7 @@ class RemoteMachine:
             )
             raise LocalError(code, message, _on_that_machine(hint))
         try:
-            return msgspec.json.decode(output.text, type=answer)
+            return msgspec.json.decode(output.text, type=result_type)
         except _MALFORMED as error:
             reason = output.reason if output.status else error
             raise LocalError("remote-failed", f"`smeg-cli {arguments[0]}` has failed there: {reason}") from None
@@ -276,7 +276,7 @@ class RemoteMachine:
 
 def _values_by_key(text: str) -> defaultdict[str, list[str]]:
     """Reads lines of the form `key=value`. A key may be repeated. Raises `ValueError`."""
-    if len(text) > _MAX_SURVEY_CHARACTERS or "\0" in text:
+    if len(text) > _MAX_CHECK_CHARACTERS or "\0" in text:
         raise ValueError("its answer is too long, or is not text")
     values: defaultdict[str, list[str]] = defaultdict(list)
     for key, _, value in (line.partition("=") for line in text.splitlines()):

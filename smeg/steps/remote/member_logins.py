@@ -1,6 +1,7 @@
-"""Logs in to the members of a mesh, and decides under which name ssh may look up the settings of each member.
+"""Logs in to members over ssh, and decides which host name may select each member's settings in ssh_config.
 
-Members choose their names. So a name is used only with the mesh's zone, and only if it means nobody else.
+Members choose their own names, and could pick one to get another host's ssh settings. So a name is used only under the
+mesh's DNS zone, and only if it is unambiguous.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from smeg.steps.remote.own_node import OwnNode
 
 
 class MemberLogins:
-    """`user`, `keys` and `ports` are from the command line. `ports` are by the ids of the members."""
+    """`user`, `keys` and `ports` (by member id) are from the command line. The constructor queries the daemon."""
 
     def __init__(
         self, own: OwnNode, listed: MemberList, user: str | None, keys: Sequence[Setting], ports: Mapping[str, int]
@@ -36,37 +37,37 @@ class MemberLogins:
         self._ports = ports
         self.zone = _zone_of(own, listed)
         self._names: Mapping[str, str] = {}
-        # A daemon of release 4 cannot list the given names. Then no name is known to be safe.
+        # A daemon of release 4 cannot list the DNS records. Then no name is known to be unambiguous.
         with suppress(SmegError):
             self._names = unambiguous_names(listed, own.ask(LIST_NAMES({"mesh": self._mesh}))["names"], self.zone)
 
     def log_in(self, member: MemberRow) -> Connection:
         """Raises `LocalError`."""
         node = member["node"]
-        given = [*self._keys, *([Setting("port", str(self._ports[node]))] if node in self._ports else [])]
+        settings = [*self._keys, *([Setting("port", str(self._ports[node]))] if node in self._ports else [])]
         names = MeshNames(self._names.get(node), node, self.zone)
-        return log_in_to_member(self._accounts, node, address_of(self._mesh, member), self._user, given, names)
+        return log_in_to_member(self._accounts, node, address_of(self._mesh, member), self._user, settings, names)
 
 
-def unambiguous_names(listed: MemberList, given: Sequence[NameRow], zone: str) -> dict[str, str]:
-    """The names of members by their ids, without the names that also fit another member, a device or a given name."""
+def unambiguous_names(listed: MemberList, records: Sequence[NameRow], zone: str) -> dict[str, str]:
+    """The members' names by id, without names that also match another member, a device or a DNS record."""
     rows = listed["members"]
     naming = Naming([
         *(Named(row["node"], row["node"], (row["name"], row["alias"])) for row in rows),
         *(Named("a device", "", (device["name"],)) for device in listed["statics"]),
-        *(Named(row["node"] or "a machine", "", (row["name"].removesuffix(f".{zone}"),)) for row in given),
+        *(Named(row["node"] or "a machine", "", (row["name"].removesuffix(f".{zone}"),)) for row in records),
     ])  # fmt: skip
     labelled = ((row["node"], row["name"]) for row in rows if is_label(row["name"]))
     return {node: name for node, name in labelled if set(naming.meanings(name)) == {node}}
 
 
 def _zone_of(own: OwnNode, listed: MemberList) -> str:
-    """Such as `home.smeg`. As in DNS, a mesh whose name another mesh has too is called by its id."""
+    """The mesh's DNS zone, such as `home.smeg`. It uses the mesh's id if two meshes have the same name."""
     mesh = listed["mesh"]
-    namesakes = [each for each in own.ask(STATUS({}))["meshes"] if each["name"] == mesh["name"]]
+    same_name = [each for each in own.ask(STATUS({}))["meshes"] if each["name"] == mesh["name"]]
     try:
-        top = load_config(None).dns_zone
+        suffix = load_config(None).dns_zone
     except LocalError:
         # An ordinary user may be unable to read the configuration.
-        top = default_config().dns_zone
-    return f"{mesh['name'] if len(namesakes) == 1 else mesh['id']}.{top}"
+        suffix = default_config().dns_zone
+    return f"{mesh['name'] if len(same_name) == 1 else mesh['id']}.{suffix}"

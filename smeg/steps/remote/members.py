@@ -1,4 +1,4 @@
-"""Finds members and their addresses, and tests whether they answer through the mesh."""
+"""Looks up members and their addresses, and tests whether they respond through the mesh."""
 
 from __future__ import annotations
 
@@ -34,8 +34,8 @@ def find_member(own: OwnNode, mesh: str, node: str) -> MemberRow | None:
 
 
 def address_of(mesh: str, member: MemberRow) -> IPv6Address:
-    """The address that follows from the mesh's id and the member's key. Raises `LocalError` if the daemon has named
-    any other address."""
+    """Derive a member's address from the mesh id and its key, so that the daemon cannot redirect ssh to another host.
+    Raises `LocalError` if the daemon reports a different address."""
     with suppress(ValueError):
         for collision in range(MAX_COLLISION + 1):
             address = overlay_address(mesh, b64decode(member["wireguard"]), collision)
@@ -45,7 +45,7 @@ def address_of(mesh: str, member: MemberRow) -> IPv6Address:
 
 
 def why_unreachable(own: OwnNode, mesh: str, node: str) -> str | None:
-    """None if a member answers a ping and its daemon is alive. Otherwise what is wrong."""
+    """None if the member answers a ping and its daemon is alive. Otherwise the reason, in words."""
     member = find_member(own, mesh, node)
     if member is None:
         return "this machine does not list it as a member"

@@ -1,4 +1,4 @@
-"""A machine that `add` has checked, and the installation of smegmesh on it. Neither step needs a mesh."""
+"""Checks a machine for `smeg-cli add`, and installs smegmesh on it. Neither step needs a mesh."""
 
 from __future__ import annotations
 
@@ -8,8 +8,8 @@ from smeg.steps.remote.machine import Progress, RemoteMachine
 
 
 class Newcomer:
-    """Creating it changes nothing, and raises `LocalError` if something is missing. The machine has to run commands as
-    root."""
+    """A machine to add, on which `become_root` has succeeded. The constructor runs the preflight checks over ssh, and
+    raises `LocalError` if one fails. Only `install` leaves changes on the machine."""
 
     def __init__(self, machine: RemoteMachine, builds: Builds, progress: Progress) -> None:
         machine.info.check_ipv6()

@@ -1,7 +1,7 @@
-"""Asks this machine's daemon and pings members, through `sudo` if this user may not do so.
+"""Sends requests to the local daemon and pings members, falling back to `sudo` if this user lacks the permission.
 
-So ssh, and everything that reads another machine's output, runs without root. For each request sudo runs this module
-as a program, with the request on standard input and the reply on standard output.
+This lets `smeg-cli add` and `upgrade` run ssh, and parse other machines' output, without root. For each privileged
+request, sudo runs this module as a script, with the request on standard input and the reply on standard output.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from smeg.edges.underlay.pings import Echo, echoes
 from smeg.errors import LocalError, Problem, SmegError
 
 _ECHO = "echo"
-"""The one request that is not for the daemon."""
+"""The name of the ping request, which this module handles itself."""
 _ECHO_SECONDS = 2.0
 
 
@@ -32,26 +32,26 @@ class OwnNode:
     def __init__(self, socket: Path, timeout: float) -> None:
         self._socket = socket
         self._timeout = timeout
-        self._one_prompt = Lock()
+        self._sudo_prompt_lock = Lock()
 
     def ask(self, call: Call[R], /) -> R:
-        """An `Ask`."""
-        answer = cast("R", self._request(Command(call.name, call.arguments)))
-        call.complete(answer)
-        return answer
+        """Send a request to the daemon, and return its response. Raises `SmegError`."""
+        response = cast("R", self._request(Command(call.name, call.arguments)))
+        call.complete(response)
+        return response
 
     def gets_echo(self, address: IPv6Address) -> bool:
-        """Whether an address answers one ping, of the kind that the rules of a mesh let pass."""
+        """Whether an address answers one ping, of the special kind that the access rules (ACL) always allow."""
         return bool(self._request(Command(_ECHO, {"address": str(address)}))["answered"])
 
     def _request(self, request: Command) -> Mapping[str, Any]:
         try:
-            return _carry_out(request, self._socket, self._timeout)
+            return _execute(request, self._socket, self._timeout)
         except LocalError as error:
             if error.problem.code != "no-permission" or os.geteuid() == 0 or shutil.which("sudo") is None:
                 raise
         command = ["sudo", sys.executable, "-I", "-m", __name__, str(self._socket), str(self._timeout)]
-        with self._one_prompt:
+        with self._sudo_prompt_lock:
             done = subprocess.run(command, input=encode_request(request), capture_output=True, check=False)
         if done.returncode:
             message = f"cannot reach smeg-node through sudo: {done.stderr.decode(errors='replace').strip()}"
@@ -62,7 +62,7 @@ class OwnNode:
         return reply
 
 
-def _carry_out(request: Command, socket: Path, timeout: float) -> Mapping[str, Any]:
+def _execute(request: Command, socket: Path, timeout: float) -> Mapping[str, Any]:
     if request.name != _ECHO:
         return control_client.call(socket, request.name, request.arguments, timeout)
     address = request.arguments["address"]
@@ -74,7 +74,7 @@ def _carry_out(request: Command, socket: Path, timeout: float) -> Mapping[str, A
 
 def _main(socket: str, timeout: str) -> None:
     try:
-        reply = encode_reply(_carry_out(decode_request(sys.stdin.buffer.read()), Path(socket), float(timeout)))
+        reply = encode_reply(_execute(decode_request(sys.stdin.buffer.read()), Path(socket), float(timeout)))
     except SmegError as error:
         reply = encode_reply(error.problem)
     sys.stdout.buffer.write(reply)

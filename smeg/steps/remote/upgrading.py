@@ -1,10 +1,10 @@
-"""Upgrades one member over ssh, at its address in the mesh.
+"""Upgrades one member over ssh, at its mesh address, with automatic rollback (commit-confirmed).
 
-The new version is first copied to the member or built there (`delivery.py`). Then the installer starts a timer, and
-switches to the new version. This side confirms the upgrade when the member has answered for some seconds, and neither
-daemon has a new problem. Without a confirmation the timer puts the former version back, so a member that the new
-version has cut off returns by itself. A problem that the former version did not look for is not new
-(`smeg/steps/upgrade_status.py`).
+The new version is first copied to the member or built there (`delivery.py`). Then the installer starts a rollback
+timer, and switches to the new version. This machine confirms the upgrade once the member has responded for some
+seconds, and neither daemon has a new problem. Otherwise the timer restores the previous version, so a member that the
+upgrade has cut off recovers by itself. Problems that the previous version did not check for (`overlooked`) do not count
+as new.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ from smeg.steps.remote.own_node import OwnNode
 
 AUTO_ROLLBACK_NOTE = "a member whose upgrade is not confirmed rolls back automatically within two minutes"
 _STEADY_SECONDS = 5.0
-"""How long the new version has to work. The other members notice a silent daemon within this time."""
+"""How long the new version has to work. The other members detect an unresponsive daemon within this time."""
 _CHECK_SECONDS = 45.0
-"""How long the new version has to become steady. This leaves time to confirm before the installer's timer ends."""
+"""The deadline for the new version to become stable. This leaves time to confirm before the rollback timer fires."""
 _POLL_SECONDS = 1.0
 
 
@@ -41,7 +41,7 @@ class Outcome(NamedTuple):
 
 
 def skip_reason(member: MemberRow) -> str | None:
-    """The reason to skip a member that follows from the list of members."""
+    """Why a member is skipped without logging in, or None."""
     if member["self"]:
         return "it is this machine"
     if member["ephemeral"]:
@@ -80,8 +80,8 @@ def plan(info: MachineInfo, builds: Builds) -> Outcome:
         hint = f"give --from-source to build smegmesh there, with the Python of that system; {advice}"
         raise LocalError("package-needed", message, hint)
     info.check_installable()
-    way = ", built from the sources" if build.is_sources else ""
-    return Outcome("planned", f"from {old.full_version} to {new.full_version}{way}")
+    method = ", built from the sources" if build.is_sources else ""
+    return Outcome("planned", f"from {old.full_version} to {new.full_version}{method}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +95,7 @@ class Upgrader:
     dry_run: bool
 
     def upgrade(self, member: MemberRow, progress: Progress) -> Outcome:
-        """Raises `SmegError` for a problem after which no further member may be upgraded."""
+        """Raises `SmegError` for a failure that must stop the rollout to further members."""
         if reason := skip_reason(member):
             return Outcome("skipped", reason)
         node = member["node"]
@@ -130,11 +130,11 @@ class Upgrader:
         if self.dry_run:
             return outcome
         overlooked = self._switch(machine, node, delivery, progress)
-        remarks = (f"; it reports a problem that its previous version did not check for: {each}" for each in overlooked)
-        return Outcome("upgraded", outcome.detail + "".join(remarks))
+        notes = (f"; it reports a problem that its previous version did not check for: {each}" for each in overlooked)
+        return Outcome("upgraded", outcome.detail + "".join(notes))
 
     def _switch(self, machine: RemoteMachine, node: str, delivery: Delivery, progress: Progress) -> list[Problem]:
-        """Returns the problems that the former version has overlooked."""
+        """Stage, install, test and confirm the new version. Returns the problems that only the new version detects."""
         old = machine.info.manifest
         assert old is not None
         upload = delivery.deliver()
@@ -142,7 +142,7 @@ class Upgrader:
             # A problem that has appeared during a long build is not a fault of the new version.
             known_problems = self._problems(machine.status()).keys()
         except SmegError:
-            delivery.withdraw(upload)
+            delivery.discard(upload)
             raise
         try:
             progress("installing")
@@ -152,7 +152,7 @@ class Upgrader:
             machine.run_installer("confirm")
         except SmegError as error:
             problem = error.problem
-            result = AUTO_ROLLBACK_NOTE if problem.code == "ssh-lost" else _go_back(machine, old)
+            result = AUTO_ROLLBACK_NOTE if problem.code == "ssh-lost" else _roll_back(machine, old)
             raise LocalError(problem.code, f"{problem.message}\n{result}", problem.hint) from None
         return [each for each in steady.overlooked if ("there", each.code) not in known_problems]
 
@@ -161,8 +161,8 @@ class Upgrader:
     ) -> RemoteStatus:
         last_failure, reason = time.monotonic(), "its smeg-node keeps restarting"
         for _ in poll_for(_CHECK_SECONDS, _POLL_SECONDS):
-            if silence := why_unreachable(self.own, self.mesh, node):
-                last_failure, reason = time.monotonic(), silence
+            if failure := why_unreachable(self.own, self.mesh, node):
+                last_failure, reason = time.monotonic(), failure
                 continue
             try:
                 status = machine.status()
@@ -177,18 +177,19 @@ class Upgrader:
         raise LocalError("upgrade-failed", f"with the new version, {reason}", hint)
 
     def _problems(self, status: RemoteStatus) -> dict[tuple[str, str], str]:
-        """The problems of both daemons, by their place and code. Messages differ between versions; codes do not."""
+        """The messages of both daemons' problems, by machine and code. Messages differ between versions; codes do
+        not."""
         there = {("there", each.code): f"it reports: {each.message}" for each in status.problems}
         own = self.own.ask(STATUS({}))["problems"]
         return there | {("here", each["code"]): f"this machine reports: {each['message']}" for each in own}
 
 
-def _go_back(machine: RemoteMachine, old: Manifest) -> str:
-    """Put the former version back without waiting for the timer. Returns a sentence about the result."""
+def _roll_back(machine: RemoteMachine, old: Manifest) -> str:
+    """Restore the previous version without waiting for the timer. Returns a sentence about the result."""
     try:
         if machine.refresh_info().is_pending:
             machine.run_installer("go-back")
-        machine.status()
+        machine.status()  # Raises if the daemon has not come back.
     except LocalError as error:
         return f"its state is not known ({error.problem.message}); {AUTO_ROLLBACK_NOTE}"
     if machine.info.manifest != old:
