@@ -1,13 +1,11 @@
-"""Changes the allowed IPs of peers without an interruption.
+"""Updates the allowed IPs of WireGuard peers incrementally, so that no packets are lost.
 
-To replace the allowed IPs of a peer, WireGuard first removes all of them. With a thousand prefixes, it drops packets
-for a while. So only the prefixes that a peer gains are sent. WireGuard moves a prefix from one peer to another at once
-when the new owner gets it.
+To replace a peer's allowed IPs, WireGuard first removes all of them, which with a thousand prefixes drops packets for a
+while. So only added prefixes are sent. Adding a prefix atomically takes it from its previous owner. Not every WireGuard
+version can remove a single prefix, so it is moved to a temporary peer, which is then removed.
 
-No command to remove a prefix from all peers works in every version of WireGuard. Instead, such a prefix is given to a
-temporary peer with a random key, which is then removed.
-
-People may give IPv4 prefixes to a peer by hand. These stay until a mesh needs them.
+IPv4 prefixes are represented as IPv4-mapped IPv6 networks. *Foreign* ones, which a user has added with `wg set`, are
+left alone until a mesh needs them.
 """
 
 from __future__ import annotations
@@ -23,29 +21,27 @@ from smeg.replacing import replace
 
 
 class AllowedIps:
-    """The allowed IPs of the peers of one device, as its backend last read or set them."""
+    """A cache of one interface's allowed IPs, as its backend last read or set them."""
 
     def __init__(self) -> None:
         self._by_peer: dict[bytes, tuple[IPv6Network, ...]] = {}
         """The allowed IPs of each peer, by public key. Peers without an entry are unknown."""
         self._owners: dict[IPv6Network, bytes] = {}
         self._assigned_ipv4: set[IPv6Network] = set()
-        """The IPv4 prefixes that this backend has given to peers, as mapped prefixes."""
+        """The IPv4 prefixes that this backend has ever assigned, and that are therefore not foreign."""
 
     def forget(self) -> None:
-        """Forget everything after an error. Until the device is read again, peers are set with all of their allowed
-        IPs."""
+        """Invalidate the cache after an error. Until the next `load`, peers are set with all their allowed IPs."""
         self._by_peer.clear()
         self._owners.clear()
 
-    def load(self, read: Mapping[bytes, WgPeer]) -> Mapping[bytes, WgPeer]:
-        """Remember the peers that were read from the device. Returns them without the prefixes that somebody else has
-        given them."""
-        peers = {key: self._without_foreign(peer) for key, peer in read.items()}
-        held = {key: peer.allowed_ips for key, peer in peers.items()}
-        if held != self._by_peer:
-            self._by_peer = held
-            self._owners = {prefix: key for key, prefixes in held.items() for prefix in prefixes}
+    def load(self, device_peers: Mapping[bytes, WgPeer]) -> Mapping[bytes, WgPeer]:
+        """Fill the cache with the peers read from the interface. Returns them without foreign prefixes."""
+        peers = {key: self._without_foreign(peer) for key, peer in device_peers.items()}
+        by_peer = {key: peer.allowed_ips for key, peer in peers.items()}
+        if by_peer != self._by_peer:
+            self._by_peer = by_peer
+            self._owners = {prefix: key for key, prefixes in by_peer.items() for prefix in prefixes}
         return peers
 
     def _without_foreign(self, peer: WgPeer) -> WgPeer:
@@ -57,39 +53,38 @@ class AllowedIps:
         if prefix in self._assigned_ipv4:
             return False
         network = unmapped(prefix)
-        # An earlier daemon may have left addresses of members, and the route to an exit.
+        # A default route or a private /32 is not foreign: an earlier daemon may have set it for an exit node or a
+        # member.
         return isinstance(network, IPv4Network) and not (
             network.prefixlen == 0 or (network.prefixlen == 32 and is_private(network))
         )
 
     def apply_as_deltas(self, operations: Iterable[SetPeer | RemovePeer]) -> list[SetPeer | RemovePeer]:
-        """Operations with the same result that only send the differences."""
-        differences: list[SetPeer | RemovePeer] = []
-        lost: dict[IPv6Network, None] = {}
+        """Apply `operations` to the cache, and return equivalent incremental ones. If sending these to WireGuard fails,
+        the caller must call `forget`."""
+        deltas: list[SetPeer | RemovePeer] = []
+        orphaned: dict[IPv6Network, None] = {}
         for operation in operations:
             match operation:
                 case RemovePeer(key):
-                    differences.append(operation)
+                    deltas.append(operation)
                     self._release(key, self._by_peer.pop(key, ()))
                 case SetPeer(peer, adds):
-                    key, had = peer.public_key, self._by_peer.get(peer.public_key)
-                    if had is None:
-                        differences.append(operation)
-                        had = ()
-                    else:
-                        gains = tuple(sorted(set(peer.allowed_ips) - set(had)))
-                        differences.append(SetPeer(replace(peer, allowed_ips=gains), adds=True))
-                    has = tuple(dict.fromkeys((*had, *peer.allowed_ips))) if adds else peer.allowed_ips
-                    gone = set(had) - set(has)
-                    self._release(key, gone)
-                    lost.update(dict.fromkeys(sorted(gone)))
-                    for prefix in has:
-                        lost.pop(prefix, None)
-                    self._assign(key, has)
-        if lost:
+                    key = peer.public_key
+                    old = self._by_peer.get(key, ())
+                    new = tuple(dict.fromkeys((*old, *peer.allowed_ips))) if adds else peer.allowed_ips
+                    added, removed = sorted(set(new) - set(old)), sorted(set(old) - set(new))
+                    delta = SetPeer(replace(peer, allowed_ips=tuple(added)), adds=True)
+                    deltas.append(delta if key in self._by_peer else operation)
+                    self._release(key, removed)
+                    self._assign(key, new)
+                    orphaned.update(dict.fromkeys(removed))
+                    for prefix in new:
+                        orphaned.pop(prefix, None)
+        if orphaned:
             temporary_key = os.urandom(KEY_BYTES)
-            differences += [SetPeer(WgPeer(temporary_key, tuple(lost))), RemovePeer(temporary_key)]
-        return differences
+            deltas += [SetPeer(WgPeer(temporary_key, tuple(orphaned))), RemovePeer(temporary_key)]
+        return deltas
 
     def _release(self, key: bytes, prefixes: Iterable[IPv6Network]) -> None:
         for prefix in prefixes:
@@ -100,7 +95,7 @@ class AllowedIps:
         self._by_peer[key] = prefixes
         self._assigned_ipv4.update(prefix for prefix in prefixes if prefix.subnet_of(ALL_IPV4))
         for prefix in prefixes:
-            before = self._owners.get(prefix, key)
-            if before != key:
-                self._by_peer[before] = tuple(other for other in self._by_peer[before] if other != prefix)
+            old_owner = self._owners.get(prefix, key)
+            if old_owner != key:
+                self._by_peer[old_owner] = tuple(other for other in self._by_peer[old_owner] if other != prefix)
             self._owners[prefix] = key

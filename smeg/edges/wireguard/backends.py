@@ -1,5 +1,4 @@
-"""Opens the WireGuard backend that the configuration names. `auto` stands for the first one that works: the kernel's,
-or else the userspace one.
+"""Opens the configured WireGuard backend. `auto` tries the kernel first, and then userspace.
 
 `auto` never falls back to `dry-run`, because a mesh without traffic must not look like a working one.
 """
@@ -21,43 +20,43 @@ too."""
 
 
 def open_backend(kind: str, program: str, spec: InterfaceSpec) -> Backend:
-    """Open a backend of `kind`, one of `KINDS`. `program` is the program of the userspace backend.
+    """Open a backend of `kind`, one of `KINDS`. `program` is the executable for the userspace backend.
 
     Raises `LocalError`: the errors of `Backend.open`, and `bad-backend` for an unknown kind. If `auto` finds no
-    backend, the code is `interface-taken` if an interface of this name belongs to another program, `no-permission` if
-    only permissions are missing, and otherwise `no-backend` with all reasons.
+    backend, the code is `interface-taken` if a foreign interface has this name, `no-permission` if only permissions are
+    missing, and otherwise `no-backend` with all reasons.
     """
     match kind:
         case "auto":
             return _first_that_works(program, spec)
         case "kernel":
-            return _opened(KernelBackend(), spec)
+            return _open(KernelBackend(), spec)
         case "userspace":
-            return _opened(UserspaceBackend(program), spec)
+            return _open(UserspaceBackend(program), spec)
         case "dry-run":
-            return _opened(DryRunBackend(), spec)
+            return _open(DryRunBackend(), spec)
     raise LocalError("bad-backend", f"there is no WireGuard backend {kind!r}", f"choose one of {', '.join(KINDS)}")
 
 
-def _opened(backend: Backend, spec: InterfaceSpec) -> Backend:
+def _open(backend: Backend, spec: InterfaceSpec) -> Backend:
     backend.open(spec)
     return backend
 
 
 def _first_that_works(program: str, spec: InterfaceSpec) -> Backend:
-    refusals: list[LocalError] = []
+    errors: list[LocalError] = []
     for backend in (KernelBackend(), UserspaceBackend(program)):
         try:
-            return _opened(backend, spec)
+            return _open(backend, spec)
         except LocalError as error:
             if error.problem.code not in _TRY_NEXT:
                 raise
-            refusals.append(error)
-    taken = [refusal.problem for refusal in refusals if refusal.problem.code == "interface-taken"]
+            errors.append(error)
+    taken = [each.problem for each in errors if each.problem.code == "interface-taken"]
     if taken:
         raise LocalError("interface-taken", "; ".join(problem.message for problem in taken), taken[0].hint)
-    if all(refusal.problem.code == "no-permission" for refusal in refusals):
-        raise refusals[0]
-    kernel, userspace = (refusal.problem for refusal in refusals)
+    if all(each.problem.code == "no-permission" for each in errors):
+        raise errors[0]
+    kernel, userspace = (each.problem for each in errors)
     message = f"no WireGuard for {spec.name}. Kernel: {kernel.message}. Userspace: {userspace.message}"
     raise LocalError(NO_BACKEND.code, message, userspace.hint)

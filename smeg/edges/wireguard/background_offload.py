@@ -1,4 +1,5 @@
-"""Runs a `RelayOffload` on a thread of its own, so that the thread that relays packets does not wait for `nft`."""
+"""Updates the nftables relay table (`RelayOffload`) on a worker thread, so that userspace relaying never waits for
+`nft`."""
 
 from __future__ import annotations
 
@@ -12,36 +13,36 @@ from smeg.relaying.table import Flow
 
 
 class BackgroundOffload:
-    """For use from one thread. `close` has to be called."""
+    """Not thread-safe. The owner must call `close`."""
 
-    def __init__(self, rules: RelayOffload) -> None:
-        self._rules = rules
-        self._thread = ThreadPoolExecutor(1, "relay rules")
+    def __init__(self, offload: RelayOffload) -> None:
+        self._offload = offload
+        self._executor = ThreadPoolExecutor(1, "relay rules")
         self._newest: Future[None] | None = None
         self._result = OffloadResult()
         self._failure: Exception | None = None
 
     def set(self, flows: Collection[Flow]) -> None:
-        """Returns at once. These flows replace those that still wait for their turn."""
+        """Queue an update without blocking. It supersedes any update that has not started yet."""
         if self._newest is not None:
             self._newest.cancel()
-        self._newest = self._thread.submit(self._load, flows)
+        self._newest = self._executor.submit(self._load, flows)
 
     @property
     def result(self) -> OffloadResult:
-        """The result of the last change that has ended. Raises the exception of a change that has crashed."""
+        """The result of the last finished update. Re-raises any exception from the worker."""
         if self._failure is not None:
             raise self._failure
         return self._result
 
     def _load(self, flows: Collection[Flow]) -> None:
-        began = time.monotonic()
+        started_at = time.monotonic()
         try:
-            self._rules.set(flows)
+            self._offload.set(flows)
         except Exception as failure:
             self._failure = failure
-        self._result = OffloadResult(self._rules.problem, time.monotonic() - began)
+        self._result = OffloadResult(self._offload.problem, time.monotonic() - started_at)
 
     def close(self) -> None:
-        """Waits until the newest flows are loaded. May be called again."""
-        self._thread.shutdown()
+        """Wait for the last update, and stop the worker. Idempotent."""
+        self._executor.shutdown()

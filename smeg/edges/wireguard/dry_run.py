@@ -1,8 +1,6 @@
-"""A WireGuard device that exists only in memory, for the simulator and for users without the permission to create a
-real one.
+"""Fakes a WireGuard interface in memory, for the simulator and for users who may not create a real one.
 
-It follows the same rules as the other backends: a prefix has one owner, and port 0 stands for any port. It never
-changes the system. It leaves no interface behind that the next daemon could adopt.
+As in the real backends, each allowed IP belongs to one peer, and port 0 means any port. Nothing on the host changes.
 """
 
 from __future__ import annotations
@@ -32,10 +30,10 @@ class DryRunBackend:
         check_name(spec.name)
         check_mtu(spec.name, spec.mtu)
         # The port is derived from the name, so that simulated runs can be repeated exactly.
-        chosen = _FIRST_DYNAMIC_PORT + crc32(spec.name.encode()) % (0x10000 - _FIRST_DYNAMIC_PORT)
+        default_port = _FIRST_DYNAMIC_PORT + crc32(spec.name.encode()) % (0x10000 - _FIRST_DYNAMIC_PORT)
         state = InterfaceState(
             public_key=x25519_public(spec.private_key),
-            listen_port=spec.listen_port or chosen,
+            listen_port=spec.listen_port or default_port,
             mtu=spec.mtu,
             up=True,
             addresses=(),
@@ -45,10 +43,10 @@ class DryRunBackend:
         self._state = InterfaceModel(state)
 
     def read(self) -> InterfaceState:
-        return self._opened().state()
+        return self._require_open().state()
 
     def apply(self, operations: tuple[Operation, ...]) -> None:
-        device = self._opened()
+        device = self._require_open()
         for operation in operations:
             if isinstance(operation, SetInterface):
                 check_mtu("the interface", operation.mtu)
@@ -63,7 +61,7 @@ class DryRunBackend:
     def close(self) -> None:
         self._state = None
 
-    def _opened(self) -> InterfaceModel:
+    def _require_open(self) -> InterfaceModel:
         if self._state is None:
             raise device_gone("that was never opened, or closed since,")
         return self._state

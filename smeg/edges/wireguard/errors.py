@@ -1,4 +1,4 @@
-"""The errors of the backends, with messages that tell a person what to do."""
+"""Translates errno values into the WireGuard backends' user-facing errors, and validates interface names and MTUs."""
 
 from __future__ import annotations
 
@@ -27,34 +27,30 @@ GONE = (errno.ENODEV, errno.ENXIO)
 
 @contextmanager
 def translate_errors(
-    what: str, where: str, codes: dict[int, str] | None = None, ignored: tuple[int, ...] = ()
+    action: str, subject: str, codes: dict[int, str] | None = None, ignored: tuple[int, ...] = ()
 ) -> Iterator[None]:
-    """Turns `OSError` into `LocalError`, and drops errors whose number is in `ignored`.
-
-    `codes` maps error numbers to codes for this call. For other numbers the code is `no-permission`, `device-gone`,
-    `port-in-use`, or else `device-failed`.
-    """
+    """Convert `OSError` to `LocalError` (see `error_for_errno`), and suppress the errno values in `ignored`."""
     try:
         yield
     except OSError as error:
-        number = error.errno or 0
-        if number not in ignored:
-            raise error_for_errno(number, what, where, codes) from error
+        error_number = error.errno or 0
+        if error_number not in ignored:
+            raise error_for_errno(error_number, action, subject, codes) from error
 
 
-def error_for_errno(number: int, what: str, where: str, codes: dict[int, str] | None = None) -> LocalError:
-    """The `LocalError` for an error number. `what` is the action that failed, `where` the object of it."""
-    message = f"{where}: cannot {what}: {os.strerror(number) if number else 'no reason was given'}"
-    code = (codes or {}).get(number)
+def error_for_errno(error_number: int, action: str, subject: str, codes: dict[int, str] | None = None) -> LocalError:
+    """Build the error "`subject`: cannot `action`". `codes` overrides the problem code for some errno values."""
+    message = f"{subject}: cannot {action}: {os.strerror(error_number) if error_number else 'no reason was given'}"
+    code = (codes or {}).get(error_number)
     if code == "ipv6-disabled":
-        return ipv6_disabled(where)
+        return ipv6_disabled(subject)
     if code is not None:
         return LocalError(code, message)
-    if number in (errno.EPERM, errno.EACCES):
+    if error_number in (errno.EPERM, errno.EACCES):
         return no_permission(message)
-    if number in GONE:
-        return device_gone(where)
-    if number == errno.EADDRINUSE:
+    if error_number in GONE:
+        return device_gone(subject)
+    if error_number == errno.EADDRINUSE:
         return PORT_IN_USE.error(message)
     return DEVICE_FAILED.error(message)
 
@@ -67,9 +63,9 @@ def device_gone(name: str) -> LocalError:
     return DEVICE_GONE.error(f"the interface {name} is gone")
 
 
-def interface_taken(name: str, why: str) -> LocalError:
+def interface_taken(name: str, reason: str) -> LocalError:
     return INTERFACE_TAKEN.error(
-        f"an interface {name} already exists, but does not belong to smeg-node: {why}", interface=name
+        f"an interface {name} already exists, but does not belong to smeg-node: {reason}", interface=name
     )
 
 

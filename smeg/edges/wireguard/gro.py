@@ -1,6 +1,6 @@
-"""Finds out whether a network device joins UDP packets that arrive at WireGuard's port (generic receive offload).
+"""Detects whether GRO (generic receive offload) may coalesce the UDP packets that arrive at WireGuard's port.
 
-The kernel does so only on request: of the program that has the port, or for all ports by the feature `rx-gro-list`.
+The kernel coalesces UDP if the receiving socket has set UDP_GRO, or for all ports if the NIC has `rx-gro-list` on.
 """
 
 from __future__ import annotations
@@ -18,59 +18,56 @@ from smeg.edges.wireguard.version_check import running_version
 
 # From linux/sockios.h and linux/ethtool.h.
 _SIOCETHTOOL = 0x8946
-_GET_STRINGS = 0x1B
-_GET_STRING_COUNT = 0x37
-_GET_FEATURES = 0x3A
-_FEATURE_NAMES = 4
+_ETHTOOL_GSTRINGS = 0x1B
+_ETHTOOL_GSSET_INFO = 0x37
+_ETHTOOL_GFEATURES = 0x3A
+_ETH_SS_FEATURES = 4
 _NAME_BYTES = 32
 _BLOCK = struct.Struct("=8xI4x")
-"""Which of 32 features are active."""
+"""The `active` bitmap in struct ethtool_get_features_block."""
 _REQUEST_BYTES = 40
 """The size of struct ifreq, at most."""
 
 
 def wireguard_uses_udp_gro() -> bool:
-    """Whether an interface of a mesh is run by a `wireguard-go` that asks for joined packets. That is assumed of a
-    process of root, whose version a daemon with its own user cannot read."""
+    """Whether any mesh interface is run by a wireguard-go that sets UDP_GRO. This is assumed for a root process, whose
+    version an unprivileged daemon cannot read."""
     return any(
         uapi_socket(name).needs_helper() or (running_version(name) or (0, 0, 0)) >= FIRST_FAST_VERSION
         for name in mesh_interfaces()
     )
 
 
-def may_coalesce(link: str, wanted: bool) -> bool:
-    """Whether this link may join packets, as `ethtool --show-features` shows it. Also true if that cannot be read.
-
-    `wanted`: whether the program that has the port asks for it."""
+def may_coalesce(link: str, socket_uses_gro: bool) -> bool:
+    """Whether this link's features (`ethtool --show-features`) allow UDP GRO. True if they cannot be read."""
     try:
         active = _active_features(link)
     except OSError:
         return True
-    return "rx-gro-list" in active or (wanted and "rx-gro" in active)
+    return "rx-gro-list" in active or (socket_uses_gro and "rx-gro" in active)
 
 
 def _active_features(link: str) -> set[str]:
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        names = _feature_names(probe)
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        names = _feature_names(sock)
         blocks = (len(names) + 31) // 32
-        answer = _ask(probe, link, struct.pack("=II", _GET_FEATURES, blocks) + bytes(blocks * _BLOCK.size))
-    active = [word for (word,) in _BLOCK.iter_unpack(answer[8:])]
+        response = _ethtool(sock, link, struct.pack("=II", _ETHTOOL_GFEATURES, blocks) + bytes(blocks * _BLOCK.size))
+    active = [word for (word,) in _BLOCK.iter_unpack(response[8:])]
     return {name for number, name in enumerate(names) if active[number // 32] >> number % 32 & 1}
 
 
-def _feature_names(probe: socket.socket) -> list[str]:
-    """They are the same for all links."""
-    answer = _ask(probe, "lo", struct.pack("=IIQI", _GET_STRING_COUNT, 0, 1 << _FEATURE_NAMES, 0))
-    (count,) = struct.unpack_from("=I", answer, 16)
-    names = _ask(probe, "lo", struct.pack("=III", _GET_STRINGS, _FEATURE_NAMES, count) + bytes(count * _NAME_BYTES))[
-        12:
-    ]
+def _feature_names(sock: socket.socket) -> list[str]:
+    """The names by bit number. They are the same for all links."""
+    response = _ethtool(sock, "lo", struct.pack("=IIQI", _ETHTOOL_GSSET_INFO, 0, 1 << _ETH_SS_FEATURES, 0))
+    (count,) = struct.unpack_from("=I", response, 16)
+    request = struct.pack("=III", _ETHTOOL_GSTRINGS, _ETH_SS_FEATURES, count) + bytes(count * _NAME_BYTES)
+    names = _ethtool(sock, "lo", request)[12:]
     return [names[at : at + _NAME_BYTES].rstrip(b"\0").decode() for at in range(0, len(names), _NAME_BYTES)]
 
 
-def _ask(probe: socket.socket, link: str, request: bytes) -> bytes:
-    """The kernel writes its answer over the request."""
+def _ethtool(sock: socket.socket, link: str, request: bytes) -> bytes:
+    """Run an ethtool ioctl. The kernel overwrites the request buffer with its response."""
     buffer = ctypes.create_string_buffer(request, len(request))
     argument = struct.pack("@16sP", os.fsencode(link), ctypes.addressof(buffer))
-    fcntl.ioctl(probe, _SIOCETHTOOL, argument.ljust(_REQUEST_BYTES, b"\0"))
+    fcntl.ioctl(sock, _SIOCETHTOOL, argument.ljust(_REQUEST_BYTES, b"\0"))
     return buffer.raw

@@ -1,4 +1,4 @@
-"""The common part of backends with real interfaces: the link with its addresses and routes."""
+"""Implements what the kernel and userspace WireGuard backends share: the link, its addresses and its routes."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from smeg.documents.keys import x25519_public
 from smeg.edges.netlink.host_watch import HostWatch
 from smeg.edges.wireguard.allowed_ips import AllowedIps
 from smeg.edges.wireguard.errors import check_mtu, check_name, device_gone, interface_taken, no_permission
-from smeg.edges.wireguard.routes import Routes
+from smeg.edges.wireguard.routes import Routes, prefixes_by_table
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.interface.plan import batches
@@ -41,7 +41,7 @@ class OpenInterface(Struct):
 
     spec: InterfaceSpec
     index: int
-    """Its index when it was opened. By the time it is closed, another interface may have its name."""
+    """The ifindex. Removal goes by index, because another interface may have taken the name by then."""
     ip: RouteSocket
     routes: Routes
 
@@ -50,7 +50,7 @@ class OpenInterface(Struct):
         return self.ip.link(self.spec.name)
 
     def remove(self) -> None:
-        """Remove the interface, and undo the changes that were made for it."""
+        """Delete the interface, and move the other meshes' routes if they now belong in another table."""
         self.ip.remove_link(self.index)
         self.routes.reconcile_tables()
 
@@ -68,7 +68,7 @@ class HostBackend(ABC):
         self._watch: HostWatch | None = None
         self._allowed_ips = AllowedIps()
         self._cleanup = ExitStack()
-        """The steps of `close`, which takes the last one first."""
+        """Unwound by `close`."""
 
     def open(self, spec: InterfaceSpec) -> None:
         """Create or adopt the interface. After a failure, it is removed."""
@@ -108,9 +108,10 @@ class HostBackend(ABC):
         return ""
 
     def read_link(self) -> InterfaceState:
-        interface = self._opened()
-        link, listed = interface.link(), interface.ip.routes()
-        addresses, routes = interface.ip.addresses(link.index), interface.routes.read(link.index, listed)
+        interface = self._require_open()
+        link, all_routes = interface.link(), interface.ip.routes()
+        interface.routes.sync_mtu_routes(link.index, all_routes)
+        addresses, routes = interface.ip.addresses(link.index), prefixes_by_table(link.index, all_routes)
         return InterfaceState(
             public_key=b"",
             listen_port=0,
@@ -121,11 +122,11 @@ class HostBackend(ABC):
             peers={},
             unmarked_routes=routes[Table.UNMARKED],
             own_routes=routes[Table.OWN],
-            has_misplaced_routes=not interface.routes.is_settled(listed),
+            has_misplaced_routes=interface.routes.has_misplaced(all_routes),
         )
 
     def apply(self, operations: tuple[Operation, ...]) -> None:
-        interface = self._opened()
+        interface = self._require_open()
         for batch in batches(operations):
             match batch[0]:
                 case SetInterface(listen_port, mtu):
@@ -145,7 +146,7 @@ class HostBackend(ABC):
             interface.routes.reconcile_tables()
 
     def limit_packet_sizes(self, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
-        interface = self._opened()
+        interface = self._require_open()
         if sizes or interface.routes.has_mtu_routes:
             interface.routes.set_mtus(interface.link(), sizes)
 
@@ -163,12 +164,12 @@ class HostBackend(ABC):
             self._allowed_ips.forget()
             raise
 
-    def _opened(self) -> OpenInterface:
+    def _require_open(self) -> OpenInterface:
         if self._interface is None:
             raise device_gone("that was never opened, or closed since,")
         return self._interface
 
-    # WireGuard itself.
+    # Implemented by each backend.
 
     @abstractmethod
     def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link: ...

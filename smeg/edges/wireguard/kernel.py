@@ -1,8 +1,7 @@
-"""WireGuard in the kernel. rtnetlink creates the interface, and WireGuard's generic netlink family sets keys and peers.
+"""Implements the backend for kernel WireGuard, using its generic netlink family (include/uapi/linux/wireguard.h).
 
-Peers are split into messages well below the limit of a netlink attribute (64 KiB), so any number of them can be set. If
-a killed daemon left an interface, it is adopted with its peers, so the tunnels keep working. An interface with another
-key belongs to another program and is never changed. Source: the kernel's include/uapi/linux/wireguard.h.
+Peers are split across messages, because a netlink attribute holds at most 64 KiB. An interface left by a killed daemon
+is adopted with its peers, so its tunnels keep working. An interface with another key is foreign, and is never changed.
 """
 
 from __future__ import annotations
@@ -32,7 +31,7 @@ from smeg.edges.netlink.requests import (
 )
 from smeg.edges.wireguard.errors import port_in_use, translate_errors
 from smeg.edges.wireguard.host_backend import HostBackend, check_key
-from smeg.edges.wireguard.preshared import NO_KEY, preshared
+from smeg.edges.wireguard.preshared import NO_KEY, decode_preshared_key
 from smeg.edges.wireguard.rtnetlink import Link, RouteSocket
 from smeg.errors import LocalError
 from smeg.model.addressing.ipv4 import mapped, unmapped
@@ -48,15 +47,15 @@ from smeg.model.tunnels.interface import (
 from smeg.replacing import replace
 
 MESSAGE_BYTES = 32 << 10
-"""The approximate size of a message with peers in bytes. The length of an attribute has only 16 bits."""
+"""The target size of a message with peers."""
 PREFIXES_PER_PART = 512
-"""The most prefixes of one peer in one message. Further messages have the others."""
+"""A peer with more allowed IPs is split into several nested attributes."""
 
 _NETLINK_GENERIC = 16
 _GENERIC_HEADER = struct.Struct("=BBxx")
 """The command, and the version of the family."""
 _CONTROLLER, _GET_FAMILY, _FAMILY_ID, _FAMILY_NAME = 16, 3, 1, 2
-"""The family that finds other families by their name, with its command and attributes."""
+"""The generic netlink controller (nlctrl), with its command and attributes for resolving a family name."""
 _GET_DEVICE, _SET_DEVICE = 0, 1
 _NAME, _PRIVATE_KEY, _PUBLIC_KEY, _LISTEN_PORT, _FWMARK, _PEERS = 2, 3, 4, 6, 7, 8
 """Attributes of a device."""
@@ -71,7 +70,7 @@ _REPLACE_ALLOWED_IPS = 2
 
 _TIME = struct.Struct("=qq")
 _PORT = struct.Struct(">H")
-_NOTHING = memoryview(b"")
+_EMPTY = memoryview(b"")
 _PeerParts = dict[bytes, list[Attributes]]
 """The attributes of each peer, by public key. A peer whose prefixes do not fit into one message has several parts."""
 
@@ -86,12 +85,12 @@ class KernelBackend(HostBackend):
         super().__init__()
         self._netlink: Netlink | None = None
         self._family = 0
-        """The id of WireGuard's family; 0 until it is needed, because it exists only once there is an interface."""
+        """WireGuard's family id, or 0 until first use. The family may not exist before the first interface does."""
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
-        _, peers = self._get(self._opened().spec.name)
+        _, peers = self._get(self._require_open().spec.name)
         now = time.time()
-        return {key: _stats(parts[0], now) for key, parts in peers.items()}
+        return {key: _decode_stats(parts[0], now) for key, parts in peers.items()}
 
     def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link:
         return ip.create_link(spec.name, self.link_kind)
@@ -101,7 +100,7 @@ class KernelBackend(HostBackend):
         check_key(spec, _public_key(device))
 
     def _configure(self, listen_port: int, mtu: int) -> None:
-        interface = self._opened()
+        interface = self._require_open()
         spec = interface.spec
         device, _ = self._get(spec.name)
         changes = b""
@@ -121,13 +120,13 @@ class KernelBackend(HostBackend):
             raise
 
     def _read_wireguard(self, state: InterfaceState) -> InterfaceState:
-        device, peers = self._get(self._opened().spec.name)
+        device, peers = self._get(self._require_open().spec.name)
         return replace(
             state,
             public_key=_public_key(device),
             listen_port=number_in(device, _LISTEN_PORT),
             fwmark=number_in(device, _FWMARK),
-            peers={key: _peer(key, parts) for key, parts in peers.items()},
+            peers={key: _decode_peer(key, parts) for key, parts in peers.items()},
         )
 
     def _set_peers(self, operations: list[SetPeer | RemovePeer]) -> None:
@@ -147,14 +146,14 @@ class KernelBackend(HostBackend):
         peers: _PeerParts = {}
         for message in messages:
             device |= message
-            for _, peer in attributes(message.get(_PEERS, _NOTHING)):
+            for _, peer in attributes(message.get(_PEERS, _EMPTY)):
                 part = dict(attributes(peer))
                 peers.setdefault(bytes(part[_PEER_KEY]), []).append(part)
         return device, peers
 
-    def _set(self, what: str, changes: bytes) -> None:
-        name = self._opened().spec.name
-        with translate_errors(what, name):
+    def _set(self, action: str, changes: bytes) -> None:
+        name = self._require_open().spec.name
+        with translate_errors(action, name):
             self._request(_SET_DEVICE, CHANGE, text_attribute(_NAME, name) + changes)
 
     def _request(self, command: int, flags: int, body: bytes) -> list[Attributes]:
@@ -167,26 +166,26 @@ class KernelBackend(HostBackend):
 
 
 def _generic_request(netlink: Netlink, family: int, command: int, flags: int, body: bytes) -> list[Attributes]:
-    answers = netlink.request(family, flags, _GENERIC_HEADER.pack(command, 1) + body)
-    return [dict(attributes(answer[HEADER_BYTES + _GENERIC_HEADER.size :])) for answer in answers]
+    replies = netlink.request(family, flags, _GENERIC_HEADER.pack(command, 1) + body)
+    return [dict(attributes(reply[HEADER_BYTES + _GENERIC_HEADER.size :])) for reply in replies]
 
 
 # Encoding.
 
 
 def _peer_attributes(operations: Iterable[SetPeer | RemovePeer]) -> Iterator[bytes]:
-    """The attribute with peers for each message, in order."""
-    piece: list[bytes] = []
+    """Yield the WGDEVICE_A_PEERS attribute of each message, in order."""
+    batch: list[bytes] = []
     size = 0
     for operation in operations:
         for peer in _peer_parts(operation):
-            if piece and size + len(peer) > MESSAGE_BYTES:
-                yield nested(_PEERS, piece)
-                piece, size = [], 0
-            piece.append(peer)
+            if batch and size + len(peer) > MESSAGE_BYTES:
+                yield nested(_PEERS, batch)
+                batch, size = [], 0
+            batch.append(peer)
             size += len(peer)
-    if piece:
-        yield nested(_PEERS, piece)
+    if batch:
+        yield nested(_PEERS, batch)
 
 
 def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
@@ -195,28 +194,28 @@ def _peer_parts(operation: SetPeer | RemovePeer) -> Iterator[bytes]:
         case RemovePeer(key):
             yield nested(0, (attribute(_PEER_KEY, key), attribute(_FLAGS, U32.pack(_REMOVE))))
         case SetPeer(peer, adds):
-            about = [
+            header = [
                 attribute(_PEER_KEY, peer.public_key),
                 attribute(_FLAGS, U32.pack(0 if adds else _REPLACE_ALLOWED_IPS)),
                 attribute(_KEEPALIVE, U16.pack(peer.keepalive)),
                 attribute(_PRESHARED_KEY, (peer.preshared or NO_KEY).reveal()),
             ]
             if peer.endpoint is not None:
-                about.append(attribute(_ENDPOINT, _socket_address(peer.endpoint)))
+                header.append(attribute(_ENDPOINT, _encode_endpoint(peer.endpoint)))
             for start in range(0, max(len(peer.allowed_ips), 1), PREFIXES_PER_PART):
                 prefixes = peer.allowed_ips[start : start + PREFIXES_PER_PART]
-                yield nested(0, (*about, nested(_ALLOWED_IPS, map(_allowed, prefixes))))
-                about = about[:1]
+                yield nested(0, (*header, nested(_ALLOWED_IPS, map(_encode_allowed_ip, prefixes))))
+                header = header[:1]
 
 
-def _allowed(prefix: IPv6Network) -> bytes:
+def _encode_allowed_ip(prefix: IPv6Network) -> bytes:
     network = unmapped(prefix)
     family = attribute(_FAMILY, U16.pack(AF_INET6 if network is prefix else AF_INET))
     address = attribute(_ADDRESS, network.network_address.packed)
     return nested(0, (family, address, attribute(_LENGTH, bytes((network.prefixlen,)))))
 
 
-def _socket_address(endpoint: Endpoint) -> bytes:
+def _encode_endpoint(endpoint: Endpoint) -> bytes:
     """`struct sockaddr_in` or `sockaddr_in6`."""
     host, _, zone = endpoint.host.partition("%")
     address = ip_address(host)
@@ -234,7 +233,7 @@ def _public_key(device: Attributes) -> bytes:
     return bytes(device.get(_PUBLIC_KEY, b""))
 
 
-def _endpoint(address: memoryview | None) -> Endpoint | None:
+def _decode_endpoint(address: memoryview | None) -> Endpoint | None:
     if address is None:
         return None
     (family,), (port,) = U16.unpack_from(address), _PORT.unpack_from(address, 2)
@@ -244,14 +243,14 @@ def _endpoint(address: memoryview | None) -> Endpoint | None:
     return Endpoint(f"{host}%{if_indextoname(scope)}" if scope else host, port)
 
 
-def _peer(key: bytes, parts: list[Attributes]) -> WgPeer:
-    prefixes = [_prefix(each) for part in parts for _, each in attributes(part.get(_ALLOWED_IPS, _NOTHING))]
+def _decode_peer(key: bytes, parts: list[Attributes]) -> WgPeer:
+    prefixes = [_decode_allowed_ip(each) for part in parts for _, each in attributes(part.get(_ALLOWED_IPS, _EMPTY))]
     keepalive = number_in(parts[0], _KEEPALIVE)
-    shared = preshared(bytes(parts[0].get(_PRESHARED_KEY, b"")))
-    return WgPeer(key, tuple(sorted(prefixes)), _endpoint(parts[0].get(_ENDPOINT)), keepalive, shared)
+    preshared = decode_preshared_key(bytes(parts[0].get(_PRESHARED_KEY, b"")))
+    return WgPeer(key, tuple(sorted(prefixes)), _decode_endpoint(parts[0].get(_ENDPOINT)), keepalive, preshared)
 
 
-def _prefix(allowed: memoryview) -> IPv6Network:
+def _decode_allowed_ip(allowed: memoryview) -> IPv6Network:
     values = dict(attributes(allowed))
     address, length = bytes(values[_ADDRESS]), values[_LENGTH][0]
     if number_in(values, _FAMILY) == AF_INET6:
@@ -259,9 +258,9 @@ def _prefix(allowed: memoryview) -> IPv6Network:
     return mapped(IPv4Network((address, length)))
 
 
-def _stats(peer: Attributes, now: float) -> PeerStats:
+def _decode_stats(peer: Attributes, now: float) -> PeerStats:
     """`now` is wall-clock seconds, because WireGuard reports the wall-clock time of a handshake."""
     seconds, nanoseconds = _TIME.unpack(peer.get(_LAST_HANDSHAKE, bytes(_TIME.size)))
-    at = seconds + nanoseconds / 1e9
-    age = max(now - at, 0.0) if at else None
-    return PeerStats(_endpoint(peer.get(_ENDPOINT)), age, number_in(peer, _RECEIVED), number_in(peer, _SENT))
+    handshake_at = seconds + nanoseconds / 1e9
+    age = max(now - handshake_at, 0.0) if handshake_at else None
+    return PeerStats(_decode_endpoint(peer.get(_ENDPOINT)), age, number_in(peer, _RECEIVED), number_in(peer, _SENT))

@@ -1,7 +1,7 @@
-"""Starts a WireGuard program in user space.
+"""Starts the userspace WireGuard process.
 
-Only root can create a socket in /run/wireguard, and on some hosts only root can open /dev/net/tun. So a daemon with a
-user of its own gets both from its root helper, and passes them to wireguard-go as descriptors.
+Only root can create a socket in /run/wireguard, and on some hosts only root can open /dev/net/tun. So an unprivileged
+daemon gets both from its root helper, and passes them to wireguard-go as file descriptors.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from smeg.errors import LocalError
 from smeg.problems.interfaces import NO_BACKEND
 
 ERROR_OUTPUT_SECONDS = 2.0
-"""Seconds that a program that failed may take to print its error again."""
+"""The timeout of the rerun in `error_output`."""
 # From linux/if_tun.h.
 _TUNSETIFF, _IFF_TUN, _IFF_NO_PI, _IFF_VNET_HDR = 0x400454CA, 0x0001, 0x1000, 0x4000
 
@@ -31,13 +31,13 @@ def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subproc
     # WG_SUDO keeps boringtun from dropping the privileges that it needs.
     environment = {"PATH": os.environ.get("PATH", os.defpath), "LOG_LEVEL": "error", "WG_SUDO": "1"}
     try:
-        with ExitStack() as opened:
-            descriptors = _descriptors(program, name, opened)
+        with ExitStack() as cleanup:
+            descriptors = _descriptors(program, name, cleanup)
             listen = None
             if "WG_UAPI_FD" in descriptors:
-                # A later daemon finds the process that has called listen(2), so the child has to make that call.
-                listen = opened.enter_context(socket.socket(fileno=descriptors["WG_UAPI_FD"])).listen
-            # In its own session, the process does not get an interrupt that is typed at the daemon's terminal.
+                # SO_PEERCRED names the caller of listen(2). The child makes that call, so that a later daemon finds it.
+                listen = cleanup.enter_context(socket.socket(fileno=descriptors["WG_UAPI_FD"])).listen
+            # A new session keeps Ctrl-C at the daemon's terminal from reaching the process.
             return subprocess.Popen(
                 [program, "-f", name],
                 stdin=subprocess.DEVNULL,
@@ -54,30 +54,30 @@ def launch(program: str, name: str, output: int = subprocess.DEVNULL) -> subproc
         raise NO_BACKEND.error(message) from error
 
 
-def _descriptors_from_helper(program: str, name: str, opened: ExitStack) -> dict[str, int]:
-    is_tun_closed = os.path.exists(TUN) and not os.access(TUN, os.R_OK | os.W_OK)
-    tun = {"WG_TUN_FD": _create_tun(program, name, opened)} if is_tun_closed else {}
+def _descriptors_from_helper(program: str, name: str, cleanup: ExitStack) -> dict[str, int]:
+    is_tun_denied = os.path.exists(TUN) and not os.access(TUN, os.R_OK | os.W_OK)
+    tun = {"WG_TUN_FD": _create_tun(program, name, cleanup)} if is_tun_denied else {}
     return {**tun, "WG_UAPI_FD": root_helper.ask_for_descriptors(BindWireGuardSocket(name))[0]}
 
 
-_descriptors = root_helper.here_or_in_helper(lambda program, name, opened: dict[str, int](), _descriptors_from_helper)
+# Without a root helper, wireguard-go opens both itself, and no descriptors are passed.
+_descriptors = root_helper.here_or_in_helper(lambda program, name, cleanup: dict[str, int](), _descriptors_from_helper)
 
 
-def _create_tun(program: str, name: str, opened: ExitStack) -> int:
+def _create_tun(program: str, name: str, cleanup: ExitStack) -> int:
     try:
         (tun,) = root_helper.ask_for_descriptors(OpenTun())
     except PermissionError as error:
         raise NO_BACKEND.error(f"root cannot open {TUN}: {error.strerror}", "closed_tun") from error
-    opened.callback(os.close, tun)
-    # The fast versions expect the header of virtio before each packet, and the older versions that of tun.
+    cleanup.callback(os.close, tun)
+    # Versions with TUN offloads expect a virtio-net header before each packet, older ones packet information.
     header = _IFF_NO_PI | _IFF_VNET_HDR if (version(program) or (0, 0, 0)) >= FIRST_FAST_VERSION else 0
     fcntl.ioctl(tun, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | header))
     return tun
 
 
 def error_output(program: str, name: str) -> str:
-    """Run a failed program again, and return the last lines of its output, without the box that wireguard-go prints on
-    Linux."""
+    """Rerun a process that failed to start, and return its last lines of output, without wireguard-go's banner."""
     try:
         with launch(program, name, subprocess.PIPE) as process:
             try:

@@ -1,8 +1,8 @@
-"""Receives and sends packets on WireGuard's own UDP port, beside WireGuard.
+"""Sends and receives on WireGuard's own UDP port through raw sockets, for relaying and for path probes.
 
-A raw socket gets copies of what arrives at the port. A filter in the kernel leaves only packets that may not be for
-this host: handshakes, data of sessions that this host relays, and packets that are not WireGuard's. WireGuard drops all
-of these itself. Without CAP_NET_RAW nothing is received or sent."""
+A raw socket gets a copy of each arriving packet. A classic BPF filter keeps only handshakes, probes, and the data
+packets of sessions that this host relays. WireGuard drops those that are not meant for it. Needs CAP_NET_RAW.
+"""
 
 from __future__ import annotations
 
@@ -40,10 +40,10 @@ from smeg.relaying.table import (
     Flow,
 )
 
-_SIZES = {INITIATION: INITIATION_BYTES, RESPONSE: RESPONSE_BYTES, COOKIE: COOKIE_BYTES}
+_HANDSHAKE_SIZES = {INITIATION: INITIATION_BYTES, RESPONSE: RESPONSE_BYTES, COOKIE: COOKIE_BYTES}
 _NEXT_PACKET = re.compile(rb"\0\0\0(?:(?<=\x04...).{9}\0\0\0|(?<=[\x01-\x03]...)(?:.{144}|.{88}|.{60})\Z)", re.DOTALL)
-"""Finds the second octet of the packet that follows a data packet: data with a counter below 2**40, or a handshake
-packet at the end. The search is fast because it looks for zeros first."""
+"""Matches at the second byte of the next packet in a GRO batch of data packets: either a data header with a counter
+below 2**40, or a final handshake packet. Starting with the literal zeros makes the search fast."""
 _HEADER = struct.Struct(">HHHH")
 """The UDP header: source port, destination port, length, checksum."""
 _SO_ATTACH_FILTER = 26
@@ -54,7 +54,7 @@ _MAX_SESSIONS = 1900
 """A filter has at most 4,096 instructions, and each session needs two."""
 _BUFFER_BYTES = 1 << 20
 _MAX_READ = 512
-"""The most packets that are read at a time."""
+"""Packets per socket and call of `received`."""
 
 # Instructions of a socket filter (linux/bpf_common.h). Each is its code, two jumps (if true, if false) and an operand.
 _SKIP_IPV4_HEADER = (0xB1, 0, 0, 0)
@@ -66,13 +66,13 @@ _ACCEPT = (0x06, 0, 0, 0x40000)
 
 
 class WireGuardPort:
-    """`smeg/relaying/port.py` documents the methods."""
+    """Implements the protocol in `smeg/relaying/port.py`. `opened` is False if raw sockets are not permitted."""
 
     def __init__(self, port: int) -> None:
         self._port = port
         self.local_addresses = LocalAddresses(_sources_for)
-        self._rules = RelayOffload(port)
-        self._background = BackgroundOffload(self._rules)
+        self._offload = RelayOffload(port)
+        self._background = BackgroundOffload(self._offload)
         self._sockets: dict[int, socket.socket] = {}
         with suppress(OSError):
             for family in (socket.AF_INET, socket.AF_INET6):
@@ -93,21 +93,21 @@ class WireGuardPort:
             # The same firewall mark as on WireGuard's own packets keeps them out of tunnels.
             with suppress(PermissionError):
                 raw.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
-            _attach(raw, self._port, ())
+            _attach_filter(raw, self._port, ())
         except OSError:
             raw.close()
             raise
         return raw
 
     def receive_sessions(self, sessions: Collection[int]) -> None:
-        """If there are too many sessions for the filter, all data packets are received."""
-        words = [int.from_bytes(number.to_bytes(4, "little")) for number in sessions]
+        """Set the receiver indices whose data packets pass the filter. If they do not fit, all data packets pass."""
+        indices = [int.from_bytes(number.to_bytes(4, "little")) for number in sessions]
         for each in self._sockets.values():
             try:
-                _attach(each, self._port, words if len(words) <= _MAX_SESSIONS else None)
+                _attach_filter(each, self._port, indices if len(indices) <= _MAX_SESSIONS else None)
             except OSError:
                 # The old filter and the new one need more memory than `net.core.optmem_max` allows.
-                _attach(each, self._port, None)
+                _attach_filter(each, self._port, None)
 
     def offload(self, flows: Collection[Flow]) -> None:
         self._background.set(flows)
@@ -117,37 +117,37 @@ class WireGuardPort:
         return self._background.result
 
     def offloaded_flows(self) -> Collection[Flow]:
-        return self._rules.offloaded_flows() if self.opened else ()
+        return self._offload.offloaded_flows() if self.opened else ()
 
     def forget(self) -> None:
         self._background.close()
-        self._rules.close()
+        self._offload.close()
 
     def received(self) -> Iterator[tuple[Endpoint, bytes]]:
         for family, each in self._sockets.items():
             for _ in range(_MAX_READ):
                 try:
-                    host, local, datagram = _read(each, family)
+                    host, local, datagram = _receive_datagram(each, family)
                 except OSError:
                     break
                 if len(datagram) >= _HEADER.size:
-                    source, address = _ends(host, datagram[:2], local)
-                    joined = datagram[_HEADER.size :]
-                    self.local_addresses.arrived(source, address, joined[:4] in (DATA, RESPONSE))
-                    for payload in split_gro_batch(joined):
+                    source, address = _decode_addresses(host, datagram[:2], local)
+                    batch = datagram[_HEADER.size :]
+                    self.local_addresses.arrived(source, address, batch[:4] in (DATA, RESPONSE))
+                    for payload in split_gro_batch(batch):
                         yield source, payload
 
     def send(self, payload: bytes, to: Endpoint, local: str = ROUTED) -> None:
-        """Send a packet from WireGuard's port. It may get lost, as any packet."""
+        """Send a packet with WireGuard's port as its source. Errors are treated as packet loss."""
         family = socket.AF_INET6 if ":" in to.host else socket.AF_INET
         if family not in self._sockets:
             return
-        head = _HEADER.pack(self._port, to.port, _HEADER.size + len(payload), 0)
-        addresses, info = _way(to.host, to.port, local, int(time.monotonic()))
+        header = _HEADER.pack(self._port, to.port, _HEADER.size + len(payload), 0)
+        addresses, info = _send_parameters(to.host, to.port, local, int(time.monotonic()))
         if family == socket.AF_INET:
-            head = head[:6] + _checksum(addresses, head + payload)
+            header = header[:6] + _checksum(addresses, header + payload)
         with suppress(OSError):
-            self._sockets[family].sendmsg((head, payload), info, 0, (to.host, 0))
+            self._sockets[family].sendmsg((header, payload), info, 0, (to.host, 0))
 
     def close(self) -> None:
         self._background.close()
@@ -156,7 +156,7 @@ class WireGuardPort:
         self._sockets.clear()
 
 
-def _read(raw: socket.socket, family: int) -> tuple[str, bytes, bytes]:
+def _receive_datagram(raw: socket.socket, family: int) -> tuple[str, bytes, bytes]:
     """The source address, the destination address and the UDP datagram of the next packet. Raises `OSError`."""
     if family == socket.AF_INET:
         packet, source = raw.recvfrom(65535)
@@ -167,36 +167,36 @@ def _read(raw: socket.socket, family: int) -> tuple[str, bytes, bytes]:
 
 
 @lru_cache(maxsize=1024)
-def _ends(host: str, port: bytes, local: bytes) -> tuple[Endpoint, str]:
-    """The source of a packet, and its destination address. Making them anew for each packet would be slow."""
+def _decode_addresses(host: str, port: bytes, local: bytes) -> tuple[Endpoint, str]:
+    """The source endpoint and destination address of a packet. Cached, because parsing is slow."""
     return Endpoint(host.partition("%")[0], int.from_bytes(port)), str(ip_address(local))
 
 
-def _attach(raw: socket.socket, port: int, sessions: Sequence[int] | None) -> None:
-    """Let the kernel drop everything but the packets that `WireGuardPort` wants. None stands for all sessions."""
-    steps = [_SKIP_IPV4_HEADER] if raw.family == socket.AF_INET else []
+def _attach_filter(raw: socket.socket, port: int, sessions: Sequence[int] | None) -> None:
+    """Install the BPF filter. `sessions` are the receiver indices to accept, or None for all."""
+    instructions = [_SKIP_IPV4_HEADER] if raw.family == socket.AF_INET else []
     # The destination port.
-    steps += [(_LOAD_16_BITS, 0, 0, 2), (_JUMP_IF_EQUAL, 1, 0, port), _DROP]
-    # The kind of packet.
-    steps += [(_LOAD_32_BITS, 0, 0, 8)]
+    instructions += [(_LOAD_16_BITS, 0, 0, 2), (_JUMP_IF_EQUAL, 1, 0, port), _DROP]
+    # The WireGuard message type, or the magic number of a probe.
+    instructions += [(_LOAD_32_BITS, 0, 0, 8)]
     for kind in (INITIATION, RESPONSE, COOKIE, MAGIC):
-        steps += [(_JUMP_IF_EQUAL, 0, 1, int.from_bytes(kind)), _ACCEPT]
-    steps += [(_JUMP_IF_EQUAL, 1, 0, int.from_bytes(DATA)), _DROP]
-    # The session of a data packet.
-    steps += [(_LOAD_32_BITS, 0, 0, 12)]
-    for word in sessions or ():
-        steps += [(_JUMP_IF_EQUAL, 0, 1, word), _ACCEPT]
-    steps += [_ACCEPT if sessions is None else _DROP]
-    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
-    raw.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HL", len(steps), ctypes.addressof(code)))
+        instructions += [(_JUMP_IF_EQUAL, 0, 1, int.from_bytes(kind)), _ACCEPT]
+    instructions += [(_JUMP_IF_EQUAL, 1, 0, int.from_bytes(DATA)), _DROP]
+    # The receiver index of a data packet.
+    instructions += [(_LOAD_32_BITS, 0, 0, 12)]
+    for index in sessions or ():
+        instructions += [(_JUMP_IF_EQUAL, 0, 1, index), _ACCEPT]
+    instructions += [_ACCEPT if sessions is None else _DROP]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *instruction) for instruction in instructions))
+    raw.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("HL", len(instructions), ctypes.addressof(code)))
 
 
 def split_gro_batch(payload: bytes) -> Iterator[bytes]:
-    """The kernel may have joined packets of one sender. They have the same size, but the last one may be smaller."""
-    size = _SIZES.get(payload[:4], 0)
+    """Split packets that GRO may have coalesced. All have the same size, except that the last may be smaller."""
+    size = _HANDSHAKE_SIZES.get(payload[:4], 0)
     if payload[:4] == DATA:
-        found = _NEXT_PACKET.search(payload, MIN_DATA_BYTES + 1)
-        size = found.start() - 1 if found is not None else 0
+        match = _NEXT_PACKET.search(payload, MIN_DATA_BYTES + 1)
+        size = match.start() - 1 if match is not None else 0
     if not 0 < size < len(payload):
         yield payload
         return
@@ -205,25 +205,25 @@ def split_gro_batch(payload: bytes) -> Iterator[bytes]:
 
 
 def _checksum(addresses: bytes, datagram: bytes) -> bytes:
-    """The checksum of a UDP datagram by IPv4 (RFC 768). `addresses` are its source and its destination."""
-    whole = addresses + struct.pack(">HH", socket.IPPROTO_UDP, len(datagram)) + datagram + b"\0" * (len(datagram) % 2)
+    """The UDP checksum for IPv4 (RFC 768). `addresses` is the packed source address followed by the destination."""
+    data = addresses + struct.pack(">HH", socket.IPPROTO_UDP, len(datagram)) + datagram + b"\0" * (len(datagram) % 2)
     # The sum of 16-bit words in ones' complement is the remainder modulo 65,535.
-    return (0xFFFF - int.from_bytes(whole) % 0xFFFF).to_bytes(2)
+    return (0xFFFF - int.from_bytes(data) % 0xFFFF).to_bytes(2)
 
 
 @lru_cache(maxsize=1024)
-def _way(host: str, port: int, local: str, second: int) -> tuple[bytes, list[tuple[int, int, bytes]]]:
-    """The source and the destination of packets to an endpoint, and the ancillary data that sets this source. They are
-    looked up once a second."""
+def _send_parameters(host: str, port: int, local: str, cache_second: int) -> tuple[bytes, list[tuple[int, int, bytes]]]:
+    """The `addresses` for `_checksum`, and the ancillary data that selects the source address `local`. The argument
+    `cache_second` only makes cache entries expire."""
     to = Endpoint(host, port)
-    chosen = source_address(to, local) if local else None
-    found = chosen or source_address(to)
-    addresses = (found.packed if found is not None else bytes(4)) + ip_address(host).packed
-    if chosen is None:
+    requested = source_address(to, local) if local else None
+    source = requested or source_address(to)
+    addresses = (source.packed if source is not None else bytes(4)) + ip_address(host).packed
+    if requested is None:
         return addresses, []
-    if chosen.version == 4:
-        return addresses, [(socket.IPPROTO_IP, IP_PKTINFO, struct.pack("=I4s4x", 0, chosen.packed))]
-    return addresses, [(socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, struct.pack("=16sI", chosen.packed, 0))]
+    if requested.version == 4:
+        return addresses, [(socket.IPPROTO_IP, IP_PKTINFO, struct.pack("=I4s4x", 0, requested.packed))]
+    return addresses, [(socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, struct.pack("=16sI", requested.packed, 0))]
 
 
 def _sources_for(to: Endpoint) -> Iterator[str]:
@@ -232,18 +232,18 @@ def _sources_for(to: Endpoint) -> Iterator[str]:
     if routed is None:
         return
     yield str(routed)
-    listed = () if routed.is_loopback else _outside_addresses(int(time.monotonic()))
-    yield from (str(each) for each in listed if each.version == routed.version and each != routed)
+    others = () if routed.is_loopback else _underlay_addresses(int(time.monotonic()))
+    yield from (str(each) for each in others if each.version == routed.version and each != routed)
 
 
 @lru_cache(maxsize=1)
-def _outside_addresses(second: int) -> list[IPv4Address | IPv6Address]:
-    """The addresses at which other hosts may reach this one, the public ones first. They are read once a second."""
+def _underlay_addresses(cache_second: int) -> list[IPv4Address | IPv6Address]:
+    """This host's addresses outside the meshes, public ones first. `cache_second` only makes the cache expire."""
     try:
-        with closing(RouteSocket()) as ip:
-            names, listed = dict(socket.if_nameindex()), ip.all_addresses()
+        with closing(RouteSocket()) as netlink:
+            names, addresses = dict(socket.if_nameindex()), netlink.all_addresses()
     except (LocalError, OSError):
         return []
-    outside = {index for index, name in names.items() if not name.startswith(MESH_PREFIX) and not is_internal(name)}
-    found = (each.ip for index, each in listed if index in outside and not (each.is_loopback or each.is_link_local))
-    return sorted(found, key=lambda each: not is_public(each))
+    links = {index for index, name in names.items() if not name.startswith(MESH_PREFIX) and not is_internal(name)}
+    ips = (each.ip for index, each in addresses if index in links)
+    return sorted((ip for ip in ips if not (ip.is_loopback or ip.is_link_local)), key=lambda ip: not is_public(ip))

@@ -1,4 +1,4 @@
-"""Converts preshared keys. WireGuard represents a missing one by zeros."""
+"""Converts WireGuard's encoding of preshared keys, in which all zeros mean "no key"."""
 
 from __future__ import annotations
 
@@ -7,6 +7,6 @@ from smeg.documents.keys import KEY_BYTES, Secret
 NO_KEY = Secret(bytes(KEY_BYTES))
 
 
-def preshared(key: bytes) -> Secret | None:
+def decode_preshared_key(key: bytes) -> Secret | None:
     """The inverse of `peer.preshared or NO_KEY`."""
     return Secret(key) if any(key) else None

@@ -1,4 +1,4 @@
-"""Chooses the program for WireGuard in user space: the newest that is installed, because old versions are slow."""
+"""Finds the installed wireguard-go executables, and chooses the newest, because old versions are slow."""
 
 from __future__ import annotations
 
@@ -19,15 +19,14 @@ DEFAULT_NAME = "wireguard-go"
 NAMES = (DEFAULT_NAME, "wireguard")
 """The name in packages, and the name that `go install` gives it."""
 OWN_FOLDER = f"{sys.prefix}/bin"
-"""The folder of the bundled program. It is searched first, because older builds report the same version."""
+"""Holds the bundled wireguard-go. It is searched first, because older builds report the same version."""
 FOLDERS = ("/usr/lib/smegmesh", "/usr/local/bin", "/usr/local/sbin")
 """Folders that are searched after those in PATH, because services often have a short PATH."""
 FIRST_FAST_VERSION = (0, 0, 20250522)
-"""From this version on, it passes many packets to the kernel at once, which makes it about five times as fast."""
+"""From this version on, wireguard-go batches packets (GSO and GRO), for about five times the throughput."""
 _BATCHING_FUNCTION = b"handleVirtioRead"
-"""The name of the function that does this. Builds from snapshots before `FIRST_FAST_VERSION` may contain it or not, and
-all of them report version 0.0.20230223."""
-_PIECE_BYTES = 32 * 1024
+"""A symbol of the batching code. Snapshot builds all report version 0.0.20230223, with or without batching."""
+_CHUNK_BYTES = 32 * 1024
 _VERSION_TIMEOUT_SECONDS = 5.0
 _VERSION = re.compile(rb"wireguard-go v?(\d+)\.(\d+)\.(\d+)")
 
@@ -39,8 +38,7 @@ def socket_path(interface: str) -> Path:
 
 
 def choose_program(program: str) -> str:
-    """The program to start for a value of `wireguardProgram`: the value itself, or the newest installed version if it
-    is the default name."""
+    """Resolve the setting `wireguardProgram`. The default name means the newest installed version."""
     if program != DEFAULT_NAME:
         return program
     found = installed_programs()
@@ -59,17 +57,19 @@ def installed_programs() -> list[str]:
         if directory.startswith("/")
     ]
     by_real_path: dict[str, str] = {}
-    for one in found:
-        if shutil.which(one):
+    for candidate in found:
+        if shutil.which(candidate):
             # The same program may be found twice, through a symbolic link such as /bin.
-            by_real_path.setdefault(os.path.realpath(one), one)
+            by_real_path.setdefault(os.path.realpath(candidate), candidate)
     # Other programs may have the name "wireguard", too.
-    return [one for one in by_real_path.values() if Path(one).name == DEFAULT_NAME or version(one)]
+    return [
+        candidate for candidate in by_real_path.values() if Path(candidate).name == DEFAULT_NAME or version(candidate)
+    ]
 
 
 def version(program: str, user: User | None = None, descriptors: Sequence[int] = ()) -> Version | None:
-    """The version of a program. None if it is not wireguard-go, or does not report a version. At least
-    `FIRST_FAST_VERSION` for a fast build. The program runs as `user`, and inherits the `descriptors`."""
+    """Run `program --version` as `user`, passing it `descriptors`. None if it is not wireguard-go. A snapshot build
+    with batching counts as `FIRST_FAST_VERSION`."""
     try:
         output = subprocess.run(
             [program, "--version"],
@@ -95,12 +95,12 @@ def version(program: str, user: User | None = None, descriptors: Sequence[int] =
 
 
 def _has_batching(program: str) -> bool:
-    """Reads the program in pieces, because the C library keeps freed memory for each thread that has used it."""
+    """Search the executable in small chunks, because malloc would keep a large freed buffer in a per-thread arena."""
     try:
         with open(shutil.which(program) or program, "rb") as file:
             window = b""
-            while _BATCHING_FUNCTION not in window and (piece := file.read(_PIECE_BYTES)):
-                window = window[-len(_BATCHING_FUNCTION) :] + piece
+            while _BATCHING_FUNCTION not in window and (chunk := file.read(_CHUNK_BYTES)):
+                window = window[-len(_BATCHING_FUNCTION) :] + chunk
     except OSError:
         return False
     return _BATCHING_FUNCTION in window

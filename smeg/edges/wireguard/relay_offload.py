@@ -1,8 +1,7 @@
-"""Has the kernel pass on the data packets of WireGuard sessions between other members (`relay_rules.py`).
+"""Offloads the relaying of WireGuard data packets between other members to nftables (`relay_rules.py`).
 
-Everything that the rules do not take reaches the raw sockets of this host as usual. So if another program removes the
-rules, the daemon passes the packets on itself. It writes the rules again when the next session begins, after two
-minutes at most.
+Packets that no rule forwards reach the daemon's raw sockets, and are relayed in userspace. That also covers a table
+deleted by another process. The table is restored when the next session starts, within two minutes.
 """
 
 from __future__ import annotations
@@ -29,34 +28,31 @@ from smeg.problems.host import SLOW_RELAY
 from smeg.problems.nftables import nft_remedy
 from smeg.relaying.table import Flow
 
-_SESSION_IN_KEYS = (1, 0, 6)
-"""The oldest nftables that is known to take raw bytes of a packet as part of a key. Some older ones crash on that."""
+_MIN_NFT_FOR_RAW_KEYS = (1, 0, 6)
+"""The oldest nft known to accept raw payload expressions in map keys. Some older ones crash on them."""
 _SLOW = "this host relays in userspace, which is slower than in the kernel"
-_LOOPBACK = 1
-"""The index of the link `lo`."""
+_LOOPBACK_INDEX = 1
 
 
 class RelayOffload:
-    """The nftables table for one port. One thread at a time may use it."""
+    """Manages the nftables table for WireGuard's UDP port `port`. Not thread-safe."""
 
     def __init__(self, port: int) -> None:
-        """`port`: WireGuard's UDP port on this host."""
         self._port = port
         self._table = f"smeg-relay-{port}"
         self._removal = removal_script("netdev", self._table)
         self._written: Ruleset | None = None
         """The rules in the kernel. None if they are unknown: an earlier daemon may have left some."""
         self._generation = 0
-        """The generation number of nftables' rules after the last change."""
+        """The expected nftables ruleset generation after the last write."""
         self.problem: Problem | None = None
-        """Why the kernel took none of the flows in the last call of `set`."""
+        """Why the last `set` offloaded nothing."""
 
     def set(self, flows: Collection[Flow]) -> frozenset[Flow]:
-        """Have the kernel pass on exactly these flows. Returns those that it does pass on; the caller passes on the
-        packets of all others itself.
+        """Replace the offloaded flows. Returns those that the kernel now forwards; the caller must relay the others.
 
-        Some packets of these flows still reach the caller, who has to pass them on, too: fragments, packets that are
-        too large for the next link, those that may be joined with others, and those that come by an unexpected link.
+        The caller still receives, and must relay, some packets of offloaded flows: fragments, packets above the next
+        link's MTU, mixed GRO batches, and packets that arrive on an unexpected link.
         """
         self.problem = None
         try:
@@ -68,42 +64,42 @@ class RelayOffload:
         if not routes:
             self.close()
             return frozenset()
-        joining = {link: link.index != _LOOPBACK and may_coalesce(link.name, self._wants_joined) for link in links}
-        wanted = relay_rules.build_ruleset(self._port, routes, joining)
-        if refusal := self._write(relay_rules.by_sender(wanted) if self._nft_is_old else wanted):
-            self.problem = SLOW_RELAY.problem(f"{_SLOW}: {refusal}", nft_remedy(refusal))
+        uses_gro = {
+            link: link.index != _LOOPBACK_INDEX and may_coalesce(link.name, self._socket_uses_gro) for link in links
+        }
+        wanted = relay_rules.build_ruleset(self._port, routes, uses_gro)
+        nft_error = self._write(relay_rules.for_old_nft(wanted) if self._nft_is_old else wanted)
+        if nft_error:
+            self.problem = SLOW_RELAY.problem(f"{_SLOW}: {nft_error}", nft_remedy(nft_error))
             self._written = None
             self.close()
             return frozenset()
         return frozenset(routes)
 
     def _write(self, wanted: Ruleset) -> str:
-        """Change what differs, or else write the whole table. Returns the error if that failed."""
-        before = filter_generation()
-        present = self._written if before == self._generation else None
+        """Update the table incrementally if possible, or else replace it. Returns nft's error, or an empty string."""
+        generation = filter_generation()
+        present = self._written if generation == self._generation else None
         if wanted == present:
             return ""
-        changed = (
-            present is not None
-            and present.links == wanted.links
-            and run(["nft", "-f", "-"], relay_rules.changes_text(self._table, present, wanted)).worked
-        )
         self._written = wanted
-        # If another program has changed rules at the same time, the next call writes the whole table.
-        self._generation = before + 1
-        if changed:
-            return ""
+        # If another process changes nftables meanwhile, the generation differs, and the next call rewrites the table.
+        self._generation = generation + 1
+        if present is not None and present.links == wanted.links:
+            update = run(["nft", "-f", "-"], relay_rules.changes_text(self._table, present, wanted))
+            if update.worked:
+                return ""
         return run(["nft", "-f", "-"], self._removal + relay_rules.table_text(self._table, self._port, wanted)).error
 
     @cached_property
     def _nft_is_old(self) -> bool:
         """Also true if the version is unknown, because the rules for old versions work with all."""
         found = re.search(r"v(\d+)\.(\d+)\.(\d+)", run(["nft", "--version"]).output)
-        return found is None or tuple(map(int, found.groups())) < _SESSION_IN_KEYS
+        return found is None or tuple(map(int, found.groups())) < _MIN_NFT_FOR_RAW_KEYS
 
     @cached_property
-    def _wants_joined(self) -> bool:
-        """Asked once, because a new interface gets a new `RelayOffload`."""
+    def _socket_uses_gro(self) -> bool:
+        """Cached, because a new interface gets a new `RelayOffload`."""
         return wireguard_uses_udp_gro()
 
     def offloaded_flows(self) -> frozenset[Flow]:
@@ -121,7 +117,7 @@ class RelayOffload:
 
 
 def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route], set[Link]]:
-    """The flows that the kernel can pass on, each with its way onward, and the links by which they arrive."""
+    """The egress route of each flow that can be offloaded, and the set of their ingress links."""
     link_at = cache(ip.link_at)
     local_for = {flow.to: flow.local for flow in flows}
 
@@ -132,7 +128,7 @@ def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route]
             local = source_address(to, local_for[to]) if local_for.get(to) else None
             if (hop := ip.next_hop(ip_address(to.host), local)) and (source := local or source_address(to)):
                 link = link_at(hop.index)
-                # A name that is not text cannot be written into a rule.
+                # An unprintable interface name cannot be written in a rule.
                 if link.name != "lo" and not link.name.startswith(MESH_PREFIX) and link.name.isprintable():
                     return Route(link, hop.neighbour, source, min(hop.mtu or link.mtu, link.mtu))
         return None
@@ -140,10 +136,10 @@ def _routes(flows: Collection[Flow], ip: RouteSocket) -> tuple[dict[Flow, Route]
     routes: dict[Flow, Route] = {}
     links: set[Link] = set()
     for flow in flows:
-        # `LOCALHOST` stands for gossip connections.
-        is_local = flow.source.host == LOCALHOST
-        back, onward = None if is_local else route_to(flow.source), route_to(flow.to)
-        if (is_local or back) and onward and (":" in flow.source.host) == (":" in flow.to.host):
-            links.add(back.link if back else link_at(_LOOPBACK))
-            routes[flow] = onward
+        # Packets from `LOCALHOST` come from the proxy for WireGuard over TCP.
+        is_over_tcp = flow.source.host == LOCALHOST
+        reverse, forward = None if is_over_tcp else route_to(flow.source), route_to(flow.to)
+        if (is_over_tcp or reverse) and forward and (":" in flow.source.host) == (":" in flow.to.host):
+            links.add(reverse.link if reverse else link_at(_LOOPBACK_INDEX))
+            routes[flow] = forward
     return routes, links

@@ -1,19 +1,18 @@
-"""The nftables table by which the kernel relays, as text. `relay_offload.py` loads it.
+"""Generates the nftables netdev table that relays WireGuard data packets. `relay_offload.py` loads it.
 
-A client sends a file to another one through this relay. Each packet shows its sender and its session. A map leads from
-these to a chain, which changes addresses and ports, and sends the packet straight to the next hop. So routing,
-connection tracking and other packet filters of this host never see it.
+On ingress, a verdict map takes the source endpoint and the WireGuard receiver index (the *session*, `@th,96,32`) to a
+chain. The chain rewrites addresses and ports, and uses `fwd`, which bypasses routing, conntrack and other firewalls.
 
-Many packets may arrive as one, of which the rules see only the first. If the sender has made that batch, all of it is
-for one receiver. But a network device may join any packets of one sender (`gro.py`): all of one size, and
-perhaps a smaller one at the end. From such a device the kernel therefore takes only
+The rules see only the first packet of a batch. A sender's GSO batch has a single receiver, but GRO (`gro.py`) may
+coalesce packets for different receivers: all of one size, except for a smaller last one. So links without GRO use the
+chain `separate`, and links with GRO use the chain `joined`, which forwards only
 
-- packets that are too short to hold two with data, such as the acknowledgements of TCP;
-- the packets of a transfer, whose size the daemon has seen. If the length is a multiple of that size, no smaller packet
-  hides at the end. Packets of the same size for another receiver may hide anywhere. But soon one of them comes first,
-  and then the sender counts as `mixed` for a moment.
+- datagrams too short to hold two data packets, such as tunnelled TCP ACKs;
+- the packets of a bulk *transfer* whose packet size the daemon has seen, if the length is a multiple of that size. A
+  same-sized packet for another receiver may still hide in the batch. But soon one of those leads a batch, which puts
+  the sender into the set `mixed`, and suspends its offload for `MIXED_MILLISECONDS`.
 
-The daemon gets everything else, and splits it.
+The daemon splits and relays everything else.
 """
 
 from __future__ import annotations
@@ -34,17 +33,17 @@ _UDP_HEADER_BYTES = 8
 _IP_HEADER_BYTES = {4: 20, 6: 40}
 _LONGEST_DATAGRAM_BYTES = 65535
 _TWO_PACKETS_BYTES = 2 * (MIN_DATA_BYTES + 32)
-"""The least length of two packets with data. An IP packet is padded to at least 32 bytes."""
+"""The minimum length of two data packets with a payload. WireGuard pads an IP packet to at least 32 bytes."""
 _SENDER_TYPES = {4: "type ipv4_addr . inet_service", 6: "type ipv6_addr . inet_service"}
 _IP = {4: "ip", 6: "ip6"}
 _ELEMENT = re.compile(r"(\S+) \. (\d+) \. (0x[0-9a-f]+) : goto to-(\S+)-(\d+)")
-"""An element of a map, as nftables prints it, or the comment of a rule that stands for one."""
+"""Matches a map element in `nft list` output, or the comment that `for_old_nft` writes in its place."""
 _SOURCE = re.compile(r"daddr set (\S+) udp dport set (\d+) ip6? saddr set (\S+)")
 """The receiver and the source address in a rule of `_forwarding`."""
 
 
 class Route(Struct, frozen=True):
-    """The way from this host to an endpoint."""
+    """The egress route to an endpoint."""
 
     link: Link
     neighbour: IPv4Address | IPv6Address
@@ -56,21 +55,21 @@ class Ruleset(Struct, frozen=True):
     """The contents of the table."""
 
     links: Mapping[Link, bool]
-    """The links by which packets arrive, and whether each joins them."""
+    """The ingress links, and whether each uses GRO."""
     chains: Mapping[str, tuple[str, ...]]
-    """The rules of each chain, by its name. A chain comes after those to which it leads."""
+    """The rules by chain name. A chain comes after the chains that it jumps to."""
     elements: Mapping[tuple[str, str], str]
-    """The chain to which each element leads, by the name of its map and its key."""
+    """The target chain, by map name and key."""
     by_sender: bool = False
-    """Whether the keys of the flows lack the session: see `by_sender`."""
+    """Whether map keys omit the session (`for_old_nft`)."""
 
 
 EMPTY_RULESET = Ruleset({}, {}, {})
 
 
 def build_ruleset(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, bool]) -> Ruleset:
-    """The rules that pass on these flows from this port. They arrive by `links`."""
-    chains = {_chain("to", flow.to): _to_rules(port, flow.to, route, links) for flow, route in routes.items()}
+    """The rules that forward these flows from the local UDP port `port`. They arrive on `links`."""
+    chains = {_chain("to", flow.to): _receiver_rules(port, flow.to, route, links) for flow, route in routes.items()}
     elements = {
         (f"flows{_version(flow.source)}", f"{_key(flow.source)} . {_session(flow)}"): _chain("to", flow.to)
         for flow in routes
@@ -86,10 +85,12 @@ def build_ruleset(port: int, routes: Mapping[Flow, Route], links: Mapping[Link, 
     return Ruleset(links, chains, elements)
 
 
-def _to_rules(port: int, to: Endpoint, route: Route, links: Iterable[Link]) -> tuple[str, ...]:
-    """A packet from a link with a larger MTU may not fit the route. The daemon sends it in fragments."""
-    wider = sorted(link.index for link in links if link.mtu > route.mtu)
-    return *(f"meta iif {index} meta length > {route.mtu} accept" for index in wider), _forwarding(port, to, route)
+def _receiver_rules(port: int, to: Endpoint, route: Route, links: Iterable[Link]) -> tuple[str, ...]:
+    """Packets above the egress MTU are left to the daemon, which can fragment them."""
+    larger_mtu_links = sorted(link.index for link in links if link.mtu > route.mtu)
+    return *(f"meta iif {index} meta length > {route.mtu} accept" for index in larger_mtu_links), _forwarding(
+        port, to, route
+    )
 
 
 def _transfer_rules(port: int, flows: list[Flow], route: Route) -> tuple[str, ...]:
@@ -115,24 +116,24 @@ def _forwarding(port: int, to: Endpoint, route: Route) -> str:
     )
 
 
-def by_sender(whole: Ruleset) -> Ruleset:
-    """The same for an old nftables, which takes no raw bytes of a packet as part of a key. The maps lead to a chain for
-    each sender, which compares its sessions in turn."""
+def for_old_nft(ruleset: Ruleset) -> Ruleset:
+    """Rewrite for an nft without raw payload expressions in map keys. The maps then lead to one chain per sender, which
+    tests that sender's sessions in turn."""
     senders: dict[str, list[str]] = {}
     elements = {}
-    for (name, key), onward in sorted(whole.elements.items()):
+    for (name, key), target in sorted(ruleset.elements.items()):
         if not name.startswith("flows"):
-            elements[name, key] = onward
+            elements[name, key] = target
             continue
         host, port, session = key.split(" . ")
         chain = elements[name, f"{host} . {port}"] = _chain("sender", Endpoint(host, int(port)))
-        senders.setdefault(chain, []).append(f'@th,96,32 {session} goto {onward} comment "for {key} : goto {onward}"')
-    chains = {**whole.chains, **{chain: tuple(rules) for chain, rules in senders.items()}}
-    return Ruleset(whole.links, chains, elements, by_sender=True)
+        senders.setdefault(chain, []).append(f'@th,96,32 {session} goto {target} comment "for {key} : goto {target}"')
+    chains = {**ruleset.chains, **{chain: tuple(rules) for chain, rules in senders.items()}}
+    return Ruleset(ruleset.links, chains, elements, by_sender=True)
 
 
 def listed_flows(listing: str) -> frozenset[Flow]:
-    """The flows in what `nft list table` prints."""
+    """Parse the flows from the output of `nft list table`."""
     sources = {_chain("to", Endpoint(host, int(port))): local for host, port, local in _SOURCE.findall(listing)}
     return frozenset(
         Flow(
@@ -163,10 +164,10 @@ def _session(flow: Flow) -> str:
 
 
 def table_text(table: str, port: int, wanted: Ruleset) -> str:
-    """Input for `nft -f` that makes the table."""
-    # A packet for another host is routed as usual. A fragment has other data where the ports and the number would be.
+    """A script for `nft -f` that creates the table."""
+    # Match only local destinations, and no fragments: those lack the UDP and WireGuard headers.
     data = f"udp dport {port} udp checksum != 0 @th,64,32 0x04000000 fib daddr type local"
-    whole = {4: f"ip frag-off & 0x3fff == 0 {data}", 6: f"ip6 nexthdr udp {data}"}
+    unfragmented = {4: f"ip frag-off & 0x3fff == 0 {data}", 6: f"ip6 nexthdr udp {data}"}
     sets, separate, joined = [], [], [f"udp length < {_UDP_HEADER_BYTES + _TWO_PACKETS_BYTES} goto separate"]
     for version, ip in _IP.items():
         sender, sender_type = f"{ip} saddr . udp sport", _SENDER_TYPES[version]
@@ -176,8 +177,8 @@ def table_text(table: str, port: int, wanted: Ruleset) -> str:
             f"map transfers{version} {{ {sender_type} : verdict; }}",
             f"set mixed{version} {{ {sender_type}; flags dynamic, timeout; timeout {MIXED_MILLISECONDS}ms; }}",
         ]
-        separate += [f"{whole[version]} {flow} vmap @flows{version}"]
-        joined += [f"{whole[version]} {sender} vmap @transfers{version}"]
+        separate += [f"{unfragmented[version]} {flow} vmap @flows{version}"]
+        joined += [f"{unfragmented[version]} {sender} vmap @transfers{version}"]
     lines = [*sets, "chain separate {", *separate, "}", "chain joined {", *joined, "}"]
     for link in sorted(wanted.links, key=lambda link: link.index):
         hook = f'type filter hook ingress device "{link.name}" priority -500; policy accept;'
@@ -186,18 +187,19 @@ def table_text(table: str, port: int, wanted: Ruleset) -> str:
 
 
 def changes_text(table: str, written: Ruleset, wanted: Ruleset) -> str:
-    """Input for `nft -f` that changes only what differs. The links have to be the same."""
-    gone = [element for element, chain in written.elements.items() if wanted.elements.get(element) != chain]
-    new = {element: chain for element, chain in wanted.elements.items() if written.elements.get(element) != chain}
-    lines = [*_elements("delete", table, gone)]
+    """A script for `nft -f` that turns `written` into `wanted`. Both must have the same links."""
+    removed = [element for element, chain in written.elements.items() if wanted.elements.get(element) != chain]
+    added = {element: chain for element, chain in wanted.elements.items() if written.elements.get(element) != chain}
+    lines = [*_elements("delete", table, removed)]
     for chain, rules in wanted.chains.items():
         if written.chains.get(chain) != rules:
             lines += [f"add chain netdev {table} {chain}", f"flush chain netdev {table} {chain}"]
             lines += [f"add rule netdev {table} {chain} {rule}" for rule in rules]
-    lines += _elements("add", table, ((name, f"{key} : goto {chain}") for (name, key), chain in new.items()))
+    lines += _elements("add", table, ((name, f"{key} : goto {chain}") for (name, key), chain in added.items()))
     for (name, key), chain in wanted.elements.items():
         if name.startswith("transfers") and written.chains.get(chain) not in (None, wanted.chains[chain]):
-            # The new transfer itself has made its sender count as mixed. Only an element that exists can be deleted.
+            # The new transfer's own packets have marked the sender as mixed. Add before deleting, because deleting a
+            # missing element fails.
             mixed = name.replace("transfers", "mixed")
             lines += [f"{command} element netdev {table} {mixed} {{ {key} }}" for command in ("add", "delete")]
     lines += [
@@ -211,5 +213,5 @@ def _elements(command: str, table: str, elements: Iterable[tuple[str, str]]) -> 
     by_map: dict[str, list[str]] = {}
     for name, element in elements:
         by_map.setdefault(name, []).append(element)
-    for name, found in by_map.items():
-        yield f"{command} element netdev {table} {name} {{ {', '.join(found)} }}"
+    for name, items in by_map.items():
+        yield f"{command} element netdev {table} {name} {{ {', '.join(items)} }}"

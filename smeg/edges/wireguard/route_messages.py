@@ -1,4 +1,4 @@
-"""Encodes and decodes the messages of rtnetlink about addresses, routes and routing rules, with pyroute2."""
+"""Encodes and decodes rtnetlink messages about addresses, routes and policy routing rules, using pyroute2."""
 
 from __future__ import annotations
 
@@ -43,12 +43,11 @@ _ALL_BITS = 0xFFFFFFFF
 
 
 def message(message_class: type[nlmsg], **values: object) -> nlmsg:
-    """Names in lower case are fields of the header, the others are attributes. Attributes that are None are left
-    out."""
-    made = message_class()
-    made.update({name: value for name, value in values.items() if name.islower()})
-    made["attrs"] = [(name, value) for name, value in values.items() if name.isupper() and value is not None]
-    return made
+    """Build a message. Lower-case keywords are header fields, upper-case ones are attributes (omitted if None)."""
+    msg = message_class()
+    msg.update({name: value for name, value in values.items() if name.islower()})
+    msg["attrs"] = [(name, value) for name, value in values.items() if name.isupper() and value is not None]
+    return msg
 
 
 def address_message(index: int, address: IPv4Interface | IPv6Interface) -> nlmsg:
@@ -59,19 +58,18 @@ def address_message(index: int, address: IPv4Interface | IPv6Interface) -> nlmsg
 
 
 def read_address(address: nlmsg) -> IPv4Interface | IPv6Interface:
-    """On a link between two hosts, the attribute `address` is that of the other one."""
+    """Prefers IFA_LOCAL, because on a point-to-point link IFA_ADDRESS is the remote address."""
     return ip_interface(f"{address.get('local') or address.get('address')}/{address['prefixlen']}")
 
 
 def new_route_message(route: KernelRoute) -> nlmsg:
-    """A route outside the main table has the widest scope. So the kernel never looks for a gateway behind it."""
+    """Routes outside the main table get scope `universe`, so that the kernel never resolves a gateway through them."""
     scope = "host" if route.kind == "local" else "link" if route.table == MAIN_TABLE else "universe"
     return route_message(route, scope, type=rtnl.rt_type[route.kind])
 
 
 def route_message(route: KernelRoute, scope: str = "nowhere", **more: object) -> nlmsg:
-    """In a request to remove a route, the scope `nowhere` stands for any. The MTU tells IPv4 routes apart that are
-    otherwise equal."""
+    """In a delete request, scope `nowhere` matches any scope. The MTU distinguishes otherwise equal IPv4 routes."""
     return message(
         rtmsg,
         family=FAMILIES[route.prefix.version],
@@ -123,9 +121,9 @@ def rule_message(rule: RoutingRule) -> nlmsg:
         FRA_FWMARK=mark if mark != ANY else None,
         FRA_FWMASK=_ALL_BITS if mark != ANY else None,
         FRA_IP_PROTO=rule.protocol or None,
-        FRA_SPORT_RANGE=_range(rule.source_port) if rule.source_port else None,
-        FRA_DPORT_RANGE=_range(rule.destination_port) if rule.destination_port else None,
-        FRA_UID_RANGE=_range(rule.user) if rule.user != ANY else None,
+        FRA_SPORT_RANGE=_single_range(rule.source_port) if rule.source_port else None,
+        FRA_DPORT_RANGE=_single_range(rule.destination_port) if rule.destination_port else None,
+        FRA_UID_RANGE=_single_range(rule.user) if rule.user != ANY else None,
     )
 
 
@@ -145,40 +143,40 @@ def read_rule(rule: nlmsg) -> RoutingRule:
         mark=ANY if inverted else mark,
         unmarked=inverted and mark == DIRECT_MARK,
         protocol=rule.get("ip_proto", 0),
-        source_port=_first(rule.get("sport_range"), 0),
-        destination_port=_first(rule.get("dport_range"), 0),
+        source_port=_range_start(rule.get("sport_range"), 0),
+        destination_port=_range_start(rule.get("dport_range"), 0),
         tos=rule["tos"],
-        user=_first(rule.get("uid_range"), ANY),
+        user=_range_start(rule.get("uid_range"), ANY),
     )
 
 
 def read_other_rule(rule: nlmsg) -> ForeignRule:
-    common = read_rule(rule)
+    parsed = read_rule(rule)
     return ForeignRule(
-        common.priority,
-        common.table,
+        parsed.priority,
+        parsed.table,
         _REFUSALS.get(rule["action"]),
-        common.suppress,
+        parsed.suppress,
         is_inverted=bool(rule["flags"] & _FIB_RULE_INVERT),
-        source=ip_network(common.source, strict=False) if common.source else None,
-        destination=ip_network(common.destination, strict=False) if common.destination else None,
+        source=ip_network(parsed.source, strict=False) if parsed.source else None,
+        destination=ip_network(parsed.destination, strict=False) if parsed.destination else None,
         mark=rule.get("fwmark", 0),
         mask=rule.get("fwmask", 0),
-        protocol=common.protocol,
+        protocol=parsed.protocol,
         ports=_read_range(rule.get("dport_range")),
         users=_read_range(rule.get("uid_range")),
-        has_other_selector=bool(common.tos) or any(map(rule.get, _OTHER_SELECTORS)),
+        has_other_selector=bool(parsed.tos) or any(map(rule.get, _OTHER_SELECTORS)),
         iif=rule.get("iifname", ""),
     )
 
 
 def _read_range(numbers: str | None) -> range | None:
-    return range(_first(numbers, 0), int(numbers.rpartition(":")[2]) + 1) if numbers else None
+    return range(_range_start(numbers, 0), int(numbers.rpartition(":")[2]) + 1) if numbers else None
 
 
-def _range(number: int) -> str:
+def _single_range(number: int) -> str:
     return f"{number}:{number}"
 
 
-def _first(numbers: str | None, default: int) -> int:
+def _range_start(numbers: str | None, default: int) -> int:
     return int(numbers.partition(":")[0]) if numbers else default

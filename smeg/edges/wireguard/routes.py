@@ -1,15 +1,15 @@
-"""The IPv6 routes of mesh interfaces. `smeg/host/ipv6_rules.py` plans the routing rules that lead to their tables.
+"""Manages the IPv6 routes of mesh interfaces. `smeg/host/ipv6_rules.py` plans the policy routing rules for the tables.
 
 | Table | Routes |
 |---|---|
-| `MAIN_TABLE` | into the meshes themselves |
+| `MAIN_TABLE` | to the meshes' own prefixes |
 | `OVERLAY_TABLE` | the same, while they must not be in the main table (see below) |
-| `UNMARKED_TABLE` | through the meshes to other networks and to exits; WireGuard's own marked packets skip it |
-| `own_table(index)` | for packets from one interface's own addresses |
+| `UNMARKED_TABLE` | to shared subnets and exit nodes; WireGuard's own packets have a fwmark, and skip it |
+| `own_table(index)` | for packets with one of the interface's source addresses |
 
-`OVERLAY_TABLE` is used while a member offers a network in which this host has an address. Requests to this address then
-come through that member, and the WireGuard of the node that asks accepts the answers only from that member. So the
-answers must be routed as if there were no mesh: by a main table without routes into a mesh.
+`OVERLAY_TABLE` is used while another member is the subnet router for a subnet in which this host has an address.
+Requests to that address arrive through the subnet router, and the requester's WireGuard accepts replies only from it.
+So the replies must avoid the direct tunnel, and are routed by a main table without mesh routes.
 """
 
 from __future__ import annotations
@@ -24,43 +24,38 @@ from smeg.errors import LocalError
 from smeg.model.host_setup.kernel_routing import (
     MAIN_TABLE,
     METRIC,
+    MTU_METRIC,
     OVERLAY_TABLE,
     TO_OVERLAY_TABLE,
     UNMARKED_TABLE,
     KernelRoute,
+    own_table,
 )
-from smeg.model.host_setup.kernel_routing import MTU_METRIC as MTU_METRIC
 from smeg.model.host_setup.kernel_routing import PROTOCOL as PROTOCOL
-from smeg.model.host_setup.kernel_routing import own_table as own_table
 from smeg.model.routes.load_balancing import is_part_of_default
 from smeg.model.tunnels.interface import Table
 from smeg.replacing import replace
 
-_settling = Lock()
-"""Held while routes move between tables, because each interface moves those of all meshes."""
+_move_lock = Lock()
+"""Held while routes move between tables, because each interface's thread moves the routes of all meshes."""
 
 
 class Routes:
-    """`ip` must be used from one thread only."""
+    """The routes of one interface. Not thread-safe."""
 
     def __init__(self, ip: RouteSocket) -> None:
         self._ip = ip
-        self._with_mtu: set[tuple[int, IPv6Network]] = set()
-        """The tables and prefixes with an additional route that limits the size of packets."""
+        self._mtu_routes: set[tuple[int, IPv6Network]] = set()
+        """The (table number, prefix) pairs that have an extra route from `set_mtus`."""
 
     @property
     def has_mtu_routes(self) -> bool:
-        return bool(self._with_mtu)
+        return bool(self._mtu_routes)
 
-    def read(self, index: int, listed: Sequence[KernelRoute]) -> dict[Table, tuple[IPv6Network, ...]]:
-        """smegmesh's routes through an interface among `listed`, sorted, for each table."""
-        routes = [route for route in listed if route.index == index]
-        self._with_mtu = {(route.table, _prefix(route)) for route in routes if route.metric == MTU_METRIC}
-        found: dict[int, set[IPv6Network]] = {}
-        for route in routes:
-            if route.metric != MTU_METRIC:
-                found.setdefault(MAIN_TABLE if route.table == OVERLAY_TABLE else route.table, set()).add(_prefix(route))
-        return {table: tuple(sorted(found.get(_table_number(table, index), ()))) for table in Table}
+    def sync_mtu_routes(self, index: int, routes: Sequence[KernelRoute]) -> None:
+        """Update the record of this interface's MTU routes, which `remove` relies on, from a route dump."""
+        mtu_routes = (route for route in routes if route.index == index and route.metric == MTU_METRIC)
+        self._mtu_routes = {(route.table, _prefix(route)) for route in mtu_routes}
 
     def add(self, link: Link, table: Table, prefix: IPv6Network) -> None:
         """Call `reconcile_tables` afterwards."""
@@ -72,33 +67,33 @@ class Routes:
     def remove(self, link: Link, table: Table, prefix: IPv6Network) -> None:
         """Call `reconcile_tables` afterwards."""
         numbers = (MAIN_TABLE, OVERLAY_TABLE) if table is Table.MAIN else (_table_number(table, link.index),)
-        has_mtu = any((number, prefix) in self._with_mtu for number in numbers)
+        has_mtu = any((number, prefix) in self._mtu_routes for number in numbers)
         for metric in (MTU_METRIC, METRIC) if has_mtu else (METRIC,):
             for number in numbers:
                 self._ip.remove_route(KernelRoute(number, prefix, link.index, metric))
 
-    def set_mtus(self, link: Link, sizes: Mapping[tuple[Table, IPv6Network], int]) -> None:
-        """Limit the size of packets that take certain routes, in bytes. For each, a route with a lower metric and an
-        MTU is added."""
+    def set_mtus(self, link: Link, mtus: Mapping[tuple[Table, IPv6Network], int]) -> None:
+        """Set the path MTU of exactly these prefixes. Each gets an extra route with the MTU and a lower metric."""
         routes = [route for route in self._ip.routes() if route.index == link.index]
         main = OVERLAY_TABLE if any(route.table == OVERLAY_TABLE for route in routes) else MAIN_TABLE
         existing = {route for route in routes if route.metric == MTU_METRIC}
         wanted = set()
-        for (table, prefix), size in sizes.items():
+        for (table, prefix), mtu in mtus.items():
             number = main if table is Table.MAIN else _table_number(table, link.index)
-            wanted.add(KernelRoute(number, prefix, link.index, MTU_METRIC, size))
+            wanted.add(KernelRoute(number, prefix, link.index, MTU_METRIC, mtu))
         for route in existing - wanted:
             self._ip.remove_route(route)
         for route in wanted - existing:
             self._ip.add_route(route, link.name)
-        self._with_mtu = {(route.table, _prefix(route)) for route in wanted}
+        self._mtu_routes = {(route.table, _prefix(route)) for route in wanted}
 
-    def is_settled(self, listed: Sequence[KernelRoute]) -> bool:
-        return not self._misplaced(listed)[0]
+    def has_misplaced(self, routes: Sequence[KernelRoute]) -> bool:
+        misplaced, _ = self._misplaced(routes)
+        return bool(misplaced)
 
     def reconcile_tables(self) -> None:
-        """Move the routes into the meshes to the right table."""
-        with _settling:
+        """Move all mesh routes between `MAIN_TABLE` and `OVERLAY_TABLE` as needed, adding before removing."""
+        with _move_lock:
             misplaced, table = self._misplaced(self._ip.routes())
             for route in misplaced:
                 self._copy(route, table)
@@ -107,26 +102,35 @@ class Routes:
 
     def _misplaced(self, routes: Sequence[KernelRoute]) -> tuple[list[KernelRoute], int]:
         """The routes into meshes that are in the wrong table, and the number of the right table."""
-        # An exit offers `::/0`, which contains every address. Packets through it mostly have an address of the exit.
-        offered = [route.prefix for route in routes if route.table == UNMARKED_TABLE and route.prefix.prefixlen]
-        is_offered = offered and any(each.ip in network for each in outside_ipv6() for network in offered)
-        must_move = is_offered and TO_OVERLAY_TABLE in (self._ip.rules(6) or ())
+        # Ignore an exit node's `::/0`. It contains every address, but its traffic is usually masqueraded.
+        subnets = [route.prefix for route in routes if route.table == UNMARKED_TABLE and route.prefix.prefixlen]
+        has_address_in_subnet = subnets and any(each.ip in network for each in outside_ipv6() for network in subnets)
+        must_move = has_address_in_subnet and TO_OVERLAY_TABLE in (self._ip.rules(6) or ())
         right, wrong = (OVERLAY_TABLE, MAIN_TABLE) if must_move else (MAIN_TABLE, OVERLAY_TABLE)
         return [route for route in routes if route.table == wrong], right
 
     def remove_exit_routes(self) -> None:
-        """Remove all default routes, and those for parts of the internet that are split among exits."""
+        """Remove the default routes, and the pieces of them that balance load across exit nodes."""
         for route in self._ip.routes():
             if route.table == UNMARKED_TABLE and is_part_of_default(_prefix(route)):
                 self._ip.remove_route(route)
 
     def _copy(self, route: KernelRoute, table: int) -> None:
-        """Copy a route into another table. It may belong to another mesh, whose interface is just being removed."""
+        """Copy a route into another table, ignoring that its interface, perhaps another mesh's, may just have gone."""
         try:
             self._ip.add_route(replace(route, table=table), f"interface {route.index}")
         except LocalError as error:
             if error.problem.code != "device-gone":
                 raise
+
+
+def prefixes_by_table(index: int, routes: Sequence[KernelRoute]) -> dict[Table, tuple[IPv6Network, ...]]:
+    """The sorted prefixes routed through an interface. Ignores MTU routes, and counts `OVERLAY_TABLE` as main."""
+    found: dict[int, set[IPv6Network]] = {}
+    for route in routes:
+        if route.index == index and route.metric != MTU_METRIC:
+            found.setdefault(MAIN_TABLE if route.table == OVERLAY_TABLE else route.table, set()).add(_prefix(route))
+    return {table: tuple(sorted(found.get(_table_number(table, index), ()))) for table in Table}
 
 
 def _table_number(table: Table, index: int) -> int:

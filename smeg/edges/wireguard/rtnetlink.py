@@ -1,6 +1,6 @@
-"""Reads and changes the kernel's links, and their addresses, routes and routing rules, by rtnetlink.
+"""Reads and changes links, addresses, routes and policy routing rules over rtnetlink.
 
-This file only makes requests and explains errors. `route_messages` encodes and decodes them.
+It sends the requests, and translates errors into `LocalError`. `route_messages.py` encodes and decodes the messages.
 """
 
 from __future__ import annotations
@@ -61,8 +61,8 @@ class NextHop(Struct, frozen=True):
 
 
 class RouteSocket:
-    """An rtnetlink socket in the network namespace of the calling thread. For use from one thread. `close` has to be
-    called. All methods raise `LocalError`. Those that add or remove something do nothing if that is done already."""
+    """An rtnetlink socket in the calling thread's network namespace. Not thread-safe; the owner must call `close`. All
+    methods raise `LocalError`. Adding and removing addresses, routes and rules is idempotent."""
 
     def __init__(self) -> None:
         with translate_errors("open a netlink socket", "the kernel"):
@@ -74,16 +74,16 @@ class RouteSocket:
         self._netlink.close()
 
     def _request(self, kind: int, flags: int, request: nlmsg) -> list[nlmsg]:
-        """The messages of the answer, which have the same class as the request. Raises `OSError`."""
+        """The reply messages, decoded as the request's class. Raises `OSError`."""
         request.encode()
         encoded = self._netlink.request(kind, flags, bytes(request.data[HEADER_BYTES:]))
-        answers = [type(request)(bytes(data)) for data in encoded]
+        replies = [type(request)(bytes(data)) for data in encoded]
         try:
-            for answer in answers:
-                answer.decode()
+            for reply in replies:
+                reply.decode()
         except NetlinkDecodeError as error:
             raise OSError(errno.EBADMSG, str(error)) from error
-        return answers
+        return replies
 
     # Links.
 
@@ -117,7 +117,6 @@ class RouteSocket:
         return self.link(name)
 
     def remove_link(self, index: int) -> None:
-        """Its addresses and routes go with it."""
         with translate_errors("remove", f"interface {index}", ignored=GONE):
             self._request(rtnl.RTM_DELLINK, CHANGE, message(ifinfmsg, index=index))
 
@@ -146,8 +145,8 @@ class RouteSocket:
 
     def _addresses(self, family: int, index: int) -> list[tuple[int, IPv4Interface | IPv6Interface]]:
         with translate_errors("read the addresses", f"interface {index}" if index else "the kernel", ignored=GONE):
-            answers = self._request(rtnl.RTM_GETADDR, DUMP, message(ifaddrmsg, family=family, index=index))
-            return [(each["index"], read_address(each)) for each in answers if each["family"] == family]
+            replies = self._request(rtnl.RTM_GETADDR, DUMP, message(ifaddrmsg, family=family, index=index))
+            return [(each["index"], read_address(each)) for each in replies if each["family"] == family]
         return []
 
     def add_address(self, link: Link, address: IPv4Interface | IPv6Interface) -> None:
@@ -164,11 +163,10 @@ class RouteSocket:
     # Routes.
 
     def routes(self, family: int = 6) -> list[KernelRoute]:
-        """smegmesh's routes of all interfaces and tables. The kernel leaves out the others, of which a router may have
-        a million."""
+        """smegmesh's routes in all tables. The kernel filters the dump, because a router may have a million routes."""
         with translate_errors("read the routes", "the kernel"):
-            answers = self._request(rtnl.RTM_GETROUTE, DUMP, message(rtmsg, family=FAMILIES[family], proto=PROTOCOL))
-        return [read_route(each) for each in answers if (each["family"], each["proto"]) == (FAMILIES[family], PROTOCOL)]
+            replies = self._request(rtnl.RTM_GETROUTE, DUMP, message(rtmsg, family=FAMILIES[family], proto=PROTOCOL))
+        return [read_route(each) for each in replies if (each["family"], each["proto"]) == (FAMILIES[family], PROTOCOL)]
 
     def add_route(self, route: KernelRoute, interface: str) -> None:
         """`interface` is the name for error messages."""
@@ -182,9 +180,8 @@ class RouteSocket:
     def next_hop(
         self, address: IPv4Address | IPv6Address, source: IPv4Address | IPv6Address | None = None
     ) -> NextHop | None:
-        """Where WireGuard's own packets to an address go. None if the route leads to this host itself, to several
-        hosts, or into an encapsulation. Raises `LocalError` if there is no route. Policy routing may depend on the
-        `source`."""
+        """Look up the route for WireGuard's own (marked) packets. None unless it is a plain unicast route. Raises
+        `LocalError` if there is no route. `source` matters for policy routing."""
         family = AF_INET if address.version == 4 else AF_INET6
         without_zone = str(address).partition("%")[0]
         origin = {} if source is None else {"src_len": source.max_prefixlen, "RTA_SRC": str(source)}
@@ -206,7 +203,7 @@ class RouteSocket:
         return None if found is None else [read_rule(each) for each in found if each.get("protocol") == PROTOCOL]
 
     def other_rules(self, family: int) -> list[ForeignRule] | None:
-        """The rules of the kernel and of other programs, in order. None if the kernel has no policy routing."""
+        """The foreign routing rules, including the kernel's, in order. None if the kernel has no policy routing."""
         found = self._all_rules(family)
         return None if found is None else [read_other_rule(each) for each in found if each.get("protocol") != PROTOCOL]
 
@@ -216,7 +213,7 @@ class RouteSocket:
         return None
 
     def check_policy_routing(self, family: int) -> None:
-        """Raise an error if the kernel has only one table. It would add every route there."""
+        """Raise `LocalError` if the kernel has only one routing table, in which case every route would end up there."""
         if family not in self._with_policy_routing and self.rules(family) is None:
             problem = f"this kernel has no policy routing, which IPv{family} routes out of a mesh need"
             option = "CONFIG_IP_MULTIPLE_TABLES" if family == 4 else "CONFIG_IPV6_MULTIPLE_TABLES"

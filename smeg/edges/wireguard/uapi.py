@@ -1,9 +1,7 @@
-"""The cross-platform userspace interface of WireGuard: text over a Unix socket, as wireguard-go and boringtun implement
-it.
+"""Speaks WireGuard's userspace configuration protocol (UAPI, wireguard.com/xplatform): text over a Unix socket.
 
-The functions that render and parse text are pure. `UapiSocket` opens a connection for each request, always has a
-deadline, and never reveals a private key. Answers are checked strictly, but unknown keys are ignored, because newer
-programs add some. Source: wireguard.com/xplatform.
+`UapiSocket` opens one connection per request, with a deadline. Errors never contain a private key. Responses are
+validated strictly, but unknown keys are ignored, because newer implementations add some.
 """
 
 from __future__ import annotations
@@ -25,23 +23,23 @@ from smeg.edges.system import root_helper
 from smeg.edges.system.listeners import connect_to, listener_of
 from smeg.edges.system.root_requests import ConnectToWireGuard, RemoveWireGuardSocket
 from smeg.edges.wireguard.errors import device_gone, error_for_errno
-from smeg.edges.wireguard.preshared import NO_KEY, preshared
+from smeg.edges.wireguard.preshared import NO_KEY, decode_preshared_key
 from smeg.edges.wireguard.programs import STOP_SECONDS, socket_path
 from smeg.errors import LocalError
 from smeg.model.addressing import ipv4
 from smeg.model.tunnels.interface import PeerStats, RemovePeer, SetPeer, WgPeer
 from smeg.problems.interfaces import UAPI_GARBLED
 
-MAX_ANSWER = 64 << 20
-"""In bytes. A device with 100,000 peers answers with about 30 MB."""
+MAX_RESPONSE_BYTES = 64 << 20
+"""A device with 100,000 peers responds with about 30 MB."""
 
 _MAX_CACHED = 1024
-"""Parsed prefixes and endpoints. The counters of a busy peer differ in each answer, but its addresses do not."""
+"""Parsed prefixes and endpoints. A busy peer's counters change in each response, but its addresses do not."""
 _GET = b"get=1\n\n"
 
 
 class UapiDevice(Struct, frozen=True):
-    """The answer to a `get`."""
+    """The parsed response to a `get`."""
 
     public_key: bytes
     """32 bytes, or empty if the device has no private key yet."""
@@ -53,7 +51,7 @@ class UapiDevice(Struct, frozen=True):
     handshakes: dict[bytes, PeerStats]
 
 
-class _Section(Struct):
+class _PeerFields(Struct):
     """One peer while its lines are being read."""
 
     prefixes: list[IPv6Network]
@@ -100,51 +98,49 @@ def render_peers(operations: Iterable[SetPeer | RemovePeer]) -> bytes:
     return ("\n".join(lines) + "\n\n").encode()
 
 
-def parse_status(answer: bytes) -> int:
-    """The error number (0 or positive) at the end of an answer. Raises `LocalError` with code `uapi-garbled`."""
-    with _garbled():
-        lines = answer.decode("ascii").rstrip("\n").split("\n")
-        return _status(lines[-1])
+def parse_status(response: bytes) -> int:
+    """The errno (0 or positive) at the end of a response. Raises `LocalError` with code `uapi-garbled`."""
+    with _translate_parse_errors():
+        lines = response.decode("ascii").rstrip("\n").split("\n")
+        return _parse_errno(lines[-1])
 
 
-def parse_get(answer: bytes, now: float) -> UapiDevice:
-    """The device in the answer to a `get`. `now` is wall-clock seconds, because the answer has the wall-clock time of
-    handshakes.
+def parse_get(response: bytes, now: float) -> UapiDevice:
+    """Parse the response to a `get`. `now` is wall-clock seconds, for computing the age of handshakes.
 
-    Raises `LocalError`: `uapi-garbled` if the answer is malformed, `device-failed` if it reports that `get` failed.
+    Raises `LocalError`: `uapi-garbled` if the response is malformed, `device-failed` if it reports an error.
     """
-    return DeviceReader().read(answer, now)
+    return DeviceReader().read(response, now)
 
 
 class DeviceReader:
-    """Parses one answer to `get` after another. Of thousands of peers, most have the same lines as in the last answer,
-    and these are not parsed again."""
+    """Parses successive `get` responses, and reuses the result for each peer whose lines have not changed."""
 
     def __init__(self) -> None:
-        self._parsed: dict[str, tuple[WgPeer, _Section]] = {}
-        """The peers in the last answer, by their lines."""
+        self._parsed: dict[str, tuple[WgPeer, _PeerFields]] = {}
+        """The peers of the last response, by their text."""
         self._read_head = lru_cache(maxsize=1)(_read_head)
 
-    def read(self, answer: bytes, now: float) -> UapiDevice:
+    def read(self, response: bytes, now: float) -> UapiDevice:
         """See `parse_get`."""
-        with _garbled():
-            body, _, last = f"\n{answer.decode('ascii')}".rstrip("\n").rpartition("\n")
-            number = _status(last)
+        with _translate_parse_errors():
+            body, _, last = f"\n{response.decode('ascii')}".rstrip("\n").rpartition("\n")
+            number = _parse_errno(last)
         if number:
             raise error_for_errno(number, "read the state", "the userspace WireGuard device")
-        with _garbled():
+        with _translate_parse_errors():
             head, *texts = body.split("\npublic_key=")
             public_key, listen_port, fwmark = self._read_head(head)
             self._parsed = {text: self._parsed.get(text) or _read_peer(text) for text in texts}
             peers = {peer.public_key: peer for peer, _ in self._parsed.values()}
             if len(peers) != len(texts):
                 raise ValueError("the same peer twice")
-        handshakes = {peer.public_key: _stats(section, now) for peer, section in self._parsed.values()}
+        handshakes = {peer.public_key: _stats(fields, now) for peer, fields in self._parsed.values()}
         return UapiDevice(public_key, listen_port, fwmark, peers, handshakes)
 
 
 class UapiTimeoutError(LocalError):
-    """The process has not answered in time."""
+    """The process has not responded in time."""
 
 
 class UapiSocket:
@@ -156,16 +152,16 @@ class UapiSocket:
         self.path = socket_path(name)
 
     def get(self) -> bytes:
-        """The whole answer to a `get`. Raises `LocalError`: `device-gone`, `device-failed`, `no-permission`."""
-        return self._ask(_GET)[0]
+        """The raw response to a `get`. Raises `LocalError`: `device-gone`, `device-failed`, `no-permission`."""
+        return self._request(_GET)[0]
 
     def identify(self) -> tuple[bytes, int]:
-        """The answer to a `get`, and the pid of the process that listens on the socket (unix(7), SO_PEERCRED)."""
-        return self._ask(_GET)
+        """The raw response to a `get`, and the PID of the listening process (SO_PEERCRED)."""
+        return self._request(_GET)
 
     def set(self, request: bytes) -> int:
-        """Send a `set`. Returns the error number (0 or positive) of the answer."""
-        return parse_status(self._ask(request)[0])
+        """Send a `set`. Returns the errno (0 or positive) of the response."""
+        return parse_status(self._request(request)[0])
 
     def is_listening(self) -> bool:
         """Whether a process listens on the socket. The socket file alone does not show that: a killed process leaves it
@@ -179,30 +175,30 @@ class UapiSocket:
         return True
 
     def needs_helper(self) -> bool:
-        """Whether a process of root listens on the socket, and this daemon is not root."""
+        """Whether the socket belongs to a root process, which this daemon can reach only through its root helper."""
         return False
 
     def remove(self) -> None:
-        """Remove the socket file. A process that listens there ends."""
+        """Remove the socket file, which makes wireguard-go exit."""
         self.path.unlink(missing_ok=True)
 
     def _connect(self) -> socket.socket:
         return connect_to(self.path, self._timeout)
 
-    def _ask(self, request: bytes) -> tuple[bytes, int]:
+    def _request(self, request: bytes) -> tuple[bytes, int]:
         deadline = monotonic() + self._timeout
         try:
             with self._connect() as connection:
                 listener = listener_of(connection)
                 connection.sendall(request)
-                answer = bytearray()
-                # An empty line ends an answer.
-                while not answer.endswith(b"\n\n"):
+                response = bytearray()
+                # An empty line ends the response.
+                while not response.endswith(b"\n\n"):
                     connection.settimeout(max(deadline - monotonic(), 0.001))
                     chunk = connection.recv(1 << 20)
-                    if not chunk or len(answer) + len(chunk) > MAX_ANSWER:
+                    if not chunk or len(response) + len(chunk) > MAX_RESPONSE_BYTES:
                         raise UAPI_GARBLED.error(f"the control socket of {self._name} broke off its answer")
-                    answer += chunk
+                    response += chunk
         except TimeoutError as error:
             problem = error_for_errno(errno.ETIMEDOUT, "use the control socket", self._name).problem
             raise UapiTimeoutError(problem.code, problem.message) from error
@@ -210,7 +206,7 @@ class UapiSocket:
             raise device_gone(self._name) from error
         except OSError as error:
             raise error_for_errno(error.errno or 0, "use the control socket", self._name) from error
-        return bytes(answer), listener.pid
+        return bytes(response), listener.pid
 
 
 class _UapiSocketWithHelper(UapiSocket):
@@ -232,7 +228,7 @@ uapi_socket = root_helper.here_or_in_helper(UapiSocket, _UapiSocketWithHelper)
 
 
 @contextmanager
-def _garbled() -> Iterator[None]:
+def _translate_parse_errors() -> Iterator[None]:
     try:
         yield
     except ValueError as error:
@@ -240,33 +236,33 @@ def _garbled() -> Iterator[None]:
         raise UAPI_GARBLED.error(f"a userspace WireGuard device gave a malformed answer: {reason}") from None
 
 
-def _status(line: str) -> int:
+def _parse_errno(line: str) -> int:
     field, _, value = line.partition("=")
     if field != "errno":
         raise ValueError("no errno at the end")
-    return _number(value.removeprefix("-"), 0xFFFF)
+    return _parse_number(value.removeprefix("-"), 0xFFFF)
 
 
-def _number(text: str, most: int) -> int:
-    if not (text.isascii() and text.isdigit() and len(text) <= 20 and int(text) <= most):
+def _parse_number(text: str, maximum: int) -> int:
+    if not (text.isascii() and text.isdigit() and len(text) <= 20 and int(text) <= maximum):
         raise ValueError("a number is malformed or out of range")
     return int(text)
 
 
-def _key(text: str) -> bytes:
+def _parse_key(text: str) -> bytes:
     key = bytes.fromhex(text)
     if len(text) != 2 * KEY_BYTES or len(key) != KEY_BYTES:
         raise ValueError("a key does not have 64 hexadecimal digits")
     return key
 
 
-def _public(text: str) -> bytes:
+def _derive_public_key(text: str) -> bytes:
     """The public key for a private key; empty for all zeros, which stand for no key."""
-    private = _key(text)
+    private = _parse_key(text)
     return x25519_public(Secret(private)) if any(private) else b""
 
 
-def _fields(lines: Iterable[str]) -> Iterator[tuple[str, str]]:
+def _split_lines(lines: Iterable[str]) -> Iterator[tuple[str, str]]:
     for line in lines:
         key, equals, value = line.partition("=")
         if not equals:
@@ -277,53 +273,53 @@ def _fields(lines: Iterable[str]) -> Iterator[tuple[str, str]]:
 def _read_head(text: str) -> tuple[bytes, int, int]:
     """The public key, the port and the firewall mark in the lines before the first peer."""
     public_key, listen_port, fwmark = b"", 0, 0
-    for key, value in _fields(text.split("\n")[1:]):
+    for key, value in _split_lines(text.split("\n")[1:]):
         match key:
             case "private_key":
-                public_key = _public(value)
+                public_key = _derive_public_key(value)
             case "own_public_key":
-                public_key = _key(value)
+                public_key = _parse_key(value)
             case "listen_port":
-                listen_port = _number(value, 0xFFFF)
+                listen_port = _parse_number(value, 0xFFFF)
             case "fwmark":
-                fwmark = _number(value, 0xFFFFFFFF)
+                fwmark = _parse_number(value, 0xFFFFFFFF)
     return public_key, listen_port, fwmark
 
 
-def _read_peer(text: str) -> tuple[WgPeer, _Section]:
+def _read_peer(text: str) -> tuple[WgPeer, _PeerFields]:
     """`text` begins with the value of the peer's `public_key`."""
     public_key, *lines = text.split("\n")
-    section = _Section([])
-    for key, value in _fields(lines):
-        _read_peer_line(section, key, value)
-    return _peer(_key(public_key), section), section
+    fields = _PeerFields([])
+    for key, value in _split_lines(lines):
+        _read_peer_line(fields, key, value)
+    return _peer(_parse_key(public_key), fields), fields
 
 
-def _read_peer_line(section: _Section, key: str, value: str) -> None:
+def _read_peer_line(fields: _PeerFields, key: str, value: str) -> None:
     match key:
         case "endpoint":
-            section.endpoint = _endpoint(value)
+            fields.endpoint = _parse_endpoint(value)
         case "allowed_ip":
-            section.prefixes.append(_prefix(value))
+            fields.prefixes.append(_parse_prefix(value))
         case "persistent_keepalive_interval":
-            section.keepalive = _number(value, 0xFFFF)
+            fields.keepalive = _parse_number(value, 0xFFFF)
         case "preshared_key":
-            section.preshared = preshared(_key(value))
+            fields.preshared = decode_preshared_key(_parse_key(value))
         case "last_handshake_time_sec":
-            section.handshake += _number(value, 1 << 40) * 1_000_000_000
+            fields.handshake += _parse_number(value, 1 << 40) * 1_000_000_000
         case "last_handshake_time_nsec":
-            section.handshake += _number(value, 999_999_999)
+            fields.handshake += _parse_number(value, 999_999_999)
         case "rx_bytes":
-            section.received = _number(value, (1 << 64) - 1)
+            fields.received = _parse_number(value, (1 << 64) - 1)
         case "tx_bytes":
-            section.sent = _number(value, (1 << 64) - 1)
+            fields.sent = _parse_number(value, (1 << 64) - 1)
 
 
-_prefix = lru_cache(maxsize=_MAX_CACHED)(ipv4.read)
+_parse_prefix = lru_cache(maxsize=_MAX_CACHED)(ipv4.read)
 
 
 @lru_cache(maxsize=_MAX_CACHED)
-def _endpoint(text: str) -> Endpoint:
+def _parse_endpoint(text: str) -> Endpoint:
     host, colon, port = text.rpartition(":")
     if not colon:
         raise ValueError("an endpoint has no port")
@@ -331,13 +327,13 @@ def _endpoint(text: str) -> Endpoint:
     address = ip_address(host[1:-1] if bracketed else host)
     if (address.version == 6) != bracketed:
         raise ValueError("only an IPv6 endpoint has brackets, and it needs them")
-    return Endpoint(str(address), _number(port, 0xFFFF))
+    return Endpoint(str(address), _parse_number(port, 0xFFFF))
 
 
-def _peer(key: bytes, section: _Section) -> WgPeer:
-    return WgPeer(key, tuple(sorted(section.prefixes)), section.endpoint, section.keepalive, section.preshared)
+def _peer(key: bytes, fields: _PeerFields) -> WgPeer:
+    return WgPeer(key, tuple(sorted(fields.prefixes)), fields.endpoint, fields.keepalive, fields.preshared)
 
 
-def _stats(section: _Section, now: float) -> PeerStats:
-    age = max(now - section.handshake / 1e9, 0.0) if section.handshake else None
-    return PeerStats(section.endpoint, age, section.received, section.sent)
+def _stats(fields: _PeerFields, now: float) -> PeerStats:
+    age = max(now - fields.handshake / 1e9, 0.0) if fields.handshake else None
+    return PeerStats(fields.endpoint, age, fields.received, fields.sent)

@@ -1,4 +1,4 @@
-"""The underlay as WireGuard interfaces need it: name resolution, probes, and the ports of the interfaces."""
+"""Gives a WireGuard interface its access to the underlay network: name resolution, probes and the raw UDP port."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from smeg.edges.wireguard.port import WireGuardPort
 
 
 class Underlay(Resolver):
-    """`smeg/interface/underlay.py` documents the methods. Sockets are opened when they are first needed."""
+    """Implements the protocol in `smeg/interface/underlay.py`. Sockets are opened on first use."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -60,6 +60,6 @@ class Underlay(Resolver):
 
 
 @lru_cache(maxsize=1024)
-def _may_be_overlay(host: str, second: int) -> bool:
-    """Each route is looked up once a second."""
+def _may_be_overlay(host: str, cache_second: int) -> bool:
+    """`cache_second` only makes cache entries expire."""
     return may_be_overlay(host)

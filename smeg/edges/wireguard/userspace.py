@@ -1,8 +1,8 @@
-"""WireGuard in a userspace process (wireguard-go or boringtun), which is controlled over a Unix socket.
+"""Implements the backend for userspace WireGuard (wireguard-go or boringtun), controlled over its UAPI socket.
 
-When the daemon is killed, the process keeps running, and so do its tunnels. The next daemon adopts it: the WireGuard
-key proves that it belongs to smegmesh, and the socket reveals its PID. `close` ends the process and removes its socket
-file. Processes of other programs are never touched.
+If the daemon is killed, the process and its tunnels keep running. The next daemon adopts it: the WireGuard key proves
+ownership, and the socket reveals the PID. `close` stops the process and removes its socket file. Foreign processes are
+never touched.
 """
 
 from __future__ import annotations
@@ -47,12 +47,10 @@ from smeg.problems.interfaces import DEVICE_GONE, NO_BACKEND, WIREGUARD_IS_ROOT
 from smeg.replacing import replace
 
 START_SECONDS = 10.0
-PAUSE_SECONDS = 0.002
-"""Seconds between two checks while waiting."""
+POLL_SECONDS = 0.002
 PEERS_PER_REQUEST = 250
-"""The most peers in one request."""
 ATTEMPTS_UNTIL_HUNG = 2
-"""A process hangs if so many requests in a row time out. One timeout may come from a stall of the whole host."""
+"""Consecutive timeouts after which the process counts as hung. A single one may be a pause of the whole host."""
 
 
 class UserspaceBackend(HostBackend):
@@ -65,18 +63,18 @@ class UserspaceBackend(HostBackend):
         super().__init__()
         self._program = program
         self._socket: UapiSocket | None = None
-        """The socket of the process that `close` ends."""
+        """The socket of the process that `close` stops."""
         self._child: subprocess.Popen[bytes] | None = None
         self._adopted: OtherProcess | None = None
-        """The process, if a killed daemon had started it."""
+        """The process, if an earlier daemon started it."""
         self._timeouts = 0
         self._reader = DeviceReader()
 
     def handshakes(self) -> Mapping[bytes, PeerStats]:
-        return self._device().handshakes
+        return self._read_device().handshakes
 
     def program_version(self) -> str:
-        return version_text(running_version(self._opened().spec.name))
+        return version_text(running_version(self._require_open().spec.name))
 
     def _create(self, spec: InterfaceSpec, ip: RouteSocket) -> Link:
         socket = uapi_socket(spec.name)
@@ -85,15 +83,15 @@ class UserspaceBackend(HostBackend):
         socket.remove()
         self._socket = socket
         self._child = launch(choose_program(self._program), spec.name)
-        # A socket from the root helper takes connections before the process has made the interface.
-        self._await(lambda: socket.is_listening() and ip.find_link(spec.name) is not None, spec.name)
+        # A socket from the root helper accepts connections before the process has created the interface.
+        self._wait_until(lambda: socket.is_listening() and ip.find_link(spec.name) is not None, spec.name)
         return ip.link(spec.name)
 
     def _adopt(self, spec: InterfaceSpec) -> None:
         socket = uapi_socket(spec.name)
         try:
-            answer, pid = socket.identify()
-            public_key = parse_get(answer, time.time()).public_key
+            response, pid = socket.identify()
+            public_key = parse_get(response, time.time()).public_key
         except LocalError as error:
             raise interface_taken(spec.name, f"no WireGuard process answers for it: {error.problem.message}") from error
         check_key(spec, public_key)
@@ -102,13 +100,13 @@ class UserspaceBackend(HostBackend):
             self.notes = (WIREGUARD_IS_ROOT.problem(message),)
         else:
             self._adopted = OtherProcess.find(pid)
-        # Ask for the PID again. If the process had ended before `find`, another one could have its PID by now.
+        # Recheck the PID: if the process exited before `find`, the PID may have been reused.
         if socket.identify()[1] != pid:
             raise device_gone(spec.name)
         self._socket = socket
 
     def _read_wireguard(self, state: InterfaceState) -> InterfaceState:
-        device = self._device()
+        device = self._read_device()
         return replace(
             state,
             public_key=device.public_key,
@@ -124,8 +122,8 @@ class UserspaceBackend(HostBackend):
     def _close_wireguard(self) -> None:
         try:
             if self._socket is not None:
-                self._end_process()
-                # This also ends a process of root, or a process in another PID namespace.
+                self._stop_process()
+                # This also stops a root process, or one in another PID namespace.
                 self._socket.remove()
         finally:
             self._socket = self._child = self._adopted = None
@@ -134,44 +132,44 @@ class UserspaceBackend(HostBackend):
             self._timeouts = 0
 
     def _uapi(self) -> UapiSocket:
-        return uapi_socket(self._opened().spec.name)
+        return uapi_socket(self._require_open().spec.name)
 
-    def _device(self) -> UapiDevice:
-        """A process that hangs counts as gone, so the owner closes this backend and opens another."""
+    def _read_device(self) -> UapiDevice:
+        """Reports a hung process as `device-gone`, so that the owner closes this backend and opens a new one."""
         while self._timeouts < ATTEMPTS_UNTIL_HUNG:
             try:
-                answer = self._uapi().get()
+                response = self._uapi().get()
             except UapiTimeoutError:
                 self._timeouts += 1
             else:
                 self._timeouts = 0
-                return self._reader.read(answer, time.time())
-        message = f"{self._program} for {self._opened().spec.name} has stopped answering"
+                return self._reader.read(response, time.time())
+        message = f"{self._program} for {self._require_open().spec.name} has stopped answering"
         raise DEVICE_GONE.error(message, "hung")
 
-    def _set(self, what: str, request: bytes) -> None:
-        if number := self._uapi().set(request):
-            raise error_for_errno(number, what, self._opened().spec.name)
+    def _set(self, action: str, request: bytes) -> None:
+        error_number = self._uapi().set(request)
+        if error_number:
+            raise error_for_errno(error_number, action, self._require_open().spec.name)
 
-    def _await(self, ready: Callable[[], bool], name: str) -> None:
-        """Wait until `ready()` is true. Raises `LocalError` with code `no-backend` if the child process ends, or after
-        `START_SECONDS`."""
+    def _wait_until(self, ready: Callable[[], bool], name: str) -> None:
+        """Poll `ready`. Raises `LocalError` with code `no-backend` if the child exits, or after `START_SECONDS`."""
         deadline = time.monotonic() + START_SECONDS
         while not ready():
-            ended = self._child is not None and self._child.poll() is not None
-            if ended or time.monotonic() > deadline:
-                output = error_output(choose_program(self._program), name) if ended else ""
-                why = "stopped immediately" if ended else f"was not ready within {START_SECONDS:g} s"
-                message = f"{self._program} -f {name} {why}{output and ': ' + output}"
+            has_exited = self._child is not None and self._child.poll() is not None
+            if has_exited or time.monotonic() > deadline:
+                output = error_output(choose_program(self._program), name) if has_exited else ""
+                why = "stopped immediately" if has_exited else f"was not ready within {START_SECONDS:g} s"
+                message = f"{self._program} -f {name} {why}" + (f": {output}" if output else "")
                 if not os.path.exists(TUN):
                     raise NO_BACKEND.error(f"there is no /dev/net/tun, and {message}", "tun")
                 raise NO_BACKEND.error(message, "start", program=self._program)
-            time.sleep(PAUSE_SECONDS)
+            time.sleep(POLL_SECONDS)
 
     def _configure(self, listen_port: int, mtu: int) -> None:
-        interface = self._opened()
+        interface = self._require_open()
         spec = interface.spec
-        before = self._device()
+        before = self._read_device()
         if before.public_key != x25519_public(spec.private_key):
             self._set("set the key", render_key(spec.private_key))
         if before.fwmark != DIRECT_MARK:
@@ -179,23 +177,23 @@ class UserspaceBackend(HostBackend):
         interface.ip.bring_up(spec.name, mtu)
         # The process binds its port when the kernel reports that the link is up. If a port is set before that, a
         # failure is not reported.
-        self._await(lambda: self._device().listen_port != 0, spec.name)
-        bound = self._device().listen_port
+        self._wait_until(lambda: self._read_device().listen_port != 0, spec.name)
+        bound = self._read_device().listen_port
         if listen_port not in (0, bound):
             self._set_port(listen_port, bound)
 
     def _set_port(self, wanted: int, before: int) -> None:
-        spec, socket = self._opened().spec, self._uapi()
-        number = socket.set(render_port(wanted))
-        if number == 0:
+        spec, socket = self._require_open().spec, self._uapi()
+        error_number = socket.set(render_port(wanted))
+        if error_number == 0:
             return
         # The process has closed the old port already, so open it again.
         socket.set(render_port(before))
-        if number == errno.EADDRINUSE:
+        if error_number == errno.EADDRINUSE:
             raise port_in_use(spec.name, wanted)
-        raise error_for_errno(number, "set the port", spec.name)
+        raise error_for_errno(error_number, "set the port", spec.name)
 
-    def _end_process(self) -> None:
+    def _stop_process(self) -> None:
         if self._child is not None:
             self._child.terminate()
             try:

@@ -1,4 +1,4 @@
-"""Finds out whether packets go through a slow version of wireguard-go."""
+"""Detects slow (outdated) versions of wireguard-go, both running and installed."""
 
 from __future__ import annotations
 
@@ -13,15 +13,16 @@ _VERSION = re.compile(r"(\d{1,9})\.(\d{1,9})\.(\d{1,9})")
 
 
 def slow_version(program: str, reported: Iterable[str]) -> tuple[str, bool]:
-    """Returns two values. The first is the oldest version that the daemon has reported for its interfaces, or that
-    would run a new interface, if it is slow, and otherwise empty. The second is whether a faster version is installed:
-    a process keeps running when its program is replaced or the daemon restarts."""
-    newest = version(choose_program(program))
+    """Returns (the slow version in use or "", whether a fast one is installed and only needs to be started).
+
+    `reported` are the versions that run the daemon's interfaces. Without any, the installed version counts.
+    """
+    newest_installed = version(choose_program(program))
     running = [(int(found[1]), int(found[2]), int(found[3])) for found in map(_VERSION.fullmatch, reported) if found]
-    oldest = min(running, default=newest)
-    if oldest is None or oldest >= FIRST_FAST_VERSION:
+    in_use = min(running, default=newest_installed)
+    if in_use is None or in_use >= FIRST_FAST_VERSION:
         return "", False
-    return version_text(oldest), newest is not None and newest >= FIRST_FAST_VERSION
+    return version_text(in_use), newest_installed is not None and newest_installed >= FIRST_FAST_VERSION
 
 
 def version_text(found: Version | None) -> str:
@@ -29,14 +30,14 @@ def version_text(found: Version | None) -> str:
 
 
 def running_version(interface: str) -> Version | None:
-    """The version of the wireguard-go that runs an interface. None for an interface of the kernel, and if this
-    user may not look at the process.
+    """The version of the wireguard-go behind an interface. None for a kernel interface, or without permission.
 
-    Only the daemon may call this: it runs a program of the daemon's choice, which has to stay in the daemon's sandbox.
+    Only the daemon may call this: it executes a binary that the daemon controls, which must stay in the daemon's
+    sandbox.
     """
     try:
         pid, user = listener_at(socket_path(interface))
-        # The process has chosen its program itself, so that program must not run with more rights than the process.
+        # The process controls its executable, so run that with no more privileges than the process has.
         other_user = user if user.uid != os.geteuid() else None
         with open(f"/proc/{pid}/exe", "rb") as program:
             return version(f"/proc/self/fd/{program.fileno()}", other_user, [program.fileno()])
