@@ -19,7 +19,7 @@ from smeg.backoff import Backoff
 from smeg.core import Message
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.routers.port_mapping import PortMappings
-from smeg.edges.routers.router import OwnPort, listen_for_announcements
+from smeg.edges.routers.router import InternalPort, listen_for_announcements
 from smeg.edges.system.sockets import discard_waiting
 from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
@@ -34,7 +34,7 @@ REQUEST_DELAY = 0.5
 class RouterAnswered(Struct, frozen=True):
     """The finished call of `PortMappings.keep_open`."""
 
-    call: Future[dict[OwnPort, Endpoint]]
+    call: Future[dict[InternalPort, Endpoint]]
 
 
 class PortMappingActor(Actor):
@@ -45,8 +45,8 @@ class PortMappingActor(Actor):
         self._mappings = PortMappings(nonce)
         self._thread = ThreadPoolExecutor(1, "port-mapping")
         self._announcements = listen_for_announcements()
-        self._gossip: OwnPort | None = None
-        self._tunnels: dict[str, OwnPort] = {}
+        self._gossip: InternalPort | None = None
+        self._tunnels: dict[str, InternalPort] = {}
         """The UDP ports of the tunnels, by mesh."""
         self._request_at = inf
         self._is_waiting = False
@@ -97,7 +97,7 @@ class PortMappingActor(Actor):
             self._announcements.close()
         self._thread.shutdown(wait=False)
 
-    def _ask_router(self, gossip: OwnPort) -> None:
+    def _ask_router(self, gossip: InternalPort) -> None:
         self._is_waiting = True
         self._request_at = inf
         # Heartbeats come as datagrams to the UDP port with the number of the gossip port. If they cannot, they come

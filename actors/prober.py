@@ -15,7 +15,7 @@ from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.config.values import PublicEndpoint
 from smeg.core import Message
-from smeg.edges.netlink.host_routes import reaches
+from smeg.edges.netlink.host_routes import read_route_coverage
 from smeg.edges.underlay.tcp_probe import TcpProbe
 from smeg.errors import Problem
 from smeg.routing.probing import PROBE_INTERVAL, TIMEOUT, HealthCheck, OfferedNetworks
@@ -79,7 +79,7 @@ class ProberActor(Actor):
     def _check_routes(self, now: float) -> list[Message]:
         """Check whether the host has routes to the networks."""
         before = self._offered.lost
-        changed = self._offered.record(reaches(self._networks), now)
+        changed = self._offered.record(read_route_coverage(self._networks), now)
         # A single slow reading says nothing about the next reading, because the host may have stood still during it.
         cost = self.runtime.now() - now
         self._check_at, self._last_cost = now + max(PROBE_INTERVAL, PAUSE_FACTOR * min(cost, self._last_cost)), cost

@@ -10,7 +10,7 @@ from pathlib import Path
 import orjson
 
 from smeg.edges.host_setup.route_check import RouteChanges, RouteCheck
-from smeg.edges.netlink.host_routes import Reach, default_routes, reaches, routed_ipv4
+from smeg.edges.netlink.host_routes import Coverage, default_routes, read_route_coverage, routed_ipv4
 from smeg.edges.netlink.route_listing import MAX_LISTED, routes_to
 from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.system.interfaces import read_local_networks
@@ -169,7 +169,7 @@ def the_routes_that_matter_are_found_among_more_routes_than_are_listed(folder: P
         "203.0.113.1",
         "2001:db8:f::1",
     ]
-    assert reaches([mapped(LAN)])[mapped(LAN)][1] is Reach.WHOLE
+    assert read_route_coverage([mapped(LAN)])[mapped(LAN)][1] is Coverage.WHOLE
     with closing(RouteChanges()) as changes:
         changes.follow([FAR_LAN])
         for network, matters in (("192.168.8.0/24", False), ("192.168.7.9", True), ("192.0.0.0/8", True)):
@@ -192,7 +192,7 @@ def an_interface_whose_name_is_not_utf_8_is_read_and_named(folder: Path) -> None
     sh(rf"""{NETWORKS}name=$(printf 'b\374ro'); ip link add $name up type bridge
         ip address add 192.168.7.1/24 dev $name; ip address add fd07::1/64 dev $name nodad""")
     assert {FAR_LAN, ip_network("fd07::/64")} <= set(read_local_networks().networks)
-    assert mapped(FAR_LAN) in reaches([mapped(FAR_LAN)])
+    assert mapped(FAR_LAN) in read_route_coverage([mapped(FAR_LAN)])
     with closing(Keeper(folder)) as keeper:
         keeper.set_up(USER)
         assert b"go to b?ro" in orjson.dumps(problems(keeper))

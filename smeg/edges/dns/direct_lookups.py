@@ -16,7 +16,7 @@ from dns.rdtypes.IN.A import A
 from dns.rdtypes.IN.AAAA import AAAA
 
 from smeg.edges.dns.nameservers import PORT, Server, announced_servers, nameservers, program_resolvers
-from smeg.edges.netlink.route_lookup import way_to
+from smeg.edges.netlink.route_lookup import egress_for
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.sockets import family_of, underlay_socket
 from smeg.model.routes.exit_choice import ANY_DNS_SERVER
@@ -67,7 +67,7 @@ def dnsmasq_upstreams(cache: Server) -> Iterator[Server]:
 def _routers() -> Iterator[Server]:
     for address in ANY_DNS_SERVER:
         with suppress(OSError):
-            if (way := way_to(address, DIRECT_MARK)) is not None and way.gateway is not None:
+            if (way := egress_for(address, DIRECT_MARK)) is not None and way.gateway is not None:
                 has_zone = way.gateway.version == 6 and way.gateway.is_link_local
                 yield f"{way.gateway}%{way.interface}" if has_zone else str(way.gateway), PORT
 

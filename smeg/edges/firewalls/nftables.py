@@ -10,7 +10,7 @@ import errno
 import re
 from contextlib import closing
 
-from smeg.edges.netlink.host_watch import filter_generation
+from smeg.edges.netlink.host_watch import nftables_generation
 from smeg.edges.netlink.requests import GET, Netlink, text_attribute
 from smeg.edges.system.commands import run
 
@@ -92,7 +92,7 @@ class NftablesTable:
         whole = first + replacement_script(self._family, self._name, rules)
         error = "" if is_updated else run(_LOAD, whole, TIMEOUT_SECONDS).error
         self._rules = None if error else rules
-        self._generation = filter_generation()
+        self._generation = nftables_generation()
         self._listing = self._list()
         return error
 
@@ -106,7 +106,7 @@ class NftablesTable:
         if self._rules and not self._listing:
             # Another program removed the table before it could be listed.
             return False
-        generation = filter_generation()
+        generation = nftables_generation()
         if generation != self._generation and self._list() != self._listing:
             return False
         self._generation = generation

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Collection
 
 from smeg.edges.netlink.host_watch import RouteWatch
-from smeg.edges.netlink.route_decoding import Overlapping, is_own_route
+from smeg.edges.netlink.route_decoding import OverlapFilter, is_own_route
 from smeg.edges.netlink.route_lookup import look_up
 from smeg.errors import Problem
 from smeg.host.layout import Layout
@@ -27,11 +27,11 @@ class RouteChanges:
 
     def __init__(self) -> None:
         self._watch = RouteWatch()
-        self._overlaps = Overlapping(())
+        self._overlaps = OverlapFilter(())
         self._paused_until: float | None = None
 
     def follow(self, networks: Collection[Network]) -> None:
-        self._overlaps = Overlapping(networks)
+        self._overlaps = OverlapFilter(networks)
 
     def descriptors(self, schedule: Schedule) -> tuple[int, ...]:
         """The descriptors to wait for now."""

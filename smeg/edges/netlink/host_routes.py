@@ -31,7 +31,7 @@ _DEFAULT = IPv6Network("::/0")
 _DEFAULTS = (_DEFAULT, ALL_IPV4)
 
 
-class Reach(IntEnum):
+class Coverage(IntEnum):
     """How much of a network this host has routes to."""
 
     NONE = 0
@@ -42,12 +42,12 @@ class Reach(IntEnum):
     WHOLE = 3
 
 
-def reaches(networks: Iterable[IPv6Network]) -> dict[IPv6Network, tuple[Reach, Reach]]:
+def read_route_coverage(networks: Iterable[IPv6Network]) -> dict[IPv6Network, tuple[Coverage, Coverage]]:
     """How much of each network is reached: now, and if all interfaces had a link. Networks without an entry are not
     reached at all. IPv4 networks are mapped prefixes."""
     found = frozenset(networks)
     routes = routes_to([unmapped(network) for network in found])
-    return reached(routes, found, {name: _has_link(name) for name in {route.interface for route in routes}})
+    return route_coverage(routes, found, {name: _has_link(name) for name in {route.interface for route in routes}})
 
 
 def default_routes(family: int) -> list[ListedRoute]:
@@ -91,30 +91,30 @@ def _counts(route: ListedRoute) -> bool:
     return route.kind in ("unicast", "local")
 
 
-def reached(
+def route_coverage(
     routes: Iterable[ListedRoute], networks: frozenset[IPv6Network], links: Mapping[str, bool]
-) -> dict[IPv6Network, tuple[Reach, Reach]]:
-    """The result of `reaches` for these routes. `links` says which interfaces have a link."""
-    found: dict[IPv6Network, tuple[Reach, Reach]] = {}
+) -> dict[IPv6Network, tuple[Coverage, Coverage]]:
+    """The result of `read_route_coverage` for these routes. `links` says which interfaces have a link."""
+    found: dict[IPv6Network, tuple[Coverage, Coverage]] = {}
     for route in filter(_counts, routes):
         prefix = mapped(route.prefix) if isinstance(route.prefix, IPv4Network) else route.prefix
         if any(map(prefix.subnet_of, _NOT_FOR_OTHERS)):
             continue
         for network in networks:
             reach = _reach(network, prefix, is_own_address=route.kind == "local")
-            now, if_linked = found.get(network, (Reach.NONE, Reach.NONE))
+            now, if_linked = found.get(network, (Coverage.NONE, Coverage.NONE))
             if links.get(route.interface, True):
                 now = max(now, reach)
             found[network] = now, max(if_linked, reach)
     return found
 
 
-def _reach(network: IPv6Network, routed: IPv6Network, is_own_address: bool) -> Reach:
+def _reach(network: IPv6Network, routed: IPv6Network, is_own_address: bool) -> Coverage:
     if not network.overlaps(routed) or (routed == _DEFAULT and network.subnet_of(ALL_IPV4)):
-        return Reach.NONE
+        return Coverage.NONE
     if is_own_address or (routed in _DEFAULTS) != (network in _DEFAULTS):
-        return Reach.BY_DEFAULT
-    return Reach.WHOLE if network.subnet_of(routed) else Reach.PARTLY
+        return Coverage.BY_DEFAULT
+    return Coverage.WHOLE if network.subnet_of(routed) else Coverage.PARTLY
 
 
 def _has_link(interface: str) -> bool:

@@ -126,7 +126,7 @@ class Ipv4RouteWatch(_NetlinkWatch):
         super().__init__(_subscribe(socket.NETLINK_ROUTE, _IPV4_ROUTE_GROUPS, [(RETURN_LENGTH, 0, 0, 1)]))
 
 
-def filter_generation() -> int:
+def nftables_generation() -> int:
     """The generation number of nftables' rules. 0 if the kernel has no nftables, or does not answer."""
     with suppress(OSError, struct.error), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER) as one:
         one.settimeout(1.0)

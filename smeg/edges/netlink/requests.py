@@ -87,7 +87,7 @@ class Netlink:
                 raise OSError(errno.EINTR, "the list keeps changing")
 
     @classmethod
-    def first_of_list(cls, protocol: int, kind: int, body: bytes, most: int) -> list[memoryview]:
+    def dump_head(cls, protocol: int, kind: int, body: bytes, most: int) -> list[memoryview]:
         """The first messages of a list that may be very long. A socket cannot skip the rest, so each call has a socket
         of its own. Raises `OSError`."""
         with closing(cls(protocol)) as kernel:

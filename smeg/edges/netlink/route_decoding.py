@@ -1,6 +1,6 @@
 """Decodes the kernel's messages about the routes of all programs. Sources: linux/rtnetlink.h and linux/nexthop.h.
 
-A host may have very many routes, so `Overlapping` sorts messages out before any object is made of them.
+A host may have very many routes, so `OverlapFilter` sorts messages out before any object is made of them.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _Hop = tuple[int, Address | None]
 """The index of an interface, and the gateway."""
 
 
-class Overlapping:
+class OverlapFilter:
     """Tells whether a message is about a route that overlaps any of these networks."""
 
     def __init__(self, networks: Iterable[Network]) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator
 from itertools import chain
 
 from smeg.edges.netlink.requests import Netlink
-from smeg.edges.netlink.route_decoding import FAMILIES, ROUTE, RTM_GETROUTE, Overlapping, decode_route
+from smeg.edges.netlink.route_decoding import FAMILIES, ROUTE, RTM_GETROUTE, OverlapFilter, decode_route
 from smeg.edges.netlink.route_lookup import matching_routes
 from smeg.model.host_setup.kernel_routing import PROTOCOL, ListedRoute, Network, Packet
 from smeg.model.tunnels.interface import DIRECT_MARK
@@ -31,7 +31,7 @@ def routes_to(networks: Collection[Network]) -> list[ListedRoute]:
     families = sorted({each.version for each in networks})
     try:
         messages = chain.from_iterable(_messages(family, networks) for family in families)
-        return list(dict.fromkeys(chain.from_iterable(map(decode_route, filter(Overlapping(networks), messages)))))
+        return list(dict.fromkeys(chain.from_iterable(map(decode_route, filter(OverlapFilter(networks), messages)))))
     except OSError as error:
         raise DEVICE_FAILED.error(f"cannot read the routes of this host: {error.strerror}") from error
 
@@ -46,7 +46,7 @@ def _messages(family: int, networks: Collection[Network]) -> Iterator[memoryview
 
 def _listed(family: int, protocol: int = 0) -> list[memoryview]:
     query = ROUTE.pack(FAMILIES[family], 0, 0, protocol, 0, 0)
-    return Netlink.first_of_list(socket.NETLINK_ROUTE, RTM_GETROUTE, query, MAX_LISTED)
+    return Netlink.dump_head(socket.NETLINK_ROUTE, RTM_GETROUTE, query, MAX_LISTED)
 
 
 def _samples(networks: Collection[Network]) -> Iterator[Packet]:

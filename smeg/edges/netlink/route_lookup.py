@@ -48,7 +48,7 @@ _REFUSALS: dict[int | None, Refusal] = {
 }
 
 
-class Way(Struct, frozen=True):
+class Egress(Struct, frozen=True):
     interface: str
     gateway: IPv4Address | IPv6Address | None = None
 
@@ -57,10 +57,10 @@ class Way(Struct, frozen=True):
         return self.interface.startswith(MESH_PREFIX)
 
 
-def way_to(address: IPv4Address | IPv6Address, mark: int) -> Way | None:
+def egress_for(address: IPv4Address | IPv6Address, mark: int) -> Egress | None:
     """None if the packet would not be sent. Raises `OSError` if the kernel cannot be asked."""
     routed = look_up(Packet(address, 0, mark))
-    return Way(routed.interface, routed.gateway) if routed.interface else None
+    return Egress(routed.interface, routed.gateway) if routed.interface else None
 
 
 def look_up(packet: Packet) -> RouteLookup:

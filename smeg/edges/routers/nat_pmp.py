@@ -8,7 +8,7 @@ from ipaddress import IPv4Address
 from typing import Any
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.routers.router import Epoch, Opened, OwnPort, clock, exchange
+from smeg.edges.routers.router import Epoch, InternalPort, Lease, clock, exchange
 from smeg.errors import RemoteError
 
 _HEADER = struct.Struct(">BBHI")
@@ -35,25 +35,25 @@ class NatPmp:
         self._router = router
         self._epoch = Epoch()
 
-    def open(self, port: OwnPort, external: int, seconds: int) -> Opened | None:
-        """See `PortOpener.open`."""
+    def open(self, port: InternalPort, external: int, seconds: int) -> Lease | None:
+        """See `MappingClient.open`."""
         address = self._ask(0, _ADDRESS_REQUEST, _ADDRESS_ANSWER)
         mapped = self._map(port, external, seconds) if address is not None else None
         if address is None or mapped is None:
             return None
-        return Opened(Endpoint(str(IPv4Address(address[0])), mapped[0]), mapped[1])
+        return Lease(Endpoint(str(IPv4Address(address[0])), mapped[0]), mapped[1])
 
-    def close(self, port: OwnPort, external: int) -> bool:
+    def close(self, port: InternalPort, external: int) -> bool:
         # A request that ends a mapping has 0 as external port and as lifetime.
         try:
             return self._map(port, 0, 0) is not None
         except RemoteError:
             return True
 
-    def has_lost_mappings(self) -> bool:
-        return self._epoch.has_restarted()
+    def take_lost_flag(self) -> bool:
+        return self._epoch.take_restart_flag()
 
-    def _map(self, port: OwnPort, external: int, seconds: int) -> tuple[int, int] | None:
+    def _map(self, port: InternalPort, external: int, seconds: int) -> tuple[int, int] | None:
         """The external port, and the lifetime of its mapping in seconds."""
         protocol, internal = port
         opcode = _OPCODES[protocol]

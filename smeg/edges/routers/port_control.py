@@ -7,7 +7,7 @@ import struct
 from ipaddress import IPv6Address
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.routers.router import Epoch, Opened, OwnPort, clock, exchange
+from smeg.edges.routers.router import Epoch, InternalPort, Lease, clock, exchange
 from smeg.errors import RemoteError
 
 _VERSION = 2
@@ -41,8 +41,8 @@ class PortControl:
         self._nonce = nonce
         self._epoch = Epoch()
 
-    def open(self, port: OwnPort, external: int, seconds: int) -> Opened | None:
-        """See `PortOpener.open`."""
+    def open(self, port: InternalPort, external: int, seconds: int) -> Lease | None:
+        """See `MappingClient.open`."""
         protocol, internal = port
         mapping = _MAPPING.pack(self._nonce, _PROTOCOLS[protocol], internal, external, _ANYWHERE)
         answer = exchange(self._router, lambda own: _REQUEST.pack(_VERSION, _MAP_OPCODE, seconds, own) + mapping)
@@ -61,13 +61,13 @@ class PortControl:
         outside = IPv6Address(address).ipv4_mapped
         if nonce != self._nonce or outside is None:
             return None
-        return Opened(Endpoint(str(outside), opened), granted)
+        return Lease(Endpoint(str(outside), opened), granted)
 
-    def close(self, port: OwnPort, external: int) -> bool:
+    def close(self, port: InternalPort, external: int) -> bool:
         try:
             return self.open(port, external, 0) is not None
         except RemoteError:
             return True
 
-    def has_lost_mappings(self) -> bool:
-        return self._epoch.has_restarted()
+    def take_lost_flag(self) -> bool:
+        return self._epoch.take_restart_flag()

@@ -11,7 +11,7 @@ from contextlib import suppress
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.routers.nat_pmp import NatPmp
 from smeg.edges.routers.port_control import PortControl
-from smeg.edges.routers.router import Opened, OwnPort, PortOpener, clock, default_router, own_address
+from smeg.edges.routers.router import InternalPort, Lease, MappingClient, clock, default_router, own_address
 from smeg.edges.routers.upnp import Upnp
 from smeg.errors import LocalError, RemoteError
 from smeg.problems.host import NO_PORT_MAPPING
@@ -36,14 +36,16 @@ class PortMappings:
         self._lease = lease
         self._network: tuple[str, str] | None = None
         """The addresses of the router and of this host in its network."""
-        self._openers: list[PortOpener] = []
+        self._openers: list[MappingClient] = []
         """The clients for each protocol. The one that worked last is the first."""
-        self._requested: set[OwnPort] = set()
-        self._opened: dict[OwnPort, Opened] = {}
+        self._requested: set[InternalPort] = set()
+        self._opened: dict[InternalPort, Lease] = {}
         self._renew_at = 0.0
         self._answered_at = 0.0
 
-    def keep_open(self, wanted: Collection[OwnPort], optional: Collection[OwnPort] = ()) -> dict[OwnPort, Endpoint]:
+    def keep_open(
+        self, wanted: Collection[InternalPort], optional: Collection[InternalPort] = ()
+    ) -> dict[InternalPort, Endpoint]:
         """Have the router forward exactly these ports to this host. Returns the external endpoint of each.
 
         The `optional` ports may be missing from the result. Each gets the same external number as the wanted port with
@@ -84,7 +86,7 @@ class PortMappings:
             self._openers = [PortControl(router, self._nonce), NatPmp(router), Upnp(router)]
             self._opened.clear()
 
-    def _are_open(self, wanted: Collection[OwnPort], optional: Collection[OwnPort]) -> bool:
+    def _are_open(self, wanted: Collection[InternalPort], optional: Collection[InternalPort]) -> bool:
         """Whether the router still has all mappings, and they do not expire soon. One of them is requested again,
         because the answer shows whether the router has restarted or has another address."""
         if not self._opened or self._requested != {*wanted, *optional}:
@@ -98,10 +100,10 @@ class PortMappings:
         if again is None:
             return clock() < self._answered_at + MAX_SILENCE
         self._answered_at = clock()
-        lost = self._openers[0].has_lost_mappings()
+        lost = self._openers[0].take_lost_flag()
         return again.endpoint == before and not lost and clock() < self._renew_at
 
-    def _open(self, wanted: Collection[OwnPort], optional: Collection[OwnPort]) -> None:
+    def _open(self, wanted: Collection[InternalPort], optional: Collection[InternalPort]) -> None:
         """Request all mappings by the first protocol that the router supports."""
         refusal: RemoteError | None = None
         for opener in list(self._openers):
@@ -121,18 +123,18 @@ class PortMappings:
             now = self._answered_at = clock()
             self._renew_at = now + min((each.seconds or self._lease) for each in mappings.values()) / 2
             # All mappings are new, so an earlier loss does not count any more.
-            opener.has_lost_mappings()
+            opener.take_lost_flag()
             return
         if refusal is not None:
             raise NO_PORT_MAPPING.error(refusal.problem.message)
         raise NO_PORT_MAPPING.error("the router does not answer PCP, NAT-PMP or UPnP")
 
     def _opened_by(
-        self, opener: PortOpener, wanted: Collection[OwnPort], optional: Collection[OwnPort]
-    ) -> dict[OwnPort, Opened] | None:
+        self, opener: MappingClient, wanted: Collection[InternalPort], optional: Collection[InternalPort]
+    ) -> dict[InternalPort, Lease] | None:
         """Request all mappings by one protocol. Returns None if the router does not support it. Raises `RemoteError` if
         the router refuses, and `LocalError` if it has no public address."""
-        mappings: dict[OwnPort, Opened] = {}
+        mappings: dict[InternalPort, Lease] = {}
         for port in wanted:
             opened = self._request(opener, port, port[1])
             if opened is None:
@@ -150,8 +152,8 @@ class PortMappings:
                     mappings[port] = opened
         return mappings
 
-    def _request(self, opener: PortOpener, port: OwnPort, external: int) -> Opened | None:
-        """See `PortOpener.open`. Every mapping passes this check, whatever its protocol."""
+    def _request(self, opener: MappingClient, port: InternalPort, external: int) -> Lease | None:
+        """See `MappingClient.open`. Every mapping passes this check, whatever its protocol."""
         known = self._opened.get(port)
         opened = opener.open(port, known.endpoint.port if known is not None else external, self._lease)
         if opened is not None and opened.endpoint.port == 0:

@@ -18,7 +18,7 @@ from msgspec import Struct
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.netlink.host_routes import default_routes
 
-OwnPort = tuple[str, int]
+InternalPort = tuple[str, int]
 """`TCP` or `UDP`, and the number of a port of this host."""
 REQUEST_PORT = 5351
 """The UDP port on which routers receive requests."""
@@ -29,7 +29,7 @@ TIMEOUTS = (0.25, 0.5, 1.0, 2.0)
 _MAX_PACKET = 1100
 
 
-class Opened(Struct, frozen=True):
+class Lease(Struct, frozen=True):
     """A port of the router that is forwarded to this host."""
 
     endpoint: Endpoint
@@ -38,20 +38,20 @@ class Opened(Struct, frozen=True):
     """Seconds for which the router keeps the mapping; 0 if it does not expire."""
 
 
-class PortOpener(Protocol):
+class MappingClient(Protocol):
     """A client for one router and one protocol."""
 
-    def open(self, port: OwnPort, external: int, seconds: int) -> Opened | None:
+    def open(self, port: InternalPort, external: int, seconds: int) -> Lease | None:
         """Have the router forward its external port `external` to `port` of this host. The router may choose another
         external port. The same request again renews the mapping.
 
         Returns None if the router does not support the protocol or does not answer. Raises `RemoteError` if it
         refuses."""
 
-    def close(self, port: OwnPort, external: int) -> bool:
+    def close(self, port: InternalPort, external: int) -> bool:
         """End the mapping. Returns whether the router has answered, even with a refusal."""
 
-    def has_lost_mappings(self) -> bool:
+    def take_lost_flag(self) -> bool:
         """Whether the answers since the last call show that the router has lost its mappings."""
 
 
@@ -76,7 +76,7 @@ class Epoch:
                 self._restarted = True
         self._last = now, age
 
-    def has_restarted(self) -> bool:
+    def take_restart_flag(self) -> bool:
         """Whether the router has restarted since the last call."""
         restarted, self._restarted = self._restarted, False
         return restarted

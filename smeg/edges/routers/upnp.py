@@ -22,7 +22,7 @@ from xml.etree import ElementTree
 from msgspec import Struct
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.routers.router import Opened, OwnPort, own_address
+from smeg.edges.routers.router import InternalPort, Lease, own_address
 from smeg.edges.routers.router_http import ConnectionWithDeadline, seconds_until
 from smeg.errors import RemoteError
 from smeg.text_decoding import short_line
@@ -73,8 +73,8 @@ class Upnp:
         self._deadline = 0.0
         """The monotonic time at which the current call of `open` or `close` has to end."""
 
-    def open(self, port: OwnPort, external: int, seconds: int) -> Opened | None:
-        """See `PortOpener.open`."""
+    def open(self, port: InternalPort, external: int, seconds: int) -> Lease | None:
+        """See `MappingClient.open`."""
         self._deadline = time.monotonic() + OPEN_TIMEOUT
         connected = self._connected()
         if connected is None:
@@ -86,7 +86,7 @@ class Upnp:
             for each in dict.fromkeys((external, *alternatives)):
                 try:
                     if self._is_free(service, port, each):
-                        return Opened(Endpoint(outside, each), self._add(service, port, each, seconds))
+                        return Lease(Endpoint(outside, each), self._add(service, port, each, seconds))
                 except ServiceError as error:
                     problem = str(error)
                     if error.code == _NOT_ALLOWED:
@@ -94,7 +94,7 @@ class Upnp:
             raise RemoteError("port-refused", f"the router opens no port for {port[0]} {port[1]}: {problem}")
         return None
 
-    def close(self, port: OwnPort, external: int) -> bool:
+    def close(self, port: InternalPort, external: int) -> bool:
         self._opened.discard((port[0], external))
         if self._service is None:
             return False
@@ -105,7 +105,7 @@ class Upnp:
             return True
         return False
 
-    def has_lost_mappings(self) -> bool:
+    def take_lost_flag(self) -> bool:
         lost, self._lost_mappings = self._lost_mappings, False
         return lost
 
@@ -122,7 +122,7 @@ class Upnp:
                 return service, str(address)
         return None
 
-    def _is_free(self, service: Service, port: OwnPort, external: int) -> bool:
+    def _is_free(self, service: Service, port: InternalPort, external: int) -> bool:
         """Whether an external port is unused, or is already forwarded to `port` of this host."""
         try:
             entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_entry(port[0], external))
@@ -134,7 +134,7 @@ class Upnp:
         own = own_address(self._router), str(port[1])
         return (entry.get("NewInternalClient"), entry.get("NewInternalPort")) == own
 
-    def _add(self, service: Service, port: OwnPort, external: int, seconds: int) -> int:
+    def _add(self, service: Service, port: InternalPort, external: int, seconds: int) -> int:
         """Add a mapping. Returns its lifetime in seconds; 0 if it does not expire."""
         mapping: dict[str, object] = {
             **_entry(port[0], external),

@@ -16,7 +16,7 @@ from queue import Empty, SimpleQueue
 from threading import BoundedSemaphore, Thread
 
 from smeg.documents.endpoints import Endpoint
-from smeg.edges.netlink.route_lookup import Way, way_to
+from smeg.edges.netlink.route_lookup import Egress, egress_for
 from smeg.edges.system.interfaces import (
     MESH_PREFIX,
     Address,
@@ -117,10 +117,10 @@ def _ask_directly(host: str, bypass_cache: bool) -> tuple[str, ...]:
     return resolve_bypassing_cache(host) if bypass_cache else resolve_bypassing_exit(host)
 
 
-def _ways_to_exit() -> list[Way | None]:
+def _ways_to_exit() -> list[Egress | None]:
     """The way of internet traffic in each family in which it may not leave directly. None if it is blocked."""
     with suppress(OSError):
-        ways = [(way_to(address, EXIT_MARK), way_to(address, DIRECT_MARK)) for address in ANY_DNS_SERVER]
+        ways = [(egress_for(address, EXIT_MARK), egress_for(address, DIRECT_MARK)) for address in ANY_DNS_SERVER]
         return [way for way, direct in ways if way != direct]
     return []
 
@@ -163,7 +163,7 @@ def connect(endpoint: Endpoint, seconds: float) -> socket.socket:
         prefixes = nat64.prefixes(nat64_addresses())
         with suppress(LocalError):
             for literal in resolve(endpoint.host, endpoint.port):
-                for host in nat64.reached_at(literal.host, prefixes):
+                for host in nat64.synthesise(literal.host, prefixes):
                     return _connection(Endpoint(host, endpoint.port), seconds)
         raise
 
@@ -185,18 +185,18 @@ def _connection(endpoint: Endpoint, seconds: float) -> socket.socket:
 
 
 def nat64_addresses() -> tuple[str, ...]:
-    """The addresses of `nat64.NAME` from the resolver. If they contain no NAT64 prefix, they are computed from the
-    prefixes that routers advertise."""
+    """The addresses of `nat64.DISCOVERY_NAME` from the resolver. If they contain no NAT64 prefix, they are computed
+    from the prefixes that routers advertise."""
     with suppress(LocalError):
-        found = tuple(endpoint.host for endpoint in resolve(nat64.NAME, _ANY_PORT))
+        found = tuple(endpoint.host for endpoint in resolve(nat64.DISCOVERY_NAME, _ANY_PORT))
         if nat64.prefixes(found):
             return found
     return tuple(
-        host for prefix in nat64.advertised_prefixes() for host in nat64.reached_at(nat64.ADDRESS_OF_NAME, [prefix])
+        host for prefix in nat64.advertised_prefixes() for host in nat64.synthesise(nat64.DISCOVERY_ADDRESS, [prefix])
     )
 
 
-def is_translated(endpoint: Endpoint) -> bool:
+def is_behind_nat(endpoint: Endpoint) -> bool:
     """Whether there must be a NAT on the way to `endpoint`, because the source address is private and `endpoint` is
     public."""
     source = source_address(endpoint)
@@ -214,10 +214,10 @@ def may_be_overlay(host: str) -> bool:
     program behind such an interface may send them through a mesh. False for a name, and true if the kernel cannot be
     asked."""
     try:
-        way = way_to(ip_address(host), DIRECT_MARK)
+        way = egress_for(ip_address(host), DIRECT_MARK)
         if way is None or way.in_mesh or not is_tun_or_tap(way.interface):
             return way is not None and way.in_mesh
-        defaults = (way_to(ip_address(outside), DIRECT_MARK) for outside in _OUTSIDE.values())
+        defaults = (egress_for(ip_address(outside), DIRECT_MARK) for outside in _OUTSIDE.values())
         return all(default is None or default.interface != way.interface for default in defaults)
     except ValueError:
         return False

@@ -23,7 +23,7 @@ import dns.message
 from msgspec import Struct
 
 from smeg.edges.dns.nameservers import asked_nameservers
-from smeg.edges.netlink.route_lookup import way_to
+from smeg.edges.netlink.route_lookup import egress_for
 from smeg.edges.system.sockets import family_of, is_readable
 from smeg.errors import LocalError, Problem
 from smeg.model.routes.exit_choice import ANY_DNS_SERVER, NO_ANSWER
@@ -35,7 +35,7 @@ ANSWER_TIMEOUT = 2.0
 """Seconds to wait for one answer."""
 RESOLVERS_TIMEOUT = 6.0
 """Seconds to wait for the exit's DNS servers. The exit gives up on them before that."""
-LONGEST = 8.0
+TOTAL_TIMEOUT = 8.0
 """Seconds that a probe takes at most."""
 REPEAT_EVERY = 0.25
 """Seconds between two copies of a query. The tunnel may be about to come up."""
@@ -63,7 +63,7 @@ class ExitProbe:
     def __init__(self, versions: Collection[int], exits: Collection[str]) -> None:
         self._addresses = [address for address in ANY_DNS_SERVER if address.version in versions]
         self._exits = exits
-        self._ends_at = time.monotonic() + LONGEST
+        self._ends_at = time.monotonic() + TOTAL_TIMEOUT
 
     def run(self) -> Problem | None:
         """Blocks. Raises `LocalError` if the exit does not work, and `OSError` if the kernel cannot be asked. Returns
@@ -98,7 +98,7 @@ class ExitProbe:
     def _check_own_resolvers(self) -> None:
         """Raises `LocalError` if the queries of programs go neither to the exit nor to a server that answers."""
         servers = [each for each in asked_nameservers() if not (each.is_loopback or each.is_link_local)]
-        ways = {each: way for each in servers if (way := way_to(each, EXIT_MARK)) is not None and not way.in_mesh}
+        ways = {each: way for each in servers if (way := egress_for(each, EXIT_MARK)) is not None and not way.in_mesh}
         if not ways or len(ways) < len(servers):
             return
         if all(self._ask(_Target(server), query_for_exit(), ANSWER_TIMEOUT) is None for server in ways):
@@ -135,7 +135,7 @@ class ExitProbe:
 
 def _through_mesh(address: Address) -> _Target:
     """Raises `LocalError` if packets for the exit would not go into a mesh."""
-    way, family = way_to(address, EXIT_MARK), f"IPv{address.version}"
+    way, family = egress_for(address, EXIT_MARK), f"IPv{address.version}"
     if way is None:
         raise LocalError(NO_ANSWER, f"this host has no route to the exit node for {family}", _SEE_STATUS)
     if not way.in_mesh:

@@ -19,9 +19,9 @@ from smeg.documents.endpoints import is_private
 from smeg.edges.netlink.host_routes import default_routes
 from smeg.edges.system.sockets import accept_only_icmp6_type
 
-NAME = "ipv4only.arpa"
-ADDRESS_OF_NAME = "192.0.0.170"
-_ADDRESSES_OF_NAME = IPv4Address(ADDRESS_OF_NAME), IPv4Address("192.0.0.171")
+DISCOVERY_NAME = "ipv4only.arpa"
+DISCOVERY_ADDRESS = "192.0.0.170"
+_ADDRESSES_OF_NAME = IPv4Address(DISCOVERY_ADDRESS), IPv4Address("192.0.0.171")
 _LENGTHS = 96, 64, 56, 48, 40, 32
 """The possible lengths of a prefix, in the order of their codes in a router advertisement."""
 _WELL_KNOWN = IPv6Network("64:ff9b::/96")
@@ -37,7 +37,7 @@ _MAX_ADVERTISEMENTS = 64
 
 
 def prefixes(addresses: Iterable[str]) -> tuple[IPv6Network, ...]:
-    """The prefixes of the translators, computed from the addresses that the resolver returns for `NAME`."""
+    """The prefixes of the translators, computed from the addresses that the resolver returns for `DISCOVERY_NAME`."""
     found: dict[IPv6Network, None] = {}
     for text in addresses:
         with suppress(ValueError):
@@ -59,7 +59,7 @@ def translated(address: IPv4Address, prefix: IPv6Network) -> IPv6Address:
     return IPv6Address(bytes(octets))
 
 
-def reached_at(host: str, translators: Iterable[IPv6Network]) -> Iterator[str]:
+def synthesise(host: str, translators: Iterable[IPv6Network]) -> Iterator[str]:
     """The IPv6 addresses at which the translators with these prefixes forward to `host`, a literal address. Empty
     if `host` is not an IPv4 address."""
     with suppress(ValueError):

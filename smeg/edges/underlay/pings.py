@@ -114,7 +114,7 @@ class Pings:
         with suppress(OSError):
             self._open().sendto(_HEADER.pack(_REQUEST, 0, 0, IDENTIFIER, number & 0xFFFF) + body, (str(to), 0))
 
-    def answers(self) -> list[tuple[IPv6Address, int, float]]:
+    def take_replies(self) -> list[tuple[IPv6Address, int, float]]:
         """The replies that have arrived since the last call: the sender, the number of the request, and the round-trip
         time in seconds."""
         found: list[tuple[IPv6Address, int, float]] = []

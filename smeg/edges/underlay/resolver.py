@@ -18,7 +18,7 @@ from socket import AF_INET, AF_INET6, inet_pton
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.interfaces import LocalNetworks, read_local_networks
 from smeg.edges.underlay import nat64
-from smeg.edges.underlay.addresses import is_translated, nat64_addresses, reachable, resolve_member
+from smeg.edges.underlay.addresses import is_behind_nat, nat64_addresses, reachable, resolve_member
 
 CACHE_TIME = 300.0
 """Seconds for which an answer is valid."""
@@ -97,7 +97,7 @@ class Resolver:
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
         """Look these names up again, because a member does not respond at their addresses. They may have new ones."""
         with self._lock:
-            for host in {nat64.NAME, *(endpoint.host for endpoint in endpoints)} & self._names.keys():
+            for host in {nat64.DISCOVERY_NAME, *(endpoint.host for endpoint in endpoints)} & self._names.keys():
                 resolved_at, addresses = self._names[host]
                 if now - resolved_at >= MIN_REFRESH_INTERVAL:
                     self._names[host] = (min(resolved_at, now - CACHE_TIME), addresses)
@@ -120,14 +120,14 @@ class Resolver:
     def _through_nat64(self, known: list[Endpoint], now: float) -> tuple[Endpoint, ...]:
         """For a host that has only IPv6: replaces each IPv4 address by the addresses at which a NAT64 forwards to
         it."""
-        translators = nat64.prefixes(self._cached_addresses(nat64.NAME, now))
-        if nat64.NAME not in self._names and not any(self._has_route(each, now) for each in known):
+        translators = nat64.prefixes(self._cached_addresses(nat64.DISCOVERY_NAME, now))
+        if nat64.DISCOVERY_NAME not in self._names and not any(self._has_route(each, now) for each in known):
             # The first lookup of the translator is still running. A connection to one of these addresses would fail
             # now.
             return ()
         found: list[Endpoint] = []
         for each in known:
-            hosts = () if self._has_route(each, now) else tuple(nat64.reached_at(each.host, translators))
+            hosts = () if self._has_route(each, now) else tuple(nat64.synthesise(each.host, translators))
             found += [Endpoint(host, each.port) for host in hosts] or [each]
         return tuple(dict.fromkeys(found))
 
@@ -142,7 +142,7 @@ class Resolver:
         if len(known) < 2:
             return known
         both = len({":" in each.host for each in known}) > 1
-        return tuple(sorted(known, key=lambda each: (not self._has_route(each, now), both and is_translated(each))))
+        return tuple(sorted(known, key=lambda each: (not self._has_route(each, now), both and is_behind_nat(each))))
 
     def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
         """The endpoints whose names were looked up and have no address."""
@@ -167,7 +167,7 @@ class Resolver:
         return addresses
 
     def _look_up(self, host: str) -> None:
-        addresses = nat64_addresses() if host == nat64.NAME else resolve_member(host, host in self._doubted)
+        addresses = nat64_addresses() if host == nat64.DISCOVERY_NAME else resolve_member(host, host in self._doubted)
         with self._lock:
             self._doubted.discard(host)
             _, before = self._names.pop(host, (0.0, None))

@@ -25,7 +25,7 @@ class UdpProbes:
             with suppress(OSError):
                 self._open(family_of(endpoint.host)).sendto(packet, (endpoint.host, endpoint.port))
 
-    def answers(self) -> list[tuple[Endpoint, bytes]]:
+    def take_replies(self) -> list[tuple[Endpoint, bytes]]:
         """The answers that have arrived since the last call, each with its source."""
         found: list[tuple[Endpoint, bytes]] = []
         for each in self._sockets.values():

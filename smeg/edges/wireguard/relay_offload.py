@@ -14,7 +14,7 @@ from ipaddress import ip_address
 
 from smeg.documents.endpoints import Endpoint
 from smeg.edges.firewalls.nftables import has_table, removal_script
-from smeg.edges.netlink.host_watch import filter_generation
+from smeg.edges.netlink.host_watch import nftables_generation
 from smeg.edges.system.commands import run
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.underlay.addresses import source_address
@@ -78,7 +78,7 @@ class RelayOffload:
 
     def _write(self, wanted: Ruleset) -> str:
         """Update the table incrementally if possible, or else replace it. Returns nft's error, or an empty string."""
-        generation = filter_generation()
+        generation = nftables_generation()
         present = self._written if generation == self._generation else None
         if wanted == present:
             return ""

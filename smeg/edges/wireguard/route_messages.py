@@ -150,7 +150,7 @@ def read_rule(rule: nlmsg) -> RoutingRule:
     )
 
 
-def read_other_rule(rule: nlmsg) -> ForeignRule:
+def read_foreign_rule(rule: nlmsg) -> ForeignRule:
     parsed = read_rule(rule)
     return ForeignRule(
         parsed.priority,

@@ -27,7 +27,7 @@ from smeg.edges.wireguard.route_messages import (
     message,
     new_route_message,
     read_address,
-    read_other_rule,
+    read_foreign_rule,
     read_route,
     read_rule,
     route_message,
@@ -205,7 +205,9 @@ class RouteSocket:
     def other_rules(self, family: int) -> list[ForeignRule] | None:
         """The foreign routing rules, including the kernel's, in order. None if the kernel has no policy routing."""
         found = self._all_rules(family)
-        return None if found is None else [read_other_rule(each) for each in found if each.get("protocol") != PROTOCOL]
+        return (
+            None if found is None else [read_foreign_rule(each) for each in found if each.get("protocol") != PROTOCOL]
+        )
 
     def _all_rules(self, family: int) -> list[nlmsg] | None:
         with translate_errors("read the routing rules", "the kernel", ignored=(errno.EAFNOSUPPORT, errno.EOPNOTSUPP)):

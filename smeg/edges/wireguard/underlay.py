@@ -40,13 +40,13 @@ class Underlay(Resolver):
         self._pings.send(to, number, size)
 
     def echoes(self) -> list[tuple[IPv6Address, int, float]]:
-        return self._pings.answers() if self._pings is not None else []
+        return self._pings.take_replies() if self._pings is not None else []
 
     def send_from_other_port(self, packet: bytes, endpoints: tuple[Endpoint, ...]) -> None:
         self._udp_probes.send(packet, endpoints)
 
     def other_port_answers(self) -> list[tuple[Endpoint, bytes]]:
-        return self._udp_probes.answers()
+        return self._udp_probes.take_replies()
 
     def close(self) -> None:
         super().close()

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from smeg.edges.netlink.host_routes import Reach, reached
+from smeg.edges.netlink.host_routes import Coverage, route_coverage
 from smeg.model.host_setup.kernel_routing import ListedRoute
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.routing.probing import LOST_AFTER, PROBE_INTERVAL, RECOVERED_AFTER, OfferedNetworks
@@ -25,27 +25,32 @@ def route(prefix: str, device: str, kind: str = "unicast") -> ListedRoute:
 @pytest.mark.parametrize(
     ("routes", "offered", "now", "if_linked"),
     [
-        ([], OFFICE, Reach.NONE, Reach.NONE),
-        ([route("2001:db8:7::/64", "lan")], OFFICE, Reach.WHOLE, Reach.WHOLE),
-        ([route("2001:db8::/32", "lan")], OFFICE, Reach.WHOLE, Reach.WHOLE),
-        ([route("2001:db8:7::/64", "unplugged")], OFFICE, Reach.NONE, Reach.WHOLE),
-        ([route("2001:db8:7::/64", "smeg-home")], OFFICE, Reach.NONE, Reach.NONE),
-        ([route("2001:db8:7::/64", "lo", UNREACHABLE)], OFFICE, Reach.NONE, Reach.NONE),
-        ([route("2001:db8:7::1/128", "lan", OWN_ADDRESS)], OFFICE, Reach.BY_DEFAULT, Reach.BY_DEFAULT),
-        ([route("::/0", "eth0"), route("::/0", "lo", UNREACHABLE)], OFFICE, Reach.BY_DEFAULT, Reach.BY_DEFAULT),
-        ([route("::/0", "eth0"), route("2001:db8:7::/64", "unplugged")], OFFICE, Reach.BY_DEFAULT, Reach.WHOLE),
-        ([route("2001:db8:7::/64", "lan"), route("2001:db8:8::/64", "unplugged")], SITES, Reach.PARTLY, Reach.PARTLY),
-        ([route("::/0", "eth0")], DEFAULT, Reach.WHOLE, Reach.WHOLE),
-        ([route("2001:db8:7::/64", "lan")], DEFAULT, Reach.BY_DEFAULT, Reach.BY_DEFAULT),
-        ([route("fe80::/64", "eth0"), route("ff00::/8", "eth0")], DEFAULT, Reach.NONE, Reach.NONE),
+        ([], OFFICE, Coverage.NONE, Coverage.NONE),
+        ([route("2001:db8:7::/64", "lan")], OFFICE, Coverage.WHOLE, Coverage.WHOLE),
+        ([route("2001:db8::/32", "lan")], OFFICE, Coverage.WHOLE, Coverage.WHOLE),
+        ([route("2001:db8:7::/64", "unplugged")], OFFICE, Coverage.NONE, Coverage.WHOLE),
+        ([route("2001:db8:7::/64", "smeg-home")], OFFICE, Coverage.NONE, Coverage.NONE),
+        ([route("2001:db8:7::/64", "lo", UNREACHABLE)], OFFICE, Coverage.NONE, Coverage.NONE),
+        ([route("2001:db8:7::1/128", "lan", OWN_ADDRESS)], OFFICE, Coverage.BY_DEFAULT, Coverage.BY_DEFAULT),
+        ([route("::/0", "eth0"), route("::/0", "lo", UNREACHABLE)], OFFICE, Coverage.BY_DEFAULT, Coverage.BY_DEFAULT),
+        ([route("::/0", "eth0"), route("2001:db8:7::/64", "unplugged")], OFFICE, Coverage.BY_DEFAULT, Coverage.WHOLE),
+        (
+            [route("2001:db8:7::/64", "lan"), route("2001:db8:8::/64", "unplugged")],
+            SITES,
+            Coverage.PARTLY,
+            Coverage.PARTLY,
+        ),
+        ([route("::/0", "eth0")], DEFAULT, Coverage.WHOLE, Coverage.WHOLE),
+        ([route("2001:db8:7::/64", "lan")], DEFAULT, Coverage.BY_DEFAULT, Coverage.BY_DEFAULT),
+        ([route("fe80::/64", "eth0"), route("ff00::/8", "eth0")], DEFAULT, Coverage.NONE, Coverage.NONE),
     ],
 )
 def test_only_routes_of_the_host_itself_count_and_only_where_there_is_a_link(
-    routes: list[ListedRoute], offered: IPv6Network, now: Reach, if_linked: Reach
+    routes: list[ListedRoute], offered: IPv6Network, now: Coverage, if_linked: Coverage
 ) -> None:
     table = [*routes, route("2001:db8:9::/64", "eth1")] if offered == OFFICE else routes
-    found = reached(table, frozenset({offered}), {"unplugged": False, "lan": True})
-    assert found.get(offered, (Reach.NONE, Reach.NONE)) == (now, if_linked)
+    found = route_coverage(table, frozenset({offered}), {"unplugged": False, "lan": True})
+    assert found.get(offered, (Coverage.NONE, Coverage.NONE)) == (now, if_linked)
 
 
 prefixes = st.builds(
@@ -60,18 +65,20 @@ prefixes = st.builds(
 def test_a_network_is_reached_whole_if_one_route_holds_all_of_it(
     offered: IPv6Network, routes: list[IPv6Network]
 ) -> None:
-    found = reached([route(str(each), "lan") for each in routes], frozenset({offered}), {})
+    found = route_coverage([route(str(each), "lan") for each in routes], frozenset({offered}), {})
     whole = any(offered.subnet_of(each) for each in routes)
     partly = any(each.overlaps(offered) for each in routes)
-    expected = Reach.WHOLE if whole else Reach.PARTLY if partly else Reach.NONE
-    assert found.get(offered, (Reach.NONE,))[0] == expected
+    expected = Coverage.WHOLE if whole else Coverage.PARTLY if partly else Coverage.NONE
+    assert found.get(offered, (Coverage.NONE,))[0] == expected
 
 
 def test_a_network_is_lost_when_it_is_reached_less_directly_than_before_and_comes_back_after_a_while() -> None:
-    whole, default = (Reach.WHOLE, Reach.WHOLE), (Reach.BY_DEFAULT, Reach.BY_DEFAULT)
+    whole, default = (Coverage.WHOLE, Coverage.WHOLE), (Coverage.BY_DEFAULT, Coverage.BY_DEFAULT)
     offered, now = OfferedNetworks([OFFICE, SITES]), 0.0
 
-    def lost_after(office: tuple[Reach, Reach], seconds: float = PROBE_INTERVAL * LOST_AFTER) -> frozenset[IPv6Network]:
+    def lost_after(
+        office: tuple[Coverage, Coverage], seconds: float = PROBE_INTERVAL * LOST_AFTER
+    ) -> frozenset[IPv6Network]:
         """The networks that are lost after this time. The other network is reached by the default route all the
         time."""
         nonlocal now
@@ -91,5 +98,5 @@ def test_a_network_is_lost_when_it_is_reached_less_directly_than_before_and_come
 
 def test_a_host_that_starts_with_its_link_unplugged_offers_nothing_there() -> None:
     offered = OfferedNetworks([OFFICE])
-    assert offered.record({OFFICE: (Reach.BY_DEFAULT, Reach.WHOLE)}, 0.0)
+    assert offered.record({OFFICE: (Coverage.BY_DEFAULT, Coverage.WHOLE)}, 0.0)
     assert offered.lost == {OFFICE}

@@ -141,7 +141,7 @@ def test_a_slow_or_imprecise_clock_is_no_restart(answers: list[tuple[float, floa
     for pause, late in answers:
         now += pause
         epoch.observe(int(age + now * (1 + drift)), now + late)
-        assert not epoch.has_restarted()
+        assert not epoch.take_restart_flag()
 
 
 @given(st.integers(0, 10**6), st.floats(5, 90_000), st.floats(0, 1))
@@ -149,7 +149,7 @@ def test_a_restart_is_noticed_however_short_the_router_had_run(age: int, pause: 
     epoch = Epoch()
     epoch.observe(age + 10, 0.0)
     epoch.observe(int(pause * ran), pause)
-    assert epoch.has_restarted() or age + 10 <= pause * ran / 15 + 3
+    assert epoch.take_restart_flag() or age + 10 <= pause * ran / 15 + 3
 
 
 def test_the_port_of_a_short_code_is_open_while_the_code_is_valid(world: World) -> None:
