@@ -24,7 +24,7 @@ from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.dns.resolved import ResolvedLinks
-from smeg.edges.dns.resolved_fallback import FIXED_IN, FallbackWatch
+from smeg.edges.dns.resolved_fallback import FIXED_IN, FallbackMonitor
 from smeg.edges.serving.dns_server import DnsServer, ReceivedQuery
 from smeg.errors import LocalError, Problem
 from smeg.model.settings.dns_records import DnsRecord
@@ -72,7 +72,9 @@ class DnsActor(Actor):
         super().__init__(runtime)
         self._addresses = addresses
         self._port = port
-        self._resolved = ResolvedLinks(fallback=FallbackWatch(self._listening, self._log_unasked)) if resolved else None
+        self._resolved = (
+            ResolvedLinks(fallback=FallbackMonitor(self._listening, self._log_unasked)) if resolved else None
+        )
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
         self._outside = ExternalQueries(upstream, self._listening)
@@ -112,7 +114,7 @@ class DnsActor(Actor):
             case m.MeshStopped(mesh) if self._resolved is not None:
                 self._resolved.remove(mesh)
             case m.ResolvedTurnedOff() if self._resolved is not None and self._servers:
-                for error in self._resolved.withdraw_outside(next(iter(self._servers.values())).endpoint):
+                for error in self._resolved.withdraw_external_domains(next(iter(self._servers.values())).endpoint):
                     self.runtime.log("warning", "systemd-resolved may still have the accepted domains", problem=error)
                 self._resolved = None
             case m.SleptOrMoved():
@@ -265,7 +267,7 @@ class DnsActor(Actor):
 
     def _is_resolver_told(self) -> bool:
         """Before its registration, systemd-resolved would send a lookup to a server outside."""
-        return self._resolved is None or not self._resolved.is_behind()
+        return self._resolved is None or not self._resolved.has_pending_registration()
 
     def _report(self, schedule: Schedule) -> Iterable[Message]:
         """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""

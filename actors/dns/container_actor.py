@@ -20,7 +20,7 @@ from actors.runtimes.runtime import Runtime
 from smeg import messages as m
 from smeg.core import Message
 from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_refused, is_resolved
-from smeg.edges.dns.nameservers import Server, program_resolvers
+from smeg.edges.dns.nameservers import Server, libc_resolvers
 from smeg.edges.serving.dns_server import ReceivedQuery
 from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries
 from smeg.errors import Problem
@@ -52,7 +52,7 @@ class ContainerDnsActor(Actor):
         zone: str,
         upstream: Sequence[Server] = (),
         port: int = DNS_PORT,
-        resolvers: Callable[[], Sequence[Server]] = program_resolvers,
+        resolvers: Callable[[], Sequence[Server]] = libc_resolvers,
     ) -> None:
         """`upstream` is the key `dnsUpstream`."""
         super().__init__(runtime)
@@ -86,7 +86,7 @@ class ContainerDnsActor(Actor):
                 self._bridges, self._listen_at = message, now
             case m.SleptOrMoved():
                 self._silence.forget()
-                self._forwarder.office_silence.forget()
+                self._forwarder.split_dns_health.forget()
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
@@ -102,7 +102,7 @@ class ContainerDnsActor(Actor):
         return []
 
     def problems(self) -> Iterable[Problem]:
-        yield from self._forwarder.office_silence.problems()
+        yield from self._forwarder.split_dns_health.problems()
         if self._unusable is not None:
             yield self._unusable
         if self._silence.is_lasting:
@@ -145,7 +145,7 @@ class ContainerDnsActor(Actor):
             case _ if not self._pending.admit(received):
                 received.reply(None)
             case ToSplitDns():
-                self._forwarder.ask_office(choice, raw, tcp, reply, now)
+                self._forwarder.ask_split_dns(choice, raw, tcp, reply, now)
             case ToResolvers() | ToUpstream():
                 self._ask(choice, raw, tcp, lambda answer: reply(choice.corrected(answer)), now)
 

@@ -30,7 +30,7 @@ from smeg.documents.addresses import node_id, overlay_address
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.keys import node_key
 from smeg.edges.dns.dns_forwarder import DnsForwarder, OnAnswer, is_refused, is_resolved
-from smeg.edges.dns.nameservers import PORT, Server, program_resolvers
+from smeg.edges.dns.nameservers import PORT, Server, libc_resolvers
 from smeg.edges.netlink.route_lookup import look_up
 from smeg.edges.serving.exit_dns import ExitDnsListener, PendingQueries, RedirectedQuery
 from smeg.edges.serving.tcp_server import Address
@@ -79,7 +79,7 @@ class ExitDnsActor(Actor):
         node: str,
         zone: str,
         port: int = DNS_PORT,
-        resolvers: Callable[[], Sequence[Server]] = program_resolvers,
+        resolvers: Callable[[], Sequence[Server]] = libc_resolvers,
         is_exit: bool = True,
         device_server: Server | None = None,
     ) -> None:
@@ -132,7 +132,7 @@ class ExitDnsActor(Actor):
             case m.SleptOrMoved():
                 self._silence.forget()
                 self._device_server_silence.forget()
-                self._forwarder.office_silence.forget()
+                self._forwarder.split_dns_health.forget()
             case m.FactsChanged(_, facts):
                 self._zone.update(replace(message, facts=MeshFacts(facts.settings, Members(), {}, facts.wall)))
                 self._hidden.clear()
@@ -166,7 +166,7 @@ class ExitDnsActor(Actor):
         return out
 
     def problems(self) -> Iterable[Problem]:
-        yield from self._forwarder.office_silence.problems()
+        yield from self._forwarder.split_dns_health.problems()
         if self._silence.is_lasting:
             servers = ", ".join(host for host, _ in self._resolvers())
             askers = "the users of this exit node" if self._is_exit else "devices"
@@ -236,7 +236,7 @@ class ExitDnsActor(Actor):
     def _pass_on(self, to: ForwardedQuery, received: RedirectedQuery, now: float) -> None:
         raw, tcp, reply = received.raw, received.tcp, partial(self._pending.reply, received)
         if isinstance(to, ToSplitDns):
-            self._forwarder.ask_office(to, raw, tcp, reply, now)
+            self._forwarder.ask_split_dns(to, raw, tcp, reply, now)
             return
 
         def done(answer: bytes | None) -> None:

@@ -59,7 +59,7 @@ class ExternalQueries:
             return
         self._pending += 1
         if isinstance(to, ToSplitDns):
-            self.forwarder.ask_office(to, received.raw, received.tcp, partial(self._reply, received), now)
+            self.forwarder.ask_split_dns(to, received.raw, received.tcp, partial(self._reply, received), now)
         else:
             self._repeats[_question(to.query)] += 1
             self._upstream.when_known(partial(self._ask_upstream, to, received), now)
@@ -79,10 +79,10 @@ class ExternalQueries:
     def forget_network(self) -> None:
         self._failure = self._noted_until = None
         self._upstream.forget()
-        self.forwarder.office_silence.forget()
+        self.forwarder.split_dns_health.forget()
 
     def problems(self) -> Iterator[Problem]:
-        yield from self.forwarder.office_silence.problems()
+        yield from self.forwarder.split_dns_health.problems()
         if self._failure is not None and not self.lacks_upstream:
             yield self._failure
 

@@ -90,7 +90,7 @@ class HostsActor(Actor):
     def release(self) -> None:
         self.emit([m.ShortNamesDecided(self.kind.value, (), None, {})])
         try:
-            self._file.write((), self._zone.zones_by_network(), last=True)
+            self._file.write((), self._zone.zones_by_network(), force=True)
         except LocalError as error:
             self.runtime.log("warning", "names stay in the hosts file", problem=str(error.problem))
 

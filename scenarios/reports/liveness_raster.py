@@ -21,7 +21,7 @@ show."""
 SHADES = 8
 OUTSIDE, ALIVE, KNOWN, UNKNOWN = 0, 1, 2, 2 + SHADES
 """The values in a raster. `OUTSIDE`: not a member. `ALIVE`: up, and nobody thinks otherwise. `KNOWN` and the seven
-values after it: down, and known to so many eighths of the members. `UNKNOWN`: down, and known to nobody."""
+values after it: down, and known to so many eighths of the members. `STATUS_UNKNOWN_CODE`: down, and known to nobody."""
 WRONG = UNKNOWN + 1
 """This and the seven values after it: up, but thought dead by so many eighths of the members."""
 

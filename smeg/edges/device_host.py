@@ -9,7 +9,7 @@ from pathlib import Path
 from smeg.commands.devices import PeerHost
 from smeg.config.configuration import Config
 from smeg.edges.dns.local_servers import dns_sockets
-from smeg.edges.dns.nameservers import PORT, asked_nameservers
+from smeg.edges.dns.nameservers import PORT, effective_nameservers
 from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.errors import LocalError
@@ -25,7 +25,7 @@ def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool) -> Pee
         return {
             "addresses": sorted(read_local_networks().own),
             "routed": list(map(str, routed_ipv4())),
-            "resolvers": list(map(str, asked_nameservers())),
+            "resolvers": list(map(str, effective_nameservers())),
             "search_domains": search_domains(),
             "runs_dns_server": _has_dns_socket() and not (config.dns_address and config.dns_port == PORT),
             "has_device_dns": bool(config.device_dns),

@@ -9,7 +9,7 @@ import pytest
 
 from actors.dns.forwarded_queries import MAX_REPEATS, ExternalQueries
 from smeg.edges.dns import upstream
-from smeg.edges.dns.dns_forwarder import PATIENCE
+from smeg.edges.dns.dns_forwarder import QUERY_TIMEOUT
 from smeg.edges.dns.upstream import VALID_FOR, Upstream
 from smeg.edges.serving.dns_server import ReceivedQuery
 from smeg.names.forwarding import ToUpstream
@@ -131,7 +131,7 @@ def test_a_question_that_keeps_coming_back_fails_and_leaves_room_for_others(benc
     assert (host.answer(), host.queries.forwarder.pending) == ("SERVFAIL", MAX_REPEATS)
     host.send("mail.example.org")
     assert host.answers == []
-    host.now += PATIENCE
+    host.now += QUERY_TIMEOUT
     host.step()
     assert f"no usable answer came from {server.server[0]}" in host.notes()
     host.answers.clear()

@@ -48,7 +48,7 @@ class _Connection:
         assert len(os.fsencode(script)) < _MAX_ARGUMENT_BYTES
         return next((output for part, output in self._outputs.items() if part in script), Output(0, "", ""))
 
-    def run_watched(self, script, stdin, seconds, watch):
+    def run_streaming(self, script, stdin, seconds, watch):
         output = self.run(script)
         for line in output.text.split("\n"):
             watch(line)

@@ -162,8 +162,8 @@ def test_addresses_of_a_mesh_that_lead_elsewhere_on_this_host_are_left_out() -> 
     assert without_addresses_in([], given) == given
 
 
-def write(file: HostsFile, names: list[HostEntry], now: float = 0.0, last: bool = False) -> bool:
-    return file.write(names, MESHES, (), now, last)
+def write(file: HostsFile, names: list[HostEntry], now: float = 0.0, force: bool = False) -> bool:
+    return file.write(names, MESHES, (), now, force)
 
 
 def test_the_file_is_changed_in_place_also_through_a_link(tmp_path: Path) -> None:
@@ -190,7 +190,7 @@ def test_writing_waits_a_limited_time_for_a_program_that_has_the_file_open(tmp_p
         assert not write(file, [("web", "home", (ONE,))], BUSY_TIMEOUT - 1)
         assert write(file, [("web", "home", (ONE,))], BUSY_TIMEOUT)
     with path.open("a"):
-        assert write(HostsFile(str(path)), [], last=True)
+        assert write(HostsFile(str(path)), [], force=True)
     assert path.read_text() == DEBIAN
 
 
@@ -204,7 +204,7 @@ def test_lines_that_other_programs_write_at_the_same_moment_all_stay(tmp_path: P
     while any(writer.poll() is None for writer in writers):
         turn = next(turns)
         write(file, [(f"n{turn}", "home", (ONE, TWO)[: turn % 3])])
-    assert write(file, [], last=True)
+    assert write(file, [], force=True)
     assert path.read_text().startswith(DEBIAN)
     assert set(path.read_text().split()[-1200:]) >= {f"{name}{number}" for name in "ab" for number in range(1, 301)}
 

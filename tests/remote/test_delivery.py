@@ -99,7 +99,7 @@ TALKING = "exec timeout 20 sh -c 'while echo y; do sleep 0.01; done'"
 @pytest.mark.parametrize("script", ["exec sleep 20", TALKING], ids=["silent", "talking"])
 def test_a_watched_command_ends_at_its_deadline(connection, script):
     with pytest.raises(LocalError, match=r"has not ended within 0\.1 s"):
-        connection.run_watched(script, b"", 0.1, lambda line: None)
+        connection.run_streaming(script, b"", 0.1, lambda line: None)
 
 
 @pytest.mark.parametrize("stream", ["output", "error"])
@@ -109,7 +109,7 @@ def test_a_command_that_prints_without_end_is_given_up(connection, tmp_path, way
     file.write_bytes(bytes(2**20))
     run = {
         "run": lambda: connection.run(script),
-        "watched": lambda: connection.run_watched(script, b"", 60, lambda line: None),
+        "watched": lambda: connection.run_streaming(script, b"", 60, lambda line: None),
         "paced": lambda: connection.run_paced(script, file),
         "with input": lambda: connection.run(script, file.read_bytes()),
     }[way]

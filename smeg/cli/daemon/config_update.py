@@ -13,7 +13,7 @@ from smeg.commands.values import MeshName
 from smeg.config.configuration import parse
 from smeg.config.writing import with_keys, with_mesh_key
 from smeg.edges.disk.keyfiles import ensure_private_folder
-from smeg.edges.dns.resolved import is_asked
+from smeg.edges.dns.resolved import is_system_resolver
 from smeg.edges.system.daemon_user import trusted_config_files
 from smeg.edges.system.sysctls import ipv6_state
 from smeg.edges.system.user_files import read_text
@@ -110,7 +110,7 @@ def _locked_folder_of(path: Path) -> Iterator[None]:
 
 def _name_resolution_setting() -> str:
     """The setting with which this machine can resolve the names of members; empty if there is none."""
-    if is_asked() and ipv6_state("lo") == "on":
+    if is_system_resolver() and ipv6_state("lo") == "on":
         return _DNS
     return _HOSTS if can_write(Path("/etc/hosts")) else ""
 

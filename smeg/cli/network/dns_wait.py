@@ -14,7 +14,7 @@ from smeg.commands.names import LIST_NAMES, NameList
 from smeg.commands.node import STATUS
 from smeg.config.configuration import Config
 from smeg.edges.dns.host_resolver import HOSTS_FILE
-from smeg.edges.dns.resolved import is_asked
+from smeg.edges.dns.resolved import is_system_resolver
 from smeg.edges.underlay.addresses import resolve
 from smeg.errors import LocalError, SmegError
 from smeg.names.zone_meshes import SHORT
@@ -76,7 +76,7 @@ def dns_names(settings: DaemonClient, mesh: str) -> dict[str, str]:
 
 
 def _uses_resolved(config: Config) -> bool:
-    return bool(config.dns_address and config.dns_resolved and is_asked())
+    return bool(config.dns_address and config.dns_resolved and is_system_resolver())
 
 
 def await_record(settings: DaemonClient, mesh: str, name: str) -> list[str]:

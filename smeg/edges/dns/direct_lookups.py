@@ -15,7 +15,7 @@ import dns.query
 from dns.rdtypes.IN.A import A
 from dns.rdtypes.IN.AAAA import AAAA
 
-from smeg.edges.dns.nameservers import PORT, Server, announced_servers, nameservers, program_resolvers
+from smeg.edges.dns.nameservers import PORT, Server, announced_servers, libc_resolvers, nameservers
 from smeg.edges.netlink.route_lookup import egress_for
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.system.sockets import family_of, underlay_socket
@@ -45,7 +45,7 @@ def resolve_bypassing_cache(name: str) -> tuple[str, ...]:
 def _outside_servers() -> Iterator[Server]:
     """DNS servers on other hosts, each once: those in the files, those that a dnsmasq on this host asks, and the
     routers."""
-    caches = [server for server in program_resolvers() if _is_local(server)][:_MAX_SERVERS]
+    caches = [server for server in libc_resolvers() if _is_local(server)][:_MAX_SERVERS]
     seen = set()
     for server in chain(announced_servers(), chain.from_iterable(map(dnsmasq_upstreams, caches)), _routers()):
         if server not in seen and not _is_local(server):

@@ -1,7 +1,8 @@
 """Passes DNS queries on to the resolvers of this host, as a local program would ask them. It never waits.
 
-The resolvers are asked in turn: the next one when the last has refused, has failed, or is silent for `TURN`. A late
-answer still counts. A resolver that was silent is asked last for a while, so a dead one does not slow every query.
+The resolvers are asked in turn: the next one when the last has refused, has failed, or is silent for `FAILOVER_DELAY`.
+A late answer still counts. A resolver that was silent is asked last for a while, so a dead one does not slow every
+query.
 
 Each attempt has a socket of its own, with a random port and a random id (RFC 5452). The sockets are not marked, so the
 queries take an exit if this host uses one. A query goes on by the transport by which it came: a client that gets a
@@ -36,12 +37,12 @@ from smeg.names.forwarding import ToSplitDns
 from smeg.names.split_dns_health import SplitDnsHealth, Suspect
 from smeg.schedule import Schedule
 
-TURN = 1.0
+FAILOVER_DELAY = 1.0
 """Seconds of silence after which the next resolver is asked, too."""
-PATIENCE = 4.5
+QUERY_TIMEOUT = 4.5
 """Seconds that a query waits for an answer, or longer until each resolver has had its turn. The C library of a client
 waits for 5 s."""
-ASKED_LAST_FOR = 30.0
+DEMOTION_TIME = 30.0
 """Seconds for which a silent resolver is asked after the others, unless it answers meanwhile."""
 MAX_RESOLVERS = 8
 """Resolvers that are asked for one query."""
@@ -94,7 +95,7 @@ class DnsForwarder:
         """By descriptor."""
         self._silent_until: dict[Server, float] = {}
         self._epoll = select.epoll()
-        self.office_silence = SplitDnsHealth()
+        self.split_dns_health = SplitDnsHealth()
 
     @property
     def descriptor(self) -> int:
@@ -132,13 +133,15 @@ class DnsForwarder:
         """Send a query to this server alone."""
         self._begin(_Lookup(query, raw, tcp, done, [server], now))
 
-    def ask_office(self, office: ToSplitDns, raw: bytes, tcp: bool, done: Callable[[bytes], None], now: float) -> None:
+    def ask_split_dns(
+        self, office: ToSplitDns, raw: bytes, tcp: bool, done: Callable[[bytes], None], now: float
+    ) -> None:
         """Send a query to the servers of a forwarded domain. `done` gets the corrected answer, or SERVFAIL."""
 
         def correct(answer: bytes | None) -> None:
             for server in office.domain.servers:
                 if self._is_silent(office, server):
-                    self.office_silence.query_unanswered(office, server, now)
+                    self.split_dns_health.query_unanswered(office, server, now)
             done(office.corrected(answer, tcp))
 
         self._ask_office_servers(office, office.domain.servers, raw, tcp, correct, now)
@@ -156,7 +159,7 @@ class DnsForwarder:
         test = suspect.test()
 
         def record(answer: bytes | None) -> None:
-            self.office_silence.tested(suspect, answer is None and self._is_silent(test, suspect.server))
+            self.split_dns_health.tested(suspect, answer is None and self._is_silent(test, suspect.server))
 
         self._ask_office_servers(test, [suspect.server], test.query.to_wire(), False, record, now)
 
@@ -184,7 +187,7 @@ class DnsForwarder:
             except BlockingIOError:
                 continue
             except OSError:
-                self._silent_until[attempt.server] = now + ASKED_LAST_FOR
+                self._silent_until[attempt.server] = now + DEMOTION_TIME
                 self._give_up(attempt, now)
             else:
                 self._take(attempt, answer, now)
@@ -192,12 +195,12 @@ class DnsForwarder:
     def act(self, schedule: Schedule) -> None:
         """Go on with the queries whose resolver is silent."""
         for lookup in [each for each in self._lookups if schedule.is_due(each.turn_ends_at)]:
-            self._silent_until[lookup.attempts[-1].server] = schedule.now + ASKED_LAST_FOR
+            self._silent_until[lookup.attempts[-1].server] = schedule.now + DEMOTION_TIME
             if lookup.untried:
                 self._ask_next(lookup, schedule.now)
             else:
                 self._finish(lookup, lookup.failure)
-        for suspect in self.office_silence.due_tests(schedule):
+        for suspect in self.split_dns_health.due_tests(schedule):
             self._test_office_server(suspect, schedule.now)
 
     def close(self) -> None:
@@ -216,7 +219,9 @@ class DnsForwarder:
             break
         if len(lookup.attempts) > MAX_ATTEMPTS:
             self._close(lookup.attempts[0])
-        lookup.turn_ends_at = now + TURN if lookup.untried else max(now + TURN, lookup.began_at + PATIENCE)
+        lookup.turn_ends_at = (
+            now + FAILOVER_DELAY if lookup.untried else max(now + FAILOVER_DELAY, lookup.began_at + QUERY_TIMEOUT)
+        )
         if not lookup.attempts:
             self._finish(lookup, lookup.failure)
 

@@ -56,13 +56,13 @@ class HostsFile:
         meshes: MeshZones,
         resolvable: Iterable[str] = (),
         now: float = 0.0,
-        last: bool = False,
+        force: bool = False,
         long_names: Iterable[LongEntry] = (),
     ) -> bool:
         """Write exactly these names of members into the file: see `with_names`.
 
-        Returns False if another program has the file open. Then call this again later. With `last`, the file is written
-        even then. `now` is in monotonic seconds. Raises `LocalError`.
+        Returns False if another program has the file open. Then call this again later. With `force`, the file is
+        written even then. `now` is in monotonic seconds. Raises `LocalError`.
         """
         self._meshes.update(meshes)
         long_names = list(long_names)
@@ -77,7 +77,7 @@ class HostsFile:
                     self._busy_since = None
                 else:
                     self._busy_since = now if self._busy_since is None else self._busy_since
-                    if now < self._busy_since + BUSY_TIMEOUT and not last:
+                    if now < self._busy_since + BUSY_TIMEOUT and not force:
                         return False
                 if os.fstat(file.fileno()).st_size > _MAX_BYTES:
                     raise OSError(EFBIG, os.strerror(EFBIG))
@@ -96,12 +96,12 @@ class HostsFile:
 class _HostsFileInHelper(HostsFile):
     def write(
         self, names: Iterable[HostEntry], meshes: MeshZones, resolvable: Iterable[str] = (), now: float = 0.0,
-        last: bool = False, long_names: Iterable[LongEntry] = (),
+        force: bool = False, long_names: Iterable[LongEntry] = (),
     ) -> bool:  # fmt: skip
         packed = [(label, mesh, [each.packed for each in addresses]) for label, mesh, addresses in names]
         zones = {str(network): zones for network, zones in meshes.items()}
         long = tuple((name, [each.packed for each in addresses]) for name, addresses in long_names)
-        request = WriteHosts((self._path, self._zone), packed, zones, list(resolvable), last, long)
+        request = WriteHosts((self._path, self._zone), packed, zones, list(resolvable), force, long)
         is_written, self.short_names = root_helper.ask(request, tuple[bool, frozenset[str]])
         return is_written
 

@@ -26,13 +26,13 @@ def nameservers() -> list[IPv4Address | IPv6Address]:
     return sorted(dict.fromkeys(found), key=lambda address: address.is_loopback)
 
 
-def asked_nameservers(files: tuple[Path, Path] = _FILES) -> list[IPv4Address | IPv6Address]:
+def effective_nameservers(files: tuple[Path, Path] = _FILES) -> list[IPv4Address | IPv6Address]:
     """The servers on which the names of this host depend."""
     of_programs, of_resolved = files
     return list(dict.fromkeys((*islice(_listed(of_programs), _MAX_ASKED), *_listed(of_resolved))))
 
 
-def program_resolvers(file: Path = _FILES[0]) -> list[Server]:
+def libc_resolvers(file: Path = _FILES[0]) -> list[Server]:
     """The addresses and ports that the programs of this host ask now, in order. Link-local addresses have their zone.
     If none is listed, they ask this host itself."""
     return [(host, PORT) for host in dict.fromkeys(_hosts(file))] or [("127.0.0.1", PORT)]
@@ -48,7 +48,7 @@ def has_resolver() -> bool:
     return any(_hosts(_FILES[0]))
 
 
-def behind_network_manager() -> list[Server] | None:
+def network_manager_upstreams() -> list[Server] | None:
     """The servers that NetworkManager has got from the network. None if the programs of this host ask a resolver that
     NetworkManager has not chosen, and that may therefore ask other servers."""
     chosen = list(_hosts(_NETWORK_MANAGER.with_name("resolv.conf")))

@@ -27,7 +27,7 @@ from smeg.problems.names import RESOLVED_UNTOLD
 from smeg.schedule import Schedule
 
 if TYPE_CHECKING:
-    from smeg.edges.dns.resolved_fallback import FallbackWatch
+    from smeg.edges.dns.resolved_fallback import FallbackMonitor
 
 SOCKET = Path("/run/systemd/resolve/io.systemd.Resolve")
 """The socket on which resolved listens. The file remains when resolved stops."""
@@ -42,7 +42,7 @@ POLL_EVERY = 0.1
 TIMEOUT = 20.0
 """Seconds for the commands of one registration."""
 WITHDRAW_TIMEOUT = 2.0
-"""Seconds for which `withdraw_outside` may block."""
+"""Seconds for which `withdraw_external_domains` may block."""
 
 Generation = tuple[int, int, int]
 """Identifies one start of an interface and one start of resolved. It differs after each restart."""
@@ -61,7 +61,7 @@ def is_running(path: Path = SOCKET) -> bool:
     return False
 
 
-def is_asked(configuration: Path = Path("/etc/resolv.conf"), path: Path = SOCKET) -> bool:
+def is_system_resolver(configuration: Path = Path("/etc/resolv.conf"), path: Path = SOCKET) -> bool:
     """Whether the programs of this host use resolved, also for short names, and whether names can be registered there.
 
     They use it if /etc/resolv.conf is a link to the file that resolved maintains.
@@ -82,7 +82,7 @@ class _Link(Struct):
 
 
 class ResolvedLinks:
-    def __init__(self, socket: Path = SOCKET, fallback: FallbackWatch | None = None) -> None:
+    def __init__(self, socket: Path = SOCKET, fallback: FallbackMonitor | None = None) -> None:
         self._socket = socket
         self._fallback = fallback
         self._is_reverting = False
@@ -107,7 +107,7 @@ class ResolvedLinks:
     @property
     def is_avoided(self) -> bool | None:
         """Whether resolved must not get the domains. None while that is unknown."""
-        if self._fallback is None or self._fallback.is_in_danger is None:
+        if self._fallback is None or self._fallback.depends_on_fallback is None:
             return None
         return self._is_reverting and bool(self._links)
 
@@ -116,7 +116,7 @@ class ResolvedLinks:
         """After `register`: whether resolved has all domains, as far as it runs."""
         return self._running is None and not self._awaits_fallback and not self.problems
 
-    def is_behind(self) -> bool:
+    def has_pending_registration(self) -> bool:
         """Whether resolved runs, and a registration is running or still has to be started."""
         if self._running is not None:
             return True
@@ -170,7 +170,7 @@ class ResolvedLinks:
                 self._start_next(server, schedule.now)
         return problem
 
-    def withdraw_outside(self, server: str) -> list[str]:
+    def withdraw_external_domains(self, server: str) -> list[str]:
         """Give the outside domains back, and return the errors. Otherwise their public names would stay unreachable
         when this server is turned off. Unlike the other methods, this waits for `resolvectl`."""
         self.close()
@@ -192,7 +192,7 @@ class ResolvedLinks:
         if self._fallback is None:
             return
         self._awaits_fallback = not self._fallback.poll(is_running(self._socket) and _has_program(), now)
-        if self._is_reverting != bool(self._fallback.is_in_danger):
+        if self._is_reverting != bool(self._fallback.depends_on_fallback):
             self._is_reverting = not self._is_reverting
             for link in self._links.values():
                 link.registered = None

@@ -52,12 +52,12 @@ def _fingerprint() -> object:
     return changed, settings_fingerprint()
 
 
-class FallbackWatch:
+class FallbackMonitor:
     """Asks resolved in the background, after each change of its settings. `own` returns where this daemon answers, and
     `warn` gets the reason why resolved could not be asked."""
 
     def __init__(self, own: Callable[[], Collection[Server]], warn: Callable[[str], None]) -> None:
-        self.is_in_danger: bool | None = None
+        self.depends_on_fallback: bool | None = None
         """Whether the host depends on fallback servers that a registration would turn off. None before `poll` has
         returned True."""
         self._own = own
@@ -69,10 +69,10 @@ class FallbackWatch:
         self._read_at = inf
 
     def poll(self, resolved_runs: bool, now: float) -> bool:
-        """Returns whether `is_in_danger` is up to date. Otherwise call this again soon."""
+        """Returns whether `depends_on_fallback` is up to date. Otherwise call this again soon."""
         if self._running is None:
             if not resolved_runs:
-                self.is_in_danger, self._read_for = False, None
+                self.depends_on_fallback, self._read_for = False, None
             elif (present := _fingerprint()) != self._read_for or now >= self._read_at:
                 self._read_for, self._running = present, self._thread.submit(_read, self._own())
         elif self._running.done():
@@ -85,8 +85,8 @@ class FallbackWatch:
             self._warn(reading.error)
         self._error = reading.error
         self._read_at = now + READ_AGAIN_SECONDS if reading.is_at_risk or reading.error else inf
-        if not reading.error or self.is_in_danger is None:
-            self.is_in_danger = reading.is_at_risk and not reading.has_other_servers
+        if not reading.error or self.depends_on_fallback is None:
+            self.depends_on_fallback = reading.is_at_risk and not reading.has_other_servers
 
     def close(self) -> None:
         self._thread.shutdown(wait=False)

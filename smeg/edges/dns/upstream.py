@@ -16,9 +16,9 @@ from smeg.edges.dns import resolved
 from smeg.edges.dns.nameservers import (
     Server,
     announced_servers,
-    behind_network_manager,
     has_resolver,
-    program_resolvers,
+    libc_resolvers,
+    network_manager_upstreams,
 )
 from smeg.edges.dns.resolved_scopes import UnknownScopesError, read_scopes
 from smeg.edges.system.interfaces import ipv4_addresses, ipv6_addresses
@@ -65,8 +65,8 @@ def read_upstream(own: Collection[Server]) -> Upstream:
 
 def _listed_servers() -> list[Server] | None:
     """None if the programs first ask a resolver on this host whose servers are in no known file."""
-    asked = program_resolvers()
-    servers = behind_network_manager() if is_on_this_host(asked[0]) else asked
+    asked = libc_resolvers()
+    servers = network_manager_upstreams() if is_on_this_host(asked[0]) else asked
     return None if servers is None else _elsewhere(servers)
 
 

@@ -9,7 +9,7 @@ from collections.abc import Collection
 from contextlib import closing
 from ipaddress import IPv4Interface, IPv6Interface, ip_network
 
-from smeg.edges.dns.nameservers import asked_nameservers, nameservers
+from smeg.edges.dns.nameservers import effective_nameservers, nameservers
 from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.system.interfaces import MESH_PREFIX, is_container_bridge, is_tunnel, outside_ipv6
@@ -41,7 +41,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         # Each container has an interface with only a link-local address, and they come and go all the time.
         if address.version == 4 or not address.is_link_local:
             addresses[index].append(address)
-    resolvers = asked_nameservers()
+    resolvers = effective_nameservers()
     routes = routes_to({*networks, *PRIVATE, *ALWAYS_CHECKED, *map(ip_network, resolvers)})
     wide = [route for route in routes if route.is_wide and route.kind == "unicast" and not route.is_own]
     defaults = [route for route in wide if not route.prefix.prefixlen]

@@ -6,7 +6,7 @@ import socket
 from contextlib import suppress
 
 from smeg.documents.endpoints import Endpoint, is_private
-from smeg.edges.serving.code_server import ANSWERED, LENGTH, UNKNOWN
+from smeg.edges.serving.code_server import LENGTH, STATUS_OK, STATUS_UNKNOWN_CODE
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.underlay.addresses import connect
 from smeg.errors import LocalError, RemoteError
@@ -90,12 +90,12 @@ def _exchange(connection: socket.socket, joiner: Joiner, host: str) -> str:
                 raise EOFError
             return received
 
-        if read(1) == UNKNOWN:
+        if read(1) == STATUS_UNKNOWN_CODE:
             raise LocalError(
                 "code-over", f"{host} does not know this code: it may be used, expired or mistyped", _NEW_CODE_HINT
             )
         connection.sendall(joiner.prove(read(MESSAGE_BYTES)))
-        if read(1) != ANSWERED:
+        if read(1) != STATUS_OK:
             (left,) = read(1)
             hint = f"type it again: {left} more attempts" if left else f"the code no longer works; {_NEW_CODE_HINT}"
             raise LocalError("code-wrong", "these are not the words of the code", hint)

@@ -41,9 +41,9 @@ from smeg.untrusted_json import parse_json
 LENGTH = struct.Struct(">H")
 """The length before the encrypted token."""
 # The first byte of an answer.
-ANSWERED = b"\0"
-UNKNOWN = b"\1"
-WRONG = b"\2"
+STATUS_OK = b"\0"
+STATUS_UNKNOWN_CODE = b"\1"
+STATUS_WRONG_WORDS = b"\2"
 MAX_LOCAL_REQUEST_BYTES = 64 * 1024
 _EXCHANGE_TIMEOUT = 15.0
 """Seconds that one exchange may take."""
@@ -219,15 +219,15 @@ class CodeServer:
         number, message = read_opening(opening)
         code = self._codes.attempt(number, time.monotonic())
         if code is None:
-            writer.write(UNKNOWN)
+            writer.write(STATUS_UNKNOWN_CODE)
             return
         inviter = Inviter(number, code.words, message)
-        writer.write(ANSWERED + inviter.answer)
+        writer.write(STATUS_OK + inviter.answer)
         if not inviter.check_proof(await reader.readexactly(PROOF_BYTES)):
-            writer.write(WRONG + bytes([code.attempts_left]))
+            writer.write(STATUS_WRONG_WORDS + bytes([code.attempts_left]))
             return
         box = inviter.encrypt(code.token)
-        writer.write(ANSWERED + LENGTH.pack(len(box)) + box)
+        writer.write(STATUS_OK + LENGTH.pack(len(box)) + box)
         if inviter.check_receipt(await reader.readexactly(PROOF_BYTES)):
             self._codes.remove(number, code)
 

@@ -140,7 +140,7 @@ class Connection:
         with self._session(_marked(script), stdin, seconds) as pipes:
             return self._result(pipes)
 
-    def run_watched(self, script: str, stdin: bytes, seconds: float, watch: Callable[[str], None]) -> Output:
+    def run_streaming(self, script: str, stdin: bytes, seconds: float, watch: Callable[[str], None]) -> Output:
         """Like `run`. `watch` gets each line of the output as soon as the line arrives."""
         with self._session(_marked(script), stdin, seconds) as pipes:
             pipes.end_input()

@@ -27,7 +27,7 @@ from smeg.edges.ssh.accounts import Account, ssh_accounts
 from smeg.edges.ssh.connection import Connection, first_accepted
 from smeg.edges.ssh.destinations import Destination
 from smeg.edges.ssh.settings import (
-    KEYS,
+    IDENTITY_KEYWORDS,
     MeshNames,
     Setting,
     as_options,
@@ -40,7 +40,7 @@ from smeg.edges.ssh.settings import (
 from smeg.errors import LocalError
 
 _HEAD = re.compile(r"# (?P<destination>\S+) port (?P<port>[0-9]{1,5})\s")
-_SETTING = re.compile(rf"^# (user|{'|'.join(KEYS)}) (.+)$", re.MULTILINE)
+_SETTING = re.compile(rf"^# (user|{'|'.join(IDENTITY_KEYWORDS)}) (.+)$", re.MULTILINE)
 _HOST_KEY = re.compile(r"^[^#\s]+ ((?:ssh|ecdsa)-[a-z0-9-]+ [A-Za-z0-9+/=]+)", re.MULTILINE)
 _READ = '[ ! -e "$1" ] || cat "$1"'
 _WRITE = 'umask 077; mkdir -p "${1%/*}"; cat >"$1.new"; mv "$1.new" "$1"'

@@ -11,10 +11,10 @@ from smeg.edges.ssh.accounts import Account
 from smeg.edges.ssh.destinations import Destination
 from smeg.errors import LocalError
 
-KEYS = ("identityfile", "certificatefile", "identitiesonly")
+IDENTITY_KEYWORDS = ("identityfile", "certificatefile", "identitiesonly")
 """The keywords of ssh_config(5) that choose the user's keys."""
 _STRICTNESS = "stricthostkeychecking"
-_LOGIN = ("user", "port", "identityagent", _STRICTNESS, *KEYS)
+_LOGIN = ("user", "port", "identityagent", _STRICTNESS, *IDENTITY_KEYWORDS)
 _SECONDS = 60.0
 
 
@@ -56,7 +56,7 @@ def login_settings(account: Account, destination: Destination, options: Sequence
         return tokens[token[0]].replace("%", "%%") if token[0] in tokens else token[0]
 
     return [
-        Setting(keyword, re.sub("%.", expanded, value) if keyword in KEYS else value)
+        Setting(keyword, re.sub("%.", expanded, value) if keyword in IDENTITY_KEYWORDS else value)
         for keyword, value in printed
         if keyword in _LOGIN
     ]
@@ -65,7 +65,7 @@ def login_settings(account: Account, destination: Destination, options: Sequence
 def chosen_keys(account: Account, settings: Sequence[Setting]) -> list[Setting]:
     """The settings for keys, without the keywords that have their default. Raises `LocalError`."""
     defaults = login_settings(account, Destination(None, "host.invalid", None), ["-F", "/dev/null"])
-    return [each for each in _differing(settings, defaults) if each.keyword in KEYS]
+    return [each for each in _differing(settings, defaults) if each.keyword in IDENTITY_KEYWORDS]
 
 
 def member_settings(account: Account, names: MeshNames) -> list[Setting]:

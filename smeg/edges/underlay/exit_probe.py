@@ -22,7 +22,7 @@ import dns.exception
 import dns.message
 from msgspec import Struct
 
-from smeg.edges.dns.nameservers import asked_nameservers
+from smeg.edges.dns.nameservers import effective_nameservers
 from smeg.edges.netlink.route_lookup import egress_for
 from smeg.edges.system.sockets import family_of, is_readable
 from smeg.errors import LocalError, Problem
@@ -97,7 +97,7 @@ class ExitProbe:
 
     def _check_own_resolvers(self) -> None:
         """Raises `LocalError` if the queries of programs go neither to the exit nor to a server that answers."""
-        servers = [each for each in asked_nameservers() if not (each.is_loopback or each.is_link_local)]
+        servers = [each for each in effective_nameservers() if not (each.is_loopback or each.is_link_local)]
         ways = {each: way for each in servers if (way := egress_for(each, EXIT_MARK)) is not None and not way.in_mesh}
         if not ways or len(ways) < len(servers):
             return

@@ -191,7 +191,7 @@ class RemoteMachine:
             if line.endswith(_STEP_ENDING):
                 progress(line[0].lower() + line[1:].removesuffix(_STEP_ENDING))
 
-        return self.connection.run_watched(self._as_root(_RUN, command), self._input(), seconds, report_step)
+        return self.connection.run_streaming(self._as_root(_RUN, command), self._input(), seconds, report_step)
 
     def _as_root(self, script: str, arguments: Sequence[str] = ()) -> str:
         # sudo always gets `sh`, so that the same line of sudoers applies to every command.

@@ -11,8 +11,8 @@ import dns.message
 import dns.rcode
 import pytest
 
-from smeg.edges.dns.dns_forwarder import ASKED_LAST_FOR, MAX_RESOLVERS, PATIENCE, TURN, DnsForwarder
-from smeg.edges.dns.nameservers import Server, program_resolvers
+from smeg.edges.dns.dns_forwarder import DEMOTION_TIME, FAILOVER_DELAY, MAX_RESOLVERS, QUERY_TIMEOUT, DnsForwarder
+from smeg.edges.dns.nameservers import Server, libc_resolvers
 from smeg.schedule import Schedule
 from tests.edges.resolvers import Behaviour, Resolver, failing, giving, records, resolver_factory, silent
 from tests.helpers.loopback import fresh_address
@@ -97,12 +97,12 @@ def test_a_silent_resolver_delays_one_query_and_is_asked_first_again_later(bench
     bench.add(giving("192.0.2.2"))
     bench.ask(tcp)
     bench.serve_until(lambda: first.asked)
-    bench.pass_time(TURN)
+    bench.pass_time(FAILOVER_DELAY)
     assert bench.addresses() == ["192.0.2.2"]
     first.behaviour = giving("192.0.2.1")
     bench.ask(tcp)
     assert bench.addresses() == ["192.0.2.2"]
-    bench.pass_time(ASKED_LAST_FOR)
+    bench.pass_time(DEMOTION_TIME)
     bench.ask(tcp)
     assert bench.addresses() == ["192.0.2.1"]
 
@@ -111,7 +111,7 @@ def test_an_answer_counts_after_the_turn_of_its_resolver(bench: Bench) -> None:
     bench.add(giving("192.0.2.1"))
     bench.add(silent)
     bench.ask()
-    bench.pass_time(TURN)
+    bench.pass_time(FAILOVER_DELAY)
     assert bench.addresses() == ["192.0.2.1"]
 
 
@@ -120,7 +120,7 @@ def test_a_query_that_nobody_answers_ends_after_a_limited_number_of_resolvers(be
     bench.ask()
     for _ in range(MAX_RESOLVERS):
         assert not bench.answers
-        bench.pass_time(TURN)
+        bench.pass_time(FAILOVER_DELAY)
     assert bench.answers == [None]
     bench.serve_until(lambda: all(each.asked for each in resolvers[:-1]))
     assert not resolvers[-1].asked
@@ -129,7 +129,7 @@ def test_a_query_that_nobody_answers_ends_after_a_limited_number_of_resolvers(be
 def test_the_only_resolver_has_more_than_one_turn(bench: Bench) -> None:
     bench.add(silent)
     bench.ask()
-    bench.pass_time(PATIENCE - 0.5)
+    bench.pass_time(QUERY_TIMEOUT - 0.5)
     assert not bench.answers
     bench.pass_time(0.5)
     assert bench.answers == [None]
@@ -168,6 +168,6 @@ def test_a_long_answer_is_truncated_by_udp_and_whole_by_tcp(bench: Bench) -> Non
 
 def test_the_resolvers_are_those_that_the_file_lists_now(tmp_path: Path) -> None:
     file = tmp_path / "resolv.conf"
-    assert program_resolvers(file) == [("127.0.0.1", 53)]
+    assert libc_resolvers(file) == [("127.0.0.1", 53)]
     file.write_text("# nameserver 192.0.2.1\nnameserver nonsense\nnameserver fe80::1%eth0\nnameserver 127.0.0.53 # x\n")
-    assert program_resolvers(file) == [("fe80::1%eth0", 53), ("127.0.0.53", 53)]
+    assert libc_resolvers(file) == [("fe80::1%eth0", 53), ("127.0.0.53", 53)]

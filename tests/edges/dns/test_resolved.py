@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from smeg.edges.dns.resolved import CHECK_EVERY, POLL_EVERY, TIMEOUT, ResolvedLinks, is_asked
-from smeg.edges.dns.resolved_fallback import READ_AGAIN_SECONDS, FallbackWatch
+from smeg.edges.dns.resolved import CHECK_EVERY, POLL_EVERY, TIMEOUT, ResolvedLinks, is_system_resolver
+from smeg.edges.dns.resolved_fallback import READ_AGAIN_SECONDS, FallbackMonitor
 from smeg.errors import Problem
 from smeg.schedule import Schedule
 from tests.edges.dns.busctl import listed, write_busctl
@@ -142,13 +142,13 @@ def test_programs_use_resolved_if_it_runs_and_resolv_conf_links_to_its_stub(fold
     write(folder)
     path, configuration = folder / "socket", folder / "resolv.conf"
     configuration.symlink_to("stub-resolv.conf")
-    assert not is_asked(configuration, path)
+    assert not is_system_resolver(configuration, path)
     with running_resolved(folder):
-        assert is_asked(configuration, path)
+        assert is_system_resolver(configuration, path)
         configuration.unlink()
-        assert not is_asked(configuration, path)
+        assert not is_system_resolver(configuration, path)
         configuration.write_text("nameserver 192.0.2.1\n")
-        assert not is_asked(configuration, path)
+        assert not is_system_resolver(configuration, path)
 
 
 OWN, ROUTER, PUBLIC = listed("::1", 51753, link=1), listed("192.0.2.1", link=2), listed("192.0.2.53")
@@ -157,7 +157,7 @@ OWN, ROUTER, PUBLIC = listed("::1", 51753, link=1), listed("192.0.2.1", link=2),
 @pytest.fixture
 def watched(folder: Path) -> Iterator[ResolvedLinks]:
     write(folder)
-    fallback = FallbackWatch(lambda: [("::1", 51753)], pytest.fail)
+    fallback = FallbackMonitor(lambda: [("::1", 51753)], pytest.fail)
     with running_resolved(folder), closing(ResolvedLinks(folder / "socket", fallback)) as links:
         links.add("a2", "lo", ("home.smeg",))
         yield links
