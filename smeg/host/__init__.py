@@ -1,13 +1,13 @@
-"""The plan for the host: everything that meshes, shares, exits and rules need beside the WireGuard interfaces.
+"""Computes the host's desired state beyond its WireGuard interfaces: nftables, policy routing, IPv4 and sysctls.
 
-A user runs `smeg-cli share 192.168.1.0/24`:
+A user makes this host a subnet router with `smeg-cli share 192.168.1.0/24`:
 
-1. `meshes.py` collects the new setting, and `actors/host.py` asks `plan.py` for a new plan.
-2. `layout.py` names the networks and interfaces of the host, now with the shared one.
-3. `packet_path.py` writes the table of nftables that filters and translates the members' packets. Its docstring shows
-   the whole way of a packet. `routing_rules.py` and `forwarding.py` add routing rules, sysctls and firewall openings.
-4. `smeg/edges/host_setup/reconciler.py` applies the plan, and `outcome.py` judges the result. The network is advertised
-   only if it is set up. Otherwise `replies.py` lets the command fail with the problem.
+1. `meshes.py` collects the new setting, and `actors/host.py` asks `plan.py` for the new desired state (the plan).
+2. `layout.py` classifies the host's networks and interfaces, now including the shared subnet.
+3. `packet_path.py` generates the nftables table that filters and NATs the members' packets. `routing_rules.py` and
+   `forwarding.py` add policy routing rules, sysctls, and accept rules for foreign firewalls.
+4. `smeg/edges/host_setup/reconciler.py` applies the plan, and `outcome.py` evaluates the result. The subnet is
+   advertised only if its setup succeeded. Otherwise `replies.py` fails the command with the problem.
 
-`docs/guides/firewall.md` describes the result.
+`rules_core.py` and `rules_filter.py` enforce each mesh's access rules (ACL). See also `docs/guides/firewall.md`.
 """

@@ -1,9 +1,9 @@
-"""The part of a host's plan that concerns devices from `device add`: their addresses, and their way to the internet.
+"""Computes the addresses and the internet egress of the devices (such as phones) that connect to this host.
 
-| The host | The traffic and the queries of a device with `--exit` |
+| The host | The traffic and the DNS queries of a device with `--exit` |
 |---|---|
-| uses an exit | take that exit, and are blocked while it is gone |
-| is an exit, and uses none | leave directly; also while its own exit is paused, or is gone after `--or-direct` |
+| uses an exit node | use that exit node, and are blocked while it is unavailable |
+| is an exit node, and uses none | leave directly; also while its own exit is paused, or is down with `--or-direct` |
 | neither | are blocked |
 """
 
@@ -34,29 +34,29 @@ def with_devices(mesh: MeshOnHost, clients: Collection[StaticClient]) -> MeshOnH
     def addresses(client: StaticClient) -> list[Network]:
         found: list[Network] = [host_prefix(overlay_address(mesh.id, client.wireguard))]
         ipv4 = address_in_file(client)
-        # Another peer has chosen the address of a device for which this host is the spare.
+        # Another peer has chosen the address of a device for which this host is the backup peer.
         return [*found, IPv4Network(ipv4)] if ipv4 is not None and IPv4Network(ipv4) in mesh.numbered else found
 
-    leaving = [client for client in clients if client.details and client.details.exit]
+    with_exit = [client for client in clients if client.details and client.details.exit]
     return replace(
         mesh,
         devices=tuple(each for client in clients if client.details for each in addresses(client)),
-        exit_devices=tuple(each for client in leaving for each in addresses(client)),
-        foreign_devices=tuple(each for client in leaving if client.first_peer for each in addresses(client)),
+        exit_devices=tuple(each for client in with_exit for each in addresses(client)),
+        foreign_devices=tuple(each for client in with_exit if client.first_peer for each in addresses(client)),
     )
 
 
 def may_use_other_mesh_exit(layout: Layout, mesh: MeshOnHost) -> bool:
-    """Whether the `foreign_devices` of this mesh may take an exit that this host uses in another one."""
+    """Whether devices that other peers added to `mesh` may use this host's exit node in another mesh."""
     return layout.is_exit and DEFAULT not in mesh.forbidden
 
 
 def for_devices(layout: Layout, mesh: MeshOnHost, problem: Problem | None = None) -> m.DeviceServices:
-    """`problem`: why devices find no names."""
-    uses_exit, may_be_exit = 4 in layout.exit_families, DEFAULT not in mesh.forbidden
+    """How the devices of `mesh` reach the internet. `problem`: why their DNS queries fail."""
+    uses_exit, may_be_exit = layout.ipv4_uses_exit, DEFAULT not in mesh.forbidden
     interface = next((each.interface for each in layout.meshes if uses_exit and each.has_ipv4_exit), "")
-    may_leave = not uses_exit or (layout.settings.exit.or_direct and not interface)
-    is_direct = layout.is_exit and may_be_exit and may_leave
+    may_go_direct = not uses_exit or (layout.settings.exit.or_direct and not interface)
+    is_direct = layout.is_exit and may_be_exit and may_go_direct
     may_forward = layout.settings.forwarding is not Mode.NONE or forwards(layout.facts.sysctls, mesh.interface, 6)
     return m.DeviceServices(mesh.id, interface, is_direct, may_be_exit, problem, may_forward)
 
@@ -71,17 +71,14 @@ def blocked_problem(layout: Layout) -> Problem | None:
 
 
 def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
-    """The reason, and the name of its remedy."""
-    way = for_devices(layout, mesh)
-    if (
-        mesh.foreign_devices
-        and way.exit_interface not in ("", mesh.interface)
-        and not may_use_other_mesh_exit(layout, mesh)
-    ):
+    """Why the devices cannot reach the internet, and the key of the problem's hint. None if they can."""
+    egress = for_devices(layout, mesh)
+    is_in_other_mesh = egress.exit_interface not in ("", mesh.interface)
+    if mesh.foreign_devices and is_in_other_mesh and not may_use_other_mesh_exit(layout, mesh):
         return "this host is only their spare peer, and uses an exit node in another mesh", "spare"
-    if way.is_direct or way.exit_interface:
+    if egress.is_direct or egress.exit_interface:
         return None
-    if 4 in layout.exit_families:
+    if layout.ipv4_uses_exit:
         return "this host's exit node is unavailable", "gone"
     if layout.settings.exit.paused_until:
         return "this host's use of an exit node is paused", "paused"

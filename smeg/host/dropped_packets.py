@@ -1,8 +1,7 @@
-"""Notices that another firewall drops the packets of the meshes, whichever firewall that is.
+"""Detects that a foreign firewall drops mesh traffic, whichever firewall that is.
 
-The packet path counts these packets at four points of the kernel's hooks for input, output and forwarding. No chain of
-smegmesh lies between the first two points, or between the last two. So another program has dropped the packets that
-vanish there.
+nftables counters count the traffic at four priorities of the input, output and forward hooks. smegmesh has no chain
+between the first two counters or between the last two, so packets that vanish there were dropped by a foreign chain.
 """
 
 from __future__ import annotations
@@ -20,16 +19,17 @@ from smeg.problems.host import FORWARDING_DROPPED, MEMBERS_DROPPED, OWN_TRAFFIC_
 from smeg.problems.kind import USUAL, ProblemKind
 
 NOTHING_PASSES_SECONDS = 10.0
+"""The minimum time from the first drop until it is reported, with no packet passing meanwhile."""
 DROPPING_SECONDS = 4.0
-"""The least time from the first drop to the last. A firewall that is being reloaded drops packets for a moment."""
+"""The minimum time from the first drop to the last. A firewall that is being reloaded drops packets for a moment."""
 FORGET_SECONDS = 60.0
-"""So long after the last drop, the problem is over even if no packet has passed."""
+"""The problem clears this long after the last drop, even if no packet has passed."""
 _POINTS = {"entered": -9, "before_rules": 4, "after_rules": 11, "passed": 2**31 - 1}
-"""The priority of each point. The tables with the rules of the meshes filter at 5 and at 10."""
-_NOT_MEASURING = f"icmpv6 type {{ echo-request, echo-reply }} icmpv6 id {IDENTIFIER} accept"
+"""The hook priority of each counter. The tables with the meshes' access rules filter at 5 and at 10."""
+_SKIP_OWN_PINGS = f"icmpv6 type {{ echo-request, echo-reply }} icmpv6 id {IDENTIFIER} accept"
 _NOT_COUNTED = {
-    "input": (f"iifname != {MESHES} accept", _NOT_MEASURING),
-    "output": (f"oifname != {MESHES} accept", _NOT_MEASURING),
+    "input": (f"iifname != {MESHES} accept", _SKIP_OWN_PINGS),
+    "output": (f"oifname != {MESHES} accept", _SKIP_OWN_PINGS),
     "forward": (),
 }
 Suspects = Callable[[str, Collection[int]], Sequence[str]]
@@ -47,14 +47,14 @@ class _Flow(Struct, frozen=True):
         return f"{self.name}{family}_{point}"
 
 
-_REQUEST, _ANSWER = "ct direction original", "ct direction reply"
+_REQUEST, _REPLY = "ct direction original", "ct direction reply"
 _FORWARDED = "that this host forwards for members"
 _FLOWS = (
     _Flow("requests", "forward", f"iifname {MESHES} {_REQUEST}", FORWARDING_DROPPED, f"requests {_FORWARDED}"),
-    _Flow("answers", "forward", f"oifname {MESHES} {_ANSWER}", FORWARDING_DROPPED, f"answers {_FORWARDED}"),
+    _Flow("answers", "forward", f"oifname {MESHES} {_REPLY}", FORWARDING_DROPPED, f"answers {_FORWARDED}"),
     _Flow("requests_out", "output", _REQUEST, OWN_TRAFFIC_DROPPED, "requests of this host into the meshes"),
-    _Flow("answers_in", "input", _ANSWER, OWN_TRAFFIC_DROPPED, "answers from the meshes to this host"),
-    _Flow("answers_out", "output", _ANSWER, OWN_TRAFFIC_DROPPED, "answers of this host to members"),
+    _Flow("answers_in", "input", _REPLY, OWN_TRAFFIC_DROPPED, "answers from the meshes to this host"),
+    _Flow("answers_out", "output", _REPLY, OWN_TRAFFIC_DROPPED, "answers of this host to members"),
     _Flow("requests_in", "input", _REQUEST, MEMBERS_DROPPED, "requests of members to this host"),
 )
 
@@ -76,10 +76,10 @@ class DropMonitor:
         self._drops: dict[tuple[_Flow, int], tuple[float, float]] = {}
         """By flow and family, the times of the first and the last drop since a packet has passed."""
 
-    def record(self, new: Counter[str], now: float) -> None:
-        """`new` has the packets of each counter since the last call."""
-        for flow, family in product(_FLOWS, (4, 6)) if new else list(self._drops):
-            entered, before_rules, after_rules, passed = (new[flow.counter(family, point)] for point in _POINTS)
+    def record(self, increments: Counter[str], now: float) -> None:
+        """`increments` has the growth of each counter since the last call."""
+        for flow, family in product(_FLOWS, (4, 6)) if increments else list(self._drops):
+            entered, before_rules, after_rules, passed = (increments[flow.counter(family, point)] for point in _POINTS)
             first, last = self._drops.get((flow, family), (now, now))
             if not passed and (after_rules or (entered and not before_rules)):
                 self._drops[flow, family] = first, now
@@ -90,12 +90,12 @@ class DropMonitor:
         if not self._drops:
             return
         for flow in _FLOWS:
-            if families := [family for family in (4, 6) if self._is_lasting(flow, family, now)]:
-                named = " and ".join(f"IPv{family}" for family in families)
-                message = f"another firewall drops the {named} {flow.description}"
+            if families := [family for family in (4, 6) if self._is_persistent(flow, family, now)]:
+                versions = " and ".join(f"IPv{family}" for family in families)
+                message = f"another firewall drops the {versions} {flow.description}"
                 commands = ", ".join(f"`{each}`" for each in suspects(flow.hook, families))
                 yield flow.kind.problem(message, "suspects" if commands else USUAL, commands=commands, hook=flow.hook)
 
-    def _is_lasting(self, flow: _Flow, family: int, now: float) -> bool:
+    def _is_persistent(self, flow: _Flow, family: int, now: float) -> bool:
         first, last = self._drops.get((flow, family), (now, now))
         return last - first >= DROPPING_SECONDS and now - first >= NOTHING_PASSES_SECONDS

@@ -1,4 +1,4 @@
-"""The rules of a mesh in memory, for interfaces that exist only there."""
+"""Enforces a mesh's access rules (ACL) in memory, for the fake interfaces of dry runs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from smeg.rules.services import Service
 
 
 class DryRunRulesTable:
-    """Stands for the table of nftables."""
+    """A fake of the nftables table from `rules_filter.py`."""
 
     def __init__(self, interface: str) -> None:
         self._exists = False
@@ -26,5 +26,5 @@ class DryRunRulesTable:
         self._exists, self._targets = False, None
 
     def allows(self, source: Network, service: Service) -> bool:
-        """Whether a source may begin a connection to this host itself."""
+        """Whether a source may open a connection to this host itself."""
         return self._targets is None or any(each.is_self and each.allows(source, service) for each in self._targets)

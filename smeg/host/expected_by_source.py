@@ -1,9 +1,8 @@
-"""The expected routes of packets from certain senders, which another program's routing rule may treat differently.
+"""Generates sample packets with a source address, to detect foreign policy routing rules that match on the source.
 
-A packet in `expected_routes.py` has no source address yet. The packets here come from this host's addresses in the
-meshes, or this host forwards them: for a LAN, for containers, for a shared network, or for members. They get the marks
-that `packet_path.py` would give them. The senders are samples, too: one for each network, and one for each routing rule
-that names a source.
+The samples in `expected_routes.py` have no source address. Those here come from this host's mesh addresses, or are
+forwarded for a LAN, containers, a shared subnet or members. They carry the marks that `packet_path.py` would set. The
+sources are samples, too: one for each network, and one for each foreign rule with a source selector.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from smeg.model.tunnels.interface import DIRECT_MARK, SHARED_MARK
 from smeg.replacing import replace
 
 MAX_SENDERS = 32
-"""The most networks whose machines are checked as senders."""
+"""The maximum number of source addresses to check."""
 
 
 class _Sender(Struct, frozen=True):
@@ -31,7 +30,7 @@ class _Sender(Struct, frozen=True):
 
 
 def expected_by_source(layout: Layout, working: Collection[ExpectedRoute]) -> Iterator[ExpectedRoute]:
-    """`working` are the expected routes that this host's own packets do take."""
+    """`working` are the samples from `expected_routes` that the kernel routes correctly."""
     into_meshes = [each for each in working if each.goal is not Goal.THIS_HOST]
     yield from _from_mesh_addresses(layout, into_meshes)
     yield from _from_members(layout)
@@ -56,7 +55,7 @@ def _from_mesh_addresses(layout: Layout, into_meshes: Collection[ExpectedRoute])
 
 
 def _from_members(layout: Layout) -> Iterator[ExpectedRoute]:
-    """The requests of members to the offered networks that this host is in."""
+    """Packets from members to the directly connected subnets that this host advertises."""
     for mesh, network in product(layout.meshes, layout.offered):
         members = mesh.overlay if network.version == 6 else mesh.address and mesh.address.network
         if members and network not in mesh.forbidden and link_at(sample_of(network), layout.facts):
@@ -67,16 +66,16 @@ def _from_members(layout: Layout) -> Iterator[ExpectedRoute]:
 
 def _senders(layout: Layout) -> Iterator[_Sender]:
     facts = layout.facts
-    named = (rule.source for each in facts.other_rules.values() for rule in each.listed if rule.source)
+    rule_sources = (rule.source for each in facts.other_rules.values() for rule in each.listed if rule.source)
     own = [address for link in facts.links for address in link.addresses]
-    for address in dict.fromkeys(map(sample_of, (*named, *layout.offered, *(each.network for each in own)))):
+    for address in dict.fromkeys(map(sample_of, (*rule_sources, *layout.offered, *(each.network for each in own)))):
         interface = link_at(address, facts) or _interface_towards(address, facts)
         if interface and all(address != each.ip for each in own):
             yield _Sender(address, interface)
 
 
 def link_at(address: Address, facts: HostFacts) -> str:
-    """The interface in whose network an address is; empty if there is none."""
+    """The interface that is directly connected to `address`; empty if there is none."""
     found = ((each.network.prefixlen, link.name) for link in facts.links for each in link.addresses
              if address in each.network)  # fmt: skip
     return max(found, default=(0, ""))[1]
@@ -89,17 +88,17 @@ def _interface_towards(address: Address, facts: HostFacts) -> str:
 
 
 def _may_send(sender: _Sender, expected: ExpectedRoute, layout: Layout, routed_for: Collection[str]) -> bool:
-    """Whether such a packet would get into a mesh if no other program had routing rules. `routed_for` are the
-    interfaces with machines for which this host is the router."""
+    """Whether such a packet would enter a mesh if there were no foreign rules. `routed_for` are the interfaces for
+    which this host is the gateway."""
     address, is_routed_for = sender.address, sender.interface in routed_for
     if _is_in(address, layout.offered):
-        # A network that is shared one way only answers members.
+        # A subnet that is shared in one direction may only reply to members.
         if expected.goal is Goal.SHARE:
             return _is_in(address, layout.invited)
         return expected.goal is Goal.MESH or is_routed_for
     if _is_in(address, NOT_INTERNET):
         return is_routed_for
-    # Public IPv6 addresses use only the main table (`ipv6_rules.py`), and no public address takes an exit.
+    # Public IPv6 addresses use only the main table (`ipv6_rules.py`), and no public address uses an exit node.
     is_in_main = expected.goal is Goal.MESH and OVERLAY_TABLE not in layout.facts.ipv6_tables
     return is_routed_for and (is_in_main if address.version == 6 else expected.goal is not Goal.EXIT)
 

@@ -1,7 +1,7 @@
-"""The part of the plan that says where some packets have to go. `misrouting.py` compares it with the kernel's answers.
+"""Generates sample packets with their expected routes, which `misrouting.py` compares with kernel route lookups.
 
-The packets are samples: one for each network, and one for each route or rule of another program inside such a network.
-So a wrong answer proves a fault, and right answers prove nothing.
+There is one sample for each network, and one for each foreign route or rule inside such a network. So a wrong lookup
+result proves a fault, but correct results do not prove that there is none.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from smeg.model.host_setup.kernel_routing import Address, Network, Packet
 from smeg.model.tunnels.interface import EXIT_MARK
 
 MAX_NETWORKS = 32
-"""The most shared networks and bridged meshes that are checked in each mesh."""
+"""The maximum number of shared subnets, and of bridged meshes, that are checked in each mesh."""
 MAX_SAMPLES = 8
-"""The most addresses that are checked in one network."""
+"""The maximum number of addresses that are checked in one network."""
 _INTERNET = (ip_address("198.51.100.254"), ip_address("2001:db8:ffff::1"))
 """Documentation addresses (RFC 5737, RFC 3849), which stand for any host on the internet. Nothing is sent to them."""
 _LOOPBACK = ip_address("127.0.0.1")
@@ -30,14 +30,16 @@ _DNS_PORT, SAMPLE_PORT = 53, 443
 
 
 class Goal(Enum):
+    """Where the kernel should route a sample."""
+
     THIS_HOST = auto()
     MESH = auto()
     SHARE = auto()
-    """A mesh, unless the host has a network of its own with these addresses."""
+    """A shared subnet: into a mesh, unless a network of the host has the same addresses."""
     EXIT = auto()
-    """A mesh, or the dead end while there is no exit."""
+    """The internet: into a mesh, or to the kill switch's dummy interface while there is no exit node."""
     OWN_NETWORK = auto()
-    """The interface at a network that this host offers to members."""
+    """The interface of a subnet that this host advertises."""
 
 
 class ExpectedRoute(Struct, frozen=True):
@@ -55,13 +57,13 @@ class ExpectedRoute(Struct, frozen=True):
 
 
 def monitored_networks(meshes: Iterable[MeshOnHost]) -> Iterator[Network]:
-    """The networks whose routes the plan and its check depend on."""
+    """The networks whose routes affect the host's desired state or these samples."""
     yield from ALWAYS_CHECKED
     for mesh in meshes:
-        yield from (*_of_members(mesh), *mesh.shared[:MAX_NETWORKS])
+        yield from (*_member_networks(mesh), *mesh.shared[:MAX_NETWORKS])
 
 
-def _of_members(mesh: MeshOnHost) -> list[Network]:
+def _member_networks(mesh: MeshOnHost) -> list[Network]:
     ipv4 = [mesh.address.network] if mesh.address is not None else []
     return [mesh.overlay, *ipv4, *mesh.bridged[:MAX_NETWORKS]]
 
@@ -71,7 +73,7 @@ def expected_routes(layout: Layout) -> Iterator[ExpectedRoute]:
     for own in (_LOOPBACK, *facts.mesh_addresses):
         yield ExpectedRoute(f"this host's own address {own}", Packet(own, _DNS_PORT), Goal.THIS_HOST)
     for mesh in layout.meshes:
-        for network in _of_members(mesh):
+        for network in _member_networks(mesh):
             for address in _samples(network, facts):
                 yield ExpectedRoute(f"members, such as {address},", Packet(address, SAMPLE_PORT), Goal.MESH, network)
         for network in mesh.shared[:MAX_NETWORKS]:
@@ -90,10 +92,10 @@ def expected_routes(layout: Layout) -> Iterator[ExpectedRoute]:
 def _samples(network: Network, facts: HostFacts) -> Iterator[Address]:
     routes = (route.prefix for route in facts.routes if not route.is_own and route.kind != "local")
     rules = (rule.destination for each in facts.other_rules.values() for rule in each.listed if rule.destination)
-    parts = (each for each in (*rules, *routes) if each.prefixlen > network.prefixlen and each[0] in network)
-    return map(sample_of, (network, *islice(parts, MAX_SAMPLES - 1)))
+    inner = (each for each in (*rules, *routes) if each.prefixlen > network.prefixlen and each[0] in network)
+    return map(sample_of, (network, *islice(inner, MAX_SAMPLES - 1)))
 
 
 def sample_of(network: Network) -> Address:
-    """The first addresses of a network are often those of this host or of its gateway."""
+    """The middle address, because the first ones often belong to this host or its gateway."""
     return network[network.num_addresses // 2]

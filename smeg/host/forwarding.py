@@ -1,10 +1,10 @@
-"""The settings of the kernel, and the openings in other firewalls, that let the packets of the meshes pass.
+"""Computes the forwarding sysctls, and the openings (accept rules) that foreign firewalls need for mesh traffic.
 
-Linux forwards a packet if forwarding is on for the interface by which it arrives. For IPv6 there is such a setting only
-since Linux 6.17; before, it is on or off for the whole host. Between members, the interfaces of the meshes are enough.
-For a share or an exit the answers arrive by other interfaces, so those are *opened*, too. The packet path lets nothing
-pass from an opened interface but the traffic of the meshes. The switch for the whole host stays with its owner wherever
-possible: a program such as Docker that turns it on later gets what it expects.
+Linux forwards a packet if forwarding is enabled on its input interface. IPv6 has a per-interface setting only since
+Linux 6.17, and before that only a global one. Traffic between members needs only the mesh interfaces. On a subnet
+router or exit node, replies arrive on other interfaces, so forwarding is enabled there too: those are *opened*.
+nftables (`packet_path.py`) forwards only mesh traffic from an opened interface. The global setting is left alone
+wherever possible, so that a tool such as Docker that enables it later gets what it expects.
 
 Source: the kernel's Documentation/networking/ip-sysctl.rst.
 """
@@ -24,31 +24,31 @@ from smeg.model.routes.exit_choice import DNS_PORT
 _ON = "1"
 _STRICT = 1
 _LOOSE = "2"
-_ALSO_AS_ROUTER = "2"
+_ACCEPT_RA_AS_ROUTER = "2"
 
 
 def forwarding_sysctl(interface: str, family: int) -> str:
-    """The name of the setting."""
     return f"ipv4/conf/{interface}/forwarding" if family == 4 else f"ipv6/conf/{interface}/force_forwarding"
 
 
 def forwards(sysctls: Sysctls, interface: str, family: int) -> bool:
     """Whether packets that arrive by this interface are forwarded."""
-    by_whole_host = family == 6 and sysctls.get(GLOBAL_FORWARDING[6]) == _ON
-    return by_whole_host or sysctls.get(forwarding_sysctl(interface, family)) == _ON
+    is_global = family == 6 and sysctls.get(GLOBAL_FORWARDING[6]) == _ON
+    return is_global or sysctls.get(forwarding_sysctl(interface, family)) == _ON
 
 
 class ForwardingPlan(Struct, frozen=True):
-    """`is_filtered`: the table of the packet path is in the kernel. Without it, commands open nothing."""
+    """`is_filtered`: the main nftables table is loaded. Without it, `share` and `exit offer` enable no forwarding."""
 
     layout: Layout
     is_filtered: bool
 
     @property
     def _baseline(self) -> Sysctls:
+        """The values that the sysctls would have without smegmesh."""
         return self.layout.facts.sysctls
 
-    # The packets that have to pass.
+    # Which traffic has to be forwarded.
 
     def between_members(self, mesh: MeshOnHost, family: int) -> bool:
         if family == 6:
@@ -74,13 +74,13 @@ class ForwardingPlan(Struct, frozen=True):
     # Interfaces outside the meshes.
 
     def outer_links(self, family: int) -> list[HostLink]:
-        """The interfaces by which answers to members can arrive."""
+        """The interfaces on which replies to members can arrive."""
         links = self.layout.facts.links
         return [each for each in links if family in (*each.default_routes, *(one.version for one in each.addresses))]
 
     def opened(self, family: int) -> list[str]:
         """The interfaces on which only smegmesh has turned on forwarding."""
-        if not self._opens(family):
+        if not self._opens_outer_links(family):
             return []
         if family == 6 and self._ipv6_setting is Setting.HOST:
             # A container engine that starts later finds forwarding on, and relies on it.
@@ -88,19 +88,19 @@ class ForwardingPlan(Struct, frozen=True):
         return [link.name for link in self.outer_links(family) if not forwards(self._baseline, link.name, family)]
 
     def inside(self, family: int) -> list[str]:
-        """The interfaces with machines for which this host is the router, by the will of its owner."""
+        """The LAN interfaces for which this host is the gateway, and on which its owner has enabled forwarding."""
         behind = {link.name for link in self.outer_links(family) if self.layout.is_behind(link)}
         return [name for name in behind.difference(self.opened(family)) if forwards(self._baseline, name, family)]
 
-    def _opens(self, family: int) -> bool:
+    def _opens_outer_links(self, family: int) -> bool:
         if family == 6 and (self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router):
             return False
-        return (self._offers_by_command(family) or self._for_devices(family)) and self._baseline.get(
+        return (self._offers_by_command(family) or self._devices_need_global(family)) and self._baseline.get(
             GLOBAL_FORWARDING[family]
         ) != _ON
 
-    def _for_devices(self, family: int) -> bool:
-        """Whether devices from `device add` need the switch for the whole host."""
+    def _devices_need_global(self, family: int) -> bool:
+        """Whether devices from `device add` need global IPv6 forwarding."""
         return family == 6 and self._ipv6_setting is Setting.HOST and self.is_filtered and bool(self.layout.devices)
 
     @property
@@ -109,28 +109,28 @@ class ForwardingPlan(Struct, frozen=True):
 
     @property
     def _is_ipv6_router(self) -> bool:
-        """Whether `forwarding: host` turns on forwarding for the whole host, for good."""
+        """Whether `forwarding: host` enables global IPv6 forwarding permanently."""
         meshes = self.layout.meshes
         between = any(mesh.forwards_between_members for mesh in meshes) and self._ipv6_setting is Setting.HOST
         return (
             self.layout.settings.forwarding is Mode.HOST and bool(meshes) and (between or self._offers_by_configuration)
         )
 
-    # Settings.
+    # Sysctls.
 
     def sysctls(self) -> Sysctls:
         wanted = dict([*self._reverse_path(), *self._forwarding(4), *self._forwarding(6)])
         return {name: value for name, value in wanted.items() if name in self._baseline}
 
     def lasting_sysctls(self) -> frozenset[str]:
-        return frozenset(dict(self._whole_host_ipv6()) if self._is_ipv6_router else ())
+        return frozenset(dict(self._global_ipv6()) if self._is_ipv6_router else ())
 
     def _forwarding(self, family: int) -> Iterator[tuple[str, str]]:
         if family == 6:
             if self._baseline.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
                 return
-            if self._is_ipv6_router or (self._opens(6) and self._ipv6_setting is Setting.HOST):
-                yield from self._whole_host_ipv6()
+            if self._is_ipv6_router or (self._opens_outer_links(6) and self._ipv6_setting is Setting.HOST):
+                yield from self._global_ipv6()
                 return
         meshes = (
             mesh for mesh in self.layout.meshes if self.between_members(mesh, family) or self.beyond(mesh, family)
@@ -138,23 +138,20 @@ class ForwardingPlan(Struct, frozen=True):
         for interface in (*(mesh.interface for mesh in meshes), *self.opened(family)):
             yield forwarding_sysctl(interface, family), _ON
 
-    def _whole_host_ipv6(self) -> Iterator[tuple[str, str]]:
+    def _global_ipv6(self) -> Iterator[tuple[str, str]]:
         """A host that forwards ignores router advertisements by default, and would lose a default route from one."""
         accepting = (name for name, value in self._baseline.items() if name.endswith("/accept_ra") and value == _ON)
-        yield from ((name, _ALSO_AS_ROUTER) for name in accepting)
+        yield from ((name, _ACCEPT_RA_AS_ROUTER) for name in accepting)
         yield GLOBAL_FORWARDING[6], _ON
 
     def _reverse_path(self) -> Iterator[tuple[str, str]]:
         """A strict `rp_filter` drops a packet unless the route to its sender leads back by the same interface."""
         for mesh in self.layout.meshes:
-            if (
-                mesh.address is not None
-                and (mesh.shared or self.layout.has_kill_switch)
-                and self._is_strict(mesh.interface)
-            ):
+            has_foreign_sources = mesh.shared or self.layout.has_kill_switch
+            if mesh.address is not None and has_foreign_sources and self._is_strict(mesh.interface):
                 # WireGuard has checked the sender already.
                 yield f"ipv4/conf/{mesh.interface}/rp_filter", _LOOSE
-        needs_mark = 4 in self.layout.exit_families and self._baseline.get("ipv4/conf/all/src_valid_mark") != _ON
+        needs_mark = self.layout.ipv4_uses_exit and self._baseline.get("ipv4/conf/all/src_valid_mark") != _ON
         links = self.layout.facts.links if needs_mark else ()
         for name in filter(self._is_strict, (link.name for link in links)):
             # The filter stays strict. With this it sees the mark of the packets that bypass the exit.
@@ -163,7 +160,7 @@ class ForwardingPlan(Struct, frozen=True):
     def _is_strict(self, interface: str) -> bool:
         return max(int(self._baseline.get(f"ipv4/conf/{name}/rp_filter", 0)) for name in ("all", interface)) == _STRICT
 
-    # The firewalls of other programs.
+    # Foreign firewalls.
 
     def openings(self) -> Iterator[Opening]:
         layout = self.layout

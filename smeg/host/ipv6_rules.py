@@ -1,24 +1,24 @@
-"""The routing rules that lead to the tables in which the mesh interfaces keep their IPv6 routes.
+"""Generates the IPv6 policy routing rules that select the tables with the mesh interfaces' routes.
 
-`smeg/edges/wireguard/routes.py` has the routes, and another actor adds them. So a rule exists as soon as routes are
+`smeg/edges/wireguard/routes.py` has the routes, which another actor adds. A rule therefore exists as soon as routes are
 expected, and stays until the kernel's table is empty.
 
 | Priority | Packets | Action | Why |
 |---|---|---|---|
-| 21245 | from outside the meshes | go to the end | The host's own traffic stays as it was. |
+| 21245 | from outside the meshes | go to the end | Traffic unrelated to the meshes is unaffected. |
 | 21246 | from this node's mesh address | `own_table` | They may need another bridge than forwarded packets. |
-| 21247 | unmarked | `OVERLAY_TABLE` | It has the meshes' prefixes if the host is in an offered network. |
+| 21247 | unmarked | `OVERLAY_TABLE` | It has the meshes' prefixes if the host is in a subnet that it advertises. |
 | 21248 | all | main table, no default route | The host's routes come before those of the meshes. |
 | 21249 | gossip | main table | Nodes find each other outside the meshes. |
-| 21250 | unmarked | `UNMARKED_TABLE`, no default route | The next rule only keeps packets from exit nodes. |
-| 21251 | from a network that this node offers | go to the end | No exit node takes that network's traffic. |
-| 21252 | unmarked | `UNMARKED_TABLE` | It has the default routes, and the prefixes behind members. |
+| 21250 | unmarked | `UNMARKED_TABLE`, no default route | The next rule then skips only default routes. |
+| 21251 | from a subnet that this node advertises | go to the end | That subnet's traffic uses no exit node. |
+| 21252 | unmarked | `UNMARKED_TABLE` | It has the default routes, and other members' subnets. |
 
-WireGuard's own packets are marked, so a tunnel never carries itself. A strict `rp_filter` can drop answers that come
+WireGuard's own packets are marked, so a tunnel never carries itself. A strict `rp_filter` can drop replies that arrive
 through an exit node: Linux 7.3 was seen to ignore "no default route" in the lookups of that filter.
 
-The host's own traffic does not change. If a packet has a source address of this host outside the meshes, or if the host
-forwards it for a network with public addresses, a `goto` skips all of these rules.
+If a packet has a source address of this host outside the meshes, or if the host forwards it for a network with public
+addresses, a `goto` skips all of these rules.
 """
 
 from __future__ import annotations
@@ -50,8 +50,8 @@ UNMARKED_RULE = 21252
 END_RULE = 21253
 
 MAX_SOURCES = 64
-"""Source addresses in the rules. If there are more, shorter prefixes that contain them are used, because the kernel
-checks every rule for each packet."""
+"""The maximum number of source prefixes, because the kernel checks every rule for each packet. Beyond it, the prefixes
+are aggregated."""
 
 _PUBLIC = IPv6Network("2000::/3")
 
@@ -61,7 +61,7 @@ def ipv6_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[Routin
     expects_routes = layout.has_kill_switch or any(network.version == 6 for network in layout.shared)
     if expects_routes or layout.facts.ipv6_tables & {UNMARKED_TABLE, OVERLAY_TABLE}:
         yield TO_OVERLAY_TABLE
-        yield from _shared_rules(gossip_ports, layout.facts.outside_ipv6, layout.settings.routes.behind)
+        yield from _unmarked_table_rules(gossip_ports, layout.facts.outside_ipv6, layout.settings.routes.behind)
 
 
 def own_address_rules(layout: Layout) -> Iterator[RoutingRule]:
@@ -73,15 +73,14 @@ def own_address_rules(layout: Layout) -> Iterator[RoutingRule]:
             yield RoutingRule(OWN_RULE, own_table(index), source=f"{address}/128")
 
 
-def _shared_rules(
-    gossip_ports: Iterable[int], outside: Iterable[IPv6Interface], behind: Iterable[IPv6Network]
+def _unmarked_table_rules(
+    gossip_ports: Iterable[int], outside: Iterable[IPv6Interface], advertised: Iterable[IPv6Network]
 ) -> set[RoutingRule]:
     """The rules that lead to `UNMARKED_TABLE`, and those that skip it. `outside` are the host's addresses outside the
-    meshes, `behind` the networks behind this host that it offers to members.
+    meshes, `advertised` the subnets that this host advertises to members.
 
     Gossip connections do not go through the meshes. The rules recognise them by their traffic class and by their port,
-    because ZeroMQ cannot mark them.
-    """
+    because ZeroMQ cannot mark them."""
     rules = {
         RoutingRule(HOST_RULE, MAIN_TABLE, suppress=0),
         RoutingRule(GOSSIP_RULE, MAIN_TABLE, tos=GOSSIP_DSCP << 2),
@@ -92,34 +91,33 @@ def _shared_rules(
         # Otherwise this host would not reach the web servers in shared networks.
         if port not in WEB_PORTS:
             rules.add(RoutingRule(GOSSIP_RULE, MAIN_TABLE, protocol=TCP, destination_port=port))
-    prefixes = tuple(behind)
-    origins = {_origin(address, prefixes) for address in outside}
-    offered = {origin for origin in origins if any(origin.subnet_of(prefix) for prefix in prefixes)}
-    skipping = {RoutingRule(OUTSIDE_RULE, source=source, goto=END_RULE) for source in _sources(origins - offered)}
+    prefixes = tuple(advertised)
+    sources = {_source_prefix(address, prefixes) for address in outside}
+    offered = {source for source in sources if any(source.subnet_of(prefix) for prefix in prefixes)}
+    skipping = {RoutingRule(OUTSIDE_RULE, source=source, goto=END_RULE) for source in _aggregate(sources - offered)}
     # Members accept packets from these addresses, and may have sent the request through a mesh. So only default routes,
     # such as that of an exit, are skipped.
-    skipping |= {RoutingRule(OFFERED_RULE, source=source, goto=END_RULE) for source in _sources(offered)}
+    skipping |= {RoutingRule(OFFERED_RULE, source=source, goto=END_RULE) for source in _aggregate(offered)}
     if offered:
         rules.add(RoutingRule(SPECIFIC_RULE, UNMARKED_TABLE, suppress=0, unmarked=True))
     return rules | skipping | ({RoutingRule(END_RULE)} if skipping else set())
 
 
-def _origin(address: IPv6Interface, behind: tuple[IPv6Network, ...]) -> IPv6Network:
-    """The source prefix of packets that have nothing to do with the meshes: the network of `address` if it is public
-    and not only a part of it is offered to members, and otherwise the address alone.
+def _source_prefix(address: IPv6Interface, advertised: tuple[IPv6Network, ...]) -> IPv6Network:
+    """The source prefix of traffic unrelated to the meshes: the whole network of `address` if it is public and not
+    partly advertised, and otherwise only the address.
 
-    Hosts in a public network have public addresses too, and members would refuse their packets. In other networks, for
-    example of containers, the packets mostly leave with this host's address.
-    """
+    Members would reject the packets of other hosts in a public network. Packets from other networks, such as those of
+    containers, are usually masqueraded with this host's address."""
     network = address.network
-    is_split = any(network != prefix and network.supernet_of(prefix) for prefix in behind)
+    is_split = any(network != prefix and network.supernet_of(prefix) for prefix in advertised)
     return network if network.subnet_of(_PUBLIC) and not is_split else IPv6Network(address.ip)
 
 
-def _sources(origins: set[IPv6Network]) -> set[str]:
-    """Prefixes that contain all of these networks. They are as long as `MAX_SOURCES` allows."""
+def _aggregate(sources: set[IPv6Network]) -> set[str]:
+    """Aggregate the networks into the longest prefixes that `MAX_SOURCES` allows."""
     for length in (128, 64, 48):
-        found = {str(each if each.prefixlen <= length else each.supernet(new_prefix=length)) for each in origins}
+        found = {str(each if each.prefixlen <= length else each.supernet(new_prefix=length)) for each in sources}
         if len(found) <= MAX_SOURCES:
             break
     return found

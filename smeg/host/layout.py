@@ -1,4 +1,4 @@
-"""The networks and interfaces around a host, under the names by which its rules know them."""
+"""Classifies a host's networks and interfaces. Most classes become nftables sets of the same name (`networks`)."""
 
 from __future__ import annotations
 
@@ -26,52 +26,56 @@ GLOBAL_FORWARDING = {4: "ipv4/conf/all/forwarding", 6: "ipv6/conf/all/forwarding
 
 
 class Layout(Struct, frozen=True, dict=True):
-    """`has_kill_switch`: internet traffic has to take an exit. `meshes` have no IPv4 where it would clash."""
+    """`has_kill_switch`: internet traffic has to use an exit node. `meshes` come from `without_clashes`."""
 
     settings: HostSettings
     meshes: tuple[MeshOnHost, ...]
     facts: HostFacts
     has_kill_switch: bool
 
-    # The use of an exit.
+    # Using an exit node.
 
     @property
     def exit_families(self) -> tuple[int, ...]:
-        """The families whose internet traffic takes an exit. `acceptDefaults` is only about IPv6."""
+        """The IP versions whose internet traffic is routed to an exit node. `acceptDefaults` covers only IPv6."""
         if not self.has_kill_switch:
             return ()
         return (4, 6) if self.settings.exit.use else (6,)
 
     @property
+    def ipv4_uses_exit(self) -> bool:
+        return 4 in self.exit_families
+
+    @property
     def sends_dns_to_exit(self) -> bool:
-        """Whether queries take the exit even if they are meant for a server that is `near`."""
-        return 4 in self.exit_families and not self.settings.exit.local_names
+        """Whether DNS queries use the exit node even if their server is in a local network (`near`)."""
+        return self.ipv4_uses_exit and not self.settings.exit.local_names
 
     @cached_property
     def private(self) -> list[Network]:
-        """The machines whose packets take the exit if this host forwards them."""
+        """The source networks whose packets use the exit node when this host forwards them."""
         return [*NOT_INTERNET, *self.offered]
 
     @cached_property
     def near(self) -> list[Network]:
-        """The destinations that do not take an exit. A network with public addresses counts only if it is behind this
-        host. Otherwise a hostile router could declare any part of the internet to be local."""
+        """The local destinations, which bypass the exit node. A public network counts only if this host is its router.
+        Otherwise a hostile router could declare any part of the internet to be local."""
         containers = _networks(link for link in self.facts.links if link.is_for_containers)
         is_router = self.facts.sysctls.get(GLOBAL_FORWARDING[6]) == "1"
         lans = _networks(link for link in self.facts.links if is_router and self.is_behind(link))
         return [*self.private, *containers, *(each for each in lans if each.version == 6 and each.prefixlen >= 64)]
 
     def is_behind(self, link: HostLink) -> bool:
-        """Whether the machines at this interface would reach the internet through this host."""
+        """Whether this host is the internet gateway of the machines on this link."""
         has_uplink = any(each.default_routes for each in self.facts.links)
         return link.is_for_containers or (has_uplink and not link.default_routes and not link.is_tunnel)
 
     @cached_property
     def direct_dns(self) -> list[Network]:
-        """The DNS servers that are asked directly. The queries of one in a container take the exit in turn."""
+        """The networks whose DNS servers bypass the exit node. A containerized server's own queries still use it."""
         return _networks(link for link in self.facts.links if link.is_for_containers or not self.sends_dns_to_exit)
 
-    # The networks that this host offers.
+    # The subnets that this host routes for members, and its service as an exit node.
 
     @property
     def is_exit(self) -> bool:
@@ -84,12 +88,12 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def shares(self) -> list[Network]:
-        """The networks of `smeg-cli share`."""
+        """This host's own shared subnets (`smeg-cli share`)."""
         return [*(share.network for share in self.settings.shared.ipv4), *self.settings.shared.ipv6]
 
     @cached_property
     def advertised(self) -> list[Network]:
-        """The networks of the key `advertise`."""
+        """The subnets in the configuration key `advertise`."""
         return sorted(self.settings.routes.behind - {DEFAULT, *self.settings.shared.ipv6})
 
     @cached_property
@@ -102,38 +106,38 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def invited(self) -> list[Network]:
-        """The networks whose machines may begin connections to members, as themselves."""
+        """The subnets whose machines may initiate connections to members, without source NAT."""
         return [*self.both_ways, *self.advertised]
 
     @cached_property
     def translated(self) -> list[Network]:
-        """The shared networks in which members appear with an address of this host."""
+        """The shared subnets towards which the members' addresses are masqueraded."""
         shared = self.settings.shared
         ipv6 = (network for network, is_translated in shared.ipv6.items() if is_translated)
         return [*(share.network for share in shared.ipv4 if share.translated), *ipv6]
 
     @cached_property
     def closed_to_users(self) -> list[Network]:
-        """The networks that an exit does not open. Public addresses next to it are part of the internet. But a home has
-        public IPv6 addresses, too, and relies on its router to protect them."""
+        """The networks that this exit node's users may not reach. Adjacent public networks count as internet, except
+        for a home LAN's IPv6 prefix, which relies on its router's firewall."""
         homes = (link for link in self.facts.links if 6 not in link.default_routes or _has_private_ipv4(link))
         return [*NOT_INTERNET, *(each for each in _networks(homes) if each.version == 6)]
 
     def mapped_subnets(self) -> Iterator[tuple[MeshOnHost, Share, IPv4Network]]:
-        """The shares of this host that have a range, in each mesh."""
+        """Each shared subnet of this host that has a mapped subnet (1:1 NAT), with the mesh and the mapped prefix."""
         for mesh in self.meshes:
             for share in mesh.shares:
-                if mesh.address is not None and (part := range_of(mesh.address.network, share)):
-                    yield mesh, share, part
+                if mesh.address is not None and (mapped := range_of(mesh.address.network, share)):
+                    yield mesh, share, mapped
 
     def own_mapped_addresses(self) -> Iterator[tuple[MeshOnHost, IPv4Address]]:
-        """The addresses in the ranges that stand for this host itself."""
-        for mesh, share, part in self.mapped_subnets():
+        """The addresses in the mapped subnets that translate to this host itself."""
+        for mesh, share, mapped in self.mapped_subnets():
             for address in (each.ip for link in self.facts.links for each in link.addresses):
                 if address in share.network:
-                    yield mesh, part[int(address) - int(share.network.network_address)]
+                    yield mesh, mapped[int(address) - int(share.network.network_address)]
 
-    # The meshes, and the networks behind other members.
+    # The meshes, their devices, and the subnets that other members share (`shared`).
 
     @cached_property
     def own_meshes(self) -> list[Network]:
@@ -141,7 +145,7 @@ class Layout(Struct, frozen=True, dict=True):
         return [*(mesh.overlay for mesh in self.meshes), *ipv4, *self.phones]
 
     def addresses_hidden_from(self, mesh: MeshOnHost) -> Iterator[Address]:
-        """This host's addresses in the other meshes that the members of this one do not reach. No bridge has IPv4."""
+        """This host's addresses in other meshes that `mesh` must not reach. Bridging covers only IPv6."""
         for other in (each for each in self.meshes if each is not mesh):
             if other.address is not None:
                 yield other.address.ip
@@ -166,16 +170,16 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def shadowed_servers(self) -> list[Network]:
-        """The gateways and DNS servers of this host whose addresses are also in a shared network."""
+        """The gateways and DNS servers of this host whose addresses are also inside another member's shared subnet."""
         return [host for host in map(ip_network, self.facts.servers) if _within(host, self.shared)]
 
     @cached_property
     def public_links(self) -> list[Network]:
-        """The networks with public addresses that this host is in, and does not offer."""
+        """The directly connected public networks that are not `near`."""
         return [network for network in _networks(self.facts.links) if not _within(network, self.near)]
 
     def networks(self) -> Mapping[str, Collection[Network]]:
-        """The sets of networks in the rules."""
+        """The elements of the nftables address sets, by set name."""
         own: list[Address] = [*self.facts.mesh_addresses, *(address for _, address in self.own_mapped_addresses())]
         own += [mesh.address.ip for mesh in self.meshes if mesh.address is not None]
         return {
@@ -200,15 +204,15 @@ class Layout(Struct, frozen=True, dict=True):
 
 
 def without_clashes(meshes: Iterable[MeshOnHost], facts: HostFacts) -> tuple[list[MeshOnHost], dict[str, Problem]]:
-    """The meshes, without IPv4 where that would hide another network of the host, and the problems of those by
-    interface. A wider route is no clash, because the longer prefix wins. A mesh with an exit has the first choice."""
+    """Turn off IPv4 in each mesh whose network would shadow another network of the host. Returns all meshes, and the
+    problems by interface. A wider route is no clash (longest prefix match). A mesh with an exit node has priority."""
     addresses = (IPv4Network(each.ip) for link in facts.links for each in link.addresses if each.version == 4)
     taken = [*facts.ipv4_routes, *addresses]
     result, clashes = [], {}
     for mesh in sorted(meshes, key=lambda mesh: (not mesh.has_ipv4_exit, mesh.id)):
         if mesh.address is not None and _contains_any(mesh.address.network, taken):
-            narrow = [each for each in taken if each.prefixlen >= mesh.address.network.prefixlen]
-            clashes[mesh.interface] = ipv4_clash(mesh.address.network, narrow)
+            shadowed = [each for each in taken if each.prefixlen >= mesh.address.network.prefixlen]
+            clashes[mesh.interface] = ipv4_clash(mesh.address.network, shadowed)
             mesh = replace(mesh, address=None)
         if mesh.address is None:
             ipv6 = tuple(each for each in mesh.shared if each.version == 6)

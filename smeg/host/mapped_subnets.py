@@ -1,8 +1,8 @@
-"""Translates the range of a site to its shared network, in step 3 of `packet_path.py`.
+"""Generates the 1:1 destination NAT from mapped subnets to this host's shared subnets (step 3 of `packet_path.py`).
 
-The kernel translates the destination of a connection only once. Another program may have to do that, as Kubernetes does
-for the address of a service. So the first packet is given its address in the shared network before the chains of other
-programs see it, and the connection is translated only after those chains.
+The kernel applies DNAT only once per connection, and another tool may need it, as Kubernetes does for a service
+address. So the first packet's destination is rewritten statelessly before foreign NAT chains see it, and the
+connection's DNAT is set up only after those chains.
 """
 
 from __future__ import annotations
@@ -12,15 +12,15 @@ from smeg.host.nft_text import MESHES, Chains, only
 
 
 def mapped_subnet_chains(layout: Layout) -> Chains:
-    networks = dict(sorted((part, share.network) for _, share, part in layout.ranges()))
-    pairs = ", ".join(f"{part} : {network}" for part, network in networks.items())
+    networks = dict(sorted((mapped, share.network) for _, share, mapped in layout.ranges()))
+    pairs = ", ".join(f"{mapped} : {network}" for mapped, network in networks.items())
     rewriting = [
-        f"ip daddr {part} ip daddr set ip daddr & {network.hostmask} | {network.network_address}"
-        for part, network in networks.items()
+        f"ip daddr {mapped} ip daddr set ip daddr & {network.hostmask} | {network.network_address}"
+        for mapped, network in networks.items()
     ]
-    translating = [f"ct original ip daddr {part} dnat ip to ip daddr" for part in networks]
+    translating = [f"ct original ip daddr {mapped} dnat ip to ip daddr" for mapped in networks]
     if pairs and not layout.facts.can_rewrite_packets:
-        # A published port still answers at this host's own address in a range, which is a local address.
+        # Fall back to plain DNAT. Published container ports still work at this host's mapped address, which is local.
         rewriting, translating = [], [f"dnat ip prefix to ip daddr map {{ {pairs} }}"]
     for name, priority, rules in (("rewriting_ranges", -105, rewriting), ("ranges", -90, translating)):
         senders = (f"iifname {MESHES}", f"{only(4)} iifname @inside")

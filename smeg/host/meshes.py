@@ -1,4 +1,4 @@
-"""Collects the inputs of the plan for a host from the messages of the other actors."""
+"""Collects the other actors' messages into the inputs from which `plan.py` computes the host's desired state."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class _Mesh(Struct):
     on_host: MeshOnHost
     members: Members
     exits: tuple[NodeKey, ...] = ()
-    """The exits that this node uses there."""
+    """The exit nodes in use in this mesh."""
     awaited: frozenset[type[Message]] = _ALL_INPUTS
     clients: tuple[StaticClient, ...] = ()
     routes: m.RoutesChanged | None = None
@@ -50,21 +50,21 @@ class _Mesh(Struct):
 
 
 class HostMeshes:
-    """`had_kill_switch`: an earlier daemon has kept internet traffic inside the tunnel to an exit."""
+    """`had_kill_switch`: the previous daemon left the kill switch on."""
 
     def __init__(self, settings: HostSettings, had_kill_switch: bool) -> None:
         self.settings = settings
         self.has_kill_switch = had_kill_switch
-        """Whether internet traffic has to take an exit. After `smeg-cli exit use` it does at once, even if there is no
-        exit yet. With `acceptDefaults`, this begins with the first exit, even if that exit cannot be set up."""
+        """Whether internet traffic has to use an exit node. `smeg-cli exit use` turns this on at once, even without an
+        exit node. With `acceptDefaults`, the first known exit node turns it on, even one whose setup has failed."""
         self.last_exit = ""
-        """The name of the exit that was used last."""
+        """The name of the most recently used exit node."""
         self.interfaces: set[str] = set()
-        """All interfaces that this daemon has had, also with former keys."""
+        """All mesh interfaces that this daemon has had, including those from before a key rotation."""
         self.gossip_ports = frozenset({DEFAULT_GOSSIP_PORT})
         self.dns = m.ExitDnsServed(frozenset())
         self._meshes: dict[str, _Mesh] = {}
-        self._decide_on_exit()
+        self._update_kill_switch()
 
     def handle(self, message: Message) -> None:
         match message:
@@ -93,7 +93,7 @@ class HostMeshes:
                 self._update(self._mesh(message.mesh), message)
             case m.InterfaceReady() | m.RoutesChanged() | m.DevicesServed() | m.ForwardingNeeded():
                 self._update(self._mesh(message.mesh), message)
-        self._decide_on_exit()
+        self._update_kill_switch()
 
     def _mesh(self, mesh: str) -> _Mesh:
         if mesh not in self._meshes:
@@ -121,9 +121,9 @@ class HostMeshes:
         if isinstance(message, m.RoutesChanged | m.DevicesServed) and (mesh.clients or mesh.on_host.devices):
             mesh.on_host = with_devices(mesh.on_host, mesh.clients)
 
-    def _decide_on_exit(self) -> None:
-        is_due = self.has_kill_switch or self.settings.exit.use is True or self._has_exit()
-        self.has_kill_switch = self.settings.routes.uses_exit and (is_due or self._knows_withheld_exit())
+    def _update_kill_switch(self) -> None:
+        is_wanted = self.has_kill_switch or self.settings.exit.use is True or self._has_exit()
+        self.has_kill_switch = self.settings.routes.uses_exit and (is_wanted or self._knows_withheld_exit())
         meshes = self._meshes.values()
         names = (mesh.members[key].record.name for mesh in meshes for key in mesh.exits if key in mesh.members)
         self.last_exit = min(names, default=self.last_exit) if self.has_kill_switch else ""
@@ -134,7 +134,7 @@ class HostMeshes:
         return tuple(replace(each, answers_dns=each.interface in self.dns.interfaces) for each in found)
 
     def tunnel_packets(self) -> TunnelPackets:
-        """The packets for the exits in use, and for the first peers of each mesh. This node may be among them."""
+        """Sample WireGuard packets to the exit nodes in use and to each mesh's first peers (possibly this node)."""
         records = (
             mesh.members[key].record
             for mesh in self._meshes.values()
@@ -144,27 +144,27 @@ class HostMeshes:
         return {record.name: _packets_to(record.wireguard) for record in records if record.wireguard}
 
     def has_inputs_for(self, interfaces: Collection[str]) -> bool:
-        """Whether all inputs have come for these interfaces."""
+        """Whether every message type in `_ALL_INPUTS` has arrived for each of these interfaces."""
         incomplete = {mesh.on_host.interface for mesh in self._meshes.values() if mesh.awaited}
         return set(interfaces) <= self.interfaces - incomplete
 
     def awaits_exit(self) -> bool:
-        """Whether traffic has to take an exit, but there is none yet for one of its families."""
+        """Whether the kill switch is on, but one of its IP versions has no exit node yet."""
         if self.has_kill_switch and self.settings.exit.use:
             return not any(mesh.on_host.has_ipv4_exit for mesh in self._meshes.values())
         return self.has_kill_switch and not self._has_exit()
 
     def blocked_problem(self) -> Problem | None:
-        """The problem that internet traffic is blocked, because there is no exit."""
+        """The problem to report while the kill switch blocks internet traffic for lack of an exit node."""
         if not self.has_kill_switch or self.settings.exit.or_direct or self._has_exit():
             return None
         blocks_ipv4 = self.settings.exit.use is True
         has_devices = any(mesh.on_host.devices for mesh in self._meshes.values())
-        return exit_gone(
-            self.last_exit, blocks_ipv4, blocks_ipv4 and has_devices and not self.settings.exit.local_names
-        )
+        blocks_devices = blocks_ipv4 and has_devices and not self.settings.exit.local_names
+        return exit_gone(self.last_exit, blocks_ipv4, blocks_devices)
 
     def _knows_withheld_exit(self) -> bool:
+        """Whether an acceptable exit node exists, but withholds its default route because of a fault."""
         return any(
             self.settings.routes.of(id_, mesh.name).accepts_exit(node_id(key), mesh.members[key].record.name)
             for id_, mesh in self._meshes.items()
@@ -180,7 +180,7 @@ def _packets_to(endpoints: Collection[Endpoint]) -> list[Packet]:
     try:
         return [Packet(ip_address(each.host), each.port, DIRECT_MARK) for each in endpoints]
     except ValueError:
-        return []  # A host name may lead anywhere.
+        return []  # An endpoint is a host name, whose address is unknown here.
 
 
 def _with_exits(mesh: _Mesh) -> MeshOnHost:
@@ -190,34 +190,35 @@ def _with_exits(mesh: _Mesh) -> MeshOnHost:
     return mesh.on_host
 
 
-def _with_routes(mesh: MeshOnHost, chosen: m.RoutesChanged) -> MeshOnHost:
-    networks = {route.prefix for route in chosen.routes if not route.overlay and not is_part_of_default(route.prefix)}
-    stand_in = host_prefix(ANY_DNS_SERVER[1])
-    bridged = {_mesh_of(route.prefix) for route in chosen.routes if route.overlay} - {mesh.overlay}
+def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
+    networks = {route.prefix for route in routing.routes if not route.overlay and not is_part_of_default(route.prefix)}
+    fallback_dns = host_prefix(ANY_DNS_SERVER[1])
+    bridged = {_mesh_of(route.prefix) for route in routing.routes if route.overlay} - {mesh.overlay}
     return replace(
         mesh,
-        address=chosen.address,
-        has_ipv4_exit=any(route.prefix == ipv4.ALL_IPV4 for route in chosen.ipv4),
-        shared=(*chosen.beyond, *collapsed(networks - {stand_in}, 6)),
-        has_dns_stand_in=stand_in in networks,
+        address=routing.address,
+        has_ipv4_exit=any(route.prefix == ipv4.ALL_IPV4 for route in routing.ipv4),
+        shared=(*routing.beyond, *collapsed(networks - {fallback_dns}, 6)),
+        has_dns_stand_in=fallback_dns in networks,
         bridged=tuple(sorted(bridged)),
-        shares=chosen.shares,
-        forbidden=tuple(map(ipv4.unmapped, sorted(chosen.forbidden))),
+        shares=routing.shares,
+        forbidden=tuple(map(ipv4.unmapped, sorted(routing.forbidden))),
     )
 
 
-def _with_phones(mesh: MeshOnHost, clients: Collection[StaticClient], chosen: m.RoutesChanged | None) -> MeshOnHost:
+def _with_phones(mesh: MeshOnHost, clients: Collection[StaticClient], routing: m.RoutesChanged | None) -> MeshOnHost:
+    """Set the IPv4 networks of the static clients (plain WireGuard configurations, such as phones)."""
     if not clients:
         return replace(mesh, phones=None, numbered=(), older=())
-    has_old_file = any(client.details is None for client in clients)
-    if has_old_file or mesh.address is None:
+    has_legacy_config = any(client.details is None for client in clients)
+    if has_legacy_config or mesh.address is None:
         mesh = replace(mesh, phones=ipv4.static_client_network(mesh.id))
     else:
         mesh = replace(mesh, phones=ipv4.last_quarter(mesh.address.network))
-    if chosen is None:
+    if routing is None:
         return mesh
-    numbered = map(ipv4.unmapped, sorted(chosen.device_ipv4.values()))
-    return replace(mesh, numbered=tuple(numbered), older=chosen.older_ipv4)
+    numbered = map(ipv4.unmapped, sorted(routing.device_ipv4.values()))
+    return replace(mesh, numbered=tuple(numbered), older=routing.older_ipv4)
 
 
 def _mesh_of(part: IPv6Network) -> IPv6Network:

@@ -1,6 +1,6 @@
-"""Compares the expected routes with the kernel's answers, and names the rule or route that is to blame.
+"""Compares expected routes with kernel route lookups, and finds the foreign rule or route that causes a mismatch.
 
-Only the kernel's answer makes a problem. A rule is named only if it applies to the packet and leads to that answer.
+Only a wrong lookup result is a problem. A rule is blamed only if it matches the packet and yields that result.
 """
 
 from __future__ import annotations
@@ -33,11 +33,11 @@ from smeg.replacing import replace
 
 MAX_PROBLEMS = 4
 MAX_BY_SOURCE = 512
-"""The most packets from certain senders that are looked up."""
+"""The maximum number of lookups for samples with a source address."""
 _MAX_SUBJECTS = 3
 LookUp = Callable[[Packet], RouteLookup]
 TunnelPackets = Mapping[str, Collection[Packet]]
-"""For the names of some peers, a packet of WireGuard to each of their endpoints. There is none for a host name."""
+"""By peer name, a sample WireGuard packet to each endpoint. Empty for a peer with a host name as an endpoint."""
 
 
 class _Culprit(Struct, frozen=True):
@@ -47,27 +47,26 @@ class _Culprit(Struct, frozen=True):
 
 
 def routing_problems(layout: Layout, tunnels: TunnelPackets, look_up: LookUp) -> list[Problem]:
-    """At most one problem for each remedy, because one rule often takes many kinds of packets."""
+    """Returns at most one problem for each hint, because one rule often misroutes many kinds of packets."""
     facts = layout.facts
     found: list[Problem | None] = []
     working = []
     for expected in expected_routes(layout):
         packet, routed = _route_of(expected, look_up)
-        if _is_right(expected, routed, facts):
+        if _is_as_expected(expected, routed, facts):
             working.append(expected)
         elif _is_set_up(expected, facts):
             found.append(_problem(expected, packet, routed, facts))
     found += _source_problems(layout, working, look_up)
-    by_remedy: dict[str, Problem] = {}
+    by_hint: dict[str, Problem] = {}
     for problem in (*filter(None, found), *_tunnel_problems(facts, tunnels, look_up)):
-        by_remedy.setdefault(problem.hint, problem)
+        by_hint.setdefault(problem.hint, problem)
     first = (MISROUTED.code, MISROUTED_BY_SOURCE.code)
-    return sorted(by_remedy.values(), key=lambda problem: problem.code not in first)[:MAX_PROBLEMS]
+    return sorted(by_hint.values(), key=lambda problem: problem.code not in first)[:MAX_PROBLEMS]
 
 
 def resolve_route(destination: Address, look_up: LookUp) -> tuple[Packet, RouteLookup]:
-    """A packet of a connection from this host, and where it goes. The kernel routes again once it has chosen the source
-    address."""
+    """A sample packet from this host, and its route. Like the kernel, looks up again after choosing the source."""
     packet = Packet(destination, SAMPLE_PORT)
     routed = look_up(packet)
     if routed.kind == "unicast" and routed.source is not None:
@@ -77,9 +76,9 @@ def resolve_route(destination: Address, look_up: LookUp) -> tuple[Packet, RouteL
 
 
 def explain_route(packet: Packet, routed: RouteLookup, facts: HostFacts) -> Problem:
-    """Why a packet does not enter a mesh, although the plan says so."""
-    seen = f"packets for {packet.destination} {_fate(routed)}"
-    culprit = _culprit(packet, routed, facts)
+    """Why a packet that should enter a mesh does not."""
+    symptom = f"packets for {packet.destination} {_describe_result(routed)}"
+    culprit = _find_culprit(packet, routed, facts)
     if routed.kind == "local":
         reason = "this host has that address itself"
     elif routed.interface and routed.interface == link_at(packet.destination, facts):
@@ -87,12 +86,12 @@ def explain_route(packet: Packet, routed: RouteLookup, facts: HostFacts) -> Prob
     elif routed.interface and packet.destination in facts.servers:
         reason = "that address is a gateway or a DNS server of this host"
     else:
-        return _blame(MISROUTED, seen, packet, culprit)
-    return Problem(SHARE_HIDDEN.code, encodable(f"{seen}, because {reason}"))
+        return _blame(MISROUTED, symptom, packet, culprit)
+    return Problem(SHARE_HIDDEN.code, encodable(f"{symptom}, because {reason}"))
 
 
 def _route_of(expected: ExpectedRoute, look_up: LookUp) -> tuple[Packet, RouteLookup]:
-    """The packet as the kernel routes it last, and the kernel's answer."""
+    """The packet with its final mark and source, and the result of its last route lookup."""
     packet = expected.packet
     routed = look_up(packet)
     if routed.kind == "unicast" and expected.later_mark:
@@ -102,54 +101,54 @@ def _route_of(expected: ExpectedRoute, look_up: LookUp) -> tuple[Packet, RouteLo
 
 
 def _problem(expected: ExpectedRoute, packet: Packet, routed: RouteLookup, facts: HostFacts) -> Problem | None:
-    seen = f"packets for {expected.subject} {_fate(routed)}"
-    if expected.goal is Goal.THIS_HOST and all(rule.table != LOCAL_TABLE for rule in _rules(packet, facts)):
-        message = f"{seen}, because no routing rule leads to the local table"
+    symptom = f"packets for {expected.subject} {_describe_result(routed)}"
+    if expected.goal is Goal.THIS_HOST and all(rule.table != LOCAL_TABLE for rule in _matching_rules(packet, facts)):
+        message = f"{symptom}, because no routing rule leads to the local table"
         return MISROUTED.problem(message, "local", family=packet.destination.version)
-    culprit = _culprit(packet, routed, facts)
+    culprit = _find_culprit(packet, routed, facts)
     if expected.goal is Goal.SHARE and _is_own_network(packet, routed, culprit, facts):
         link = next((each for each in facts.links if each.name == routed.interface), None)
-        # A host at the shared site itself, or in a home with the same addresses, is nothing unusual.
+        # It is normal for a host to be in the shared subnet itself, or in a LAN with the same addresses.
         is_surprising = link is None or link.is_tunnel or link.is_for_containers
-        message = f"{seen}, because this host's own routes come first"
+        message = f"{symptom}, because this host's own routes come first"
         return SHARE_HIDDEN.problem(message, interface=routed.interface) if is_surprising else None
-    return _blame(MISROUTED, seen, packet, culprit)
+    return _blame(MISROUTED, symptom, packet, culprit)
 
 
 def _source_problems(layout: Layout, working: Collection[ExpectedRoute], look_up: LookUp) -> Iterator[Problem]:
-    """One problem for each culprit. The kernel has many other reasons not to forward a packet."""
+    """One problem for each culprit. Mismatches without a culprit are ignored: forwarding can fail for many reasons."""
     facts = layout.facts
-    at_risk = (each for each in expected_by_source(layout, working) if _meets_other_rules(each.packet, facts))
-    taken: dict[tuple[_Culprit, str], list[ExpectedRoute]] = {}
+    at_risk = (each for each in expected_by_source(layout, working) if _matches_other_rules(each.packet, facts))
+    by_culprit: dict[tuple[_Culprit, str], list[ExpectedRoute]] = {}
     for expected in islice(at_risk, MAX_BY_SOURCE):
         routed = look_up(expected.packet)
-        culprit = None if _is_right(expected, routed, facts) else _culprit(expected.packet, routed, facts)
-        if culprit is not None and not _is_ordinary(culprit):
-            taken.setdefault((culprit, _fate(routed)), []).append(expected)
-    return (_source_problem(culprit, fate, samples) for (culprit, fate), samples in taken.items())
+        culprit = None if _is_as_expected(expected, routed, facts) else _find_culprit(expected.packet, routed, facts)
+        if culprit is not None and not _is_default_route(culprit):
+            by_culprit.setdefault((culprit, _describe_result(routed)), []).append(expected)
+    return (_source_problem(culprit, result, samples) for (culprit, result), samples in by_culprit.items())
 
 
-def _meets_other_rules(packet: Packet, facts: HostFacts) -> bool:
-    """Whether other programs' rules tell this packet from an ordinary packet of this host. On most hosts none does."""
-    return _rules(packet, facts) != _rules(Packet(packet.destination, packet.port), facts)
+def _matches_other_rules(packet: Packet, facts: HostFacts) -> bool:
+    """Whether foreign rules treat this packet differently from an ordinary local packet. On most hosts they do not."""
+    return _matching_rules(packet, facts) != _matching_rules(Packet(packet.destination, packet.port), facts)
 
 
-def _source_problem(culprit: _Culprit, fate: str, samples: Sequence[ExpectedRoute]) -> Problem:
+def _source_problem(culprit: _Culprit, result: str, samples: Sequence[ExpectedRoute]) -> Problem:
     rule, route, packet = culprit.rule, culprit.route, samples[0].packet
     sender = rule.source if rule.source and not rule.is_inverted else packet.iif or packet.source
     subjects = {each.network: each.subject for each in samples}
-    seen = f"packets from {sender} for {' and for '.join(islice(subjects.values(), _MAX_SUBJECTS))} {fate}"
+    symptom = f"packets from {sender} for {' and for '.join(islice(subjects.values(), _MAX_SUBJECTS))} {result}"
     is_refused = route is None or route.kind != "unicast"
     is_inside = all(each.packet.iif and each.goal is not Goal.OWN_NETWORK for each in samples)
     kind = REFUSED_BY_SOURCE if is_refused and is_inside else MISROUTED_BY_SOURCE
     if route is None or None in subjects or not route.is_wide or route.table == MAIN_TABLE:
-        return _blame(kind, seen, packet, culprit)
-    # The rule has its purpose, such as a second uplink. After a route of the type `throw`, the later rules apply.
+        return _blame(kind, symptom, packet, culprit)
+    # The rule may be needed, as for a second uplink. So suggest `throw` routes, which continue with the next rule.
     commands = (f"ip -{packet.destination.version} route add throw {each} table {rule.table}" for each in subjects)
-    return kind.problem(f"{seen}, because of {_described(rule)}", "throw", command=" && ".join(commands))
+    return kind.problem(f"{symptom}, because of {_describe(rule)}", "throw", command=" && ".join(commands))
 
 
-def _is_right(expected: ExpectedRoute, routed: RouteLookup, facts: HostFacts) -> bool:
+def _is_as_expected(expected: ExpectedRoute, routed: RouteLookup, facts: HostFacts) -> bool:
     goal = expected.goal
     if routed.kind == "local" or goal is Goal.THIS_HOST:
         return routed.kind == "local"
@@ -159,8 +158,7 @@ def _is_right(expected: ExpectedRoute, routed: RouteLookup, facts: HostFacts) ->
 
 
 def _is_set_up(expected: ExpectedRoute, facts: HostFacts) -> bool:
-    """Whether the route exists that the packet should take. Otherwise its owner restores it, or reports why it
-    cannot."""
+    """Whether smegmesh's own route for the packet exists. If not, the actor that owns it restores or reports it."""
     routes = (route for route in facts.routes if expected.packet.destination in route.prefix)
     if expected.goal is Goal.THIS_HOST:
         return any(route.kind == "local" for route in routes)
@@ -176,34 +174,36 @@ def _is_own_network(packet: Packet, routed: RouteLookup, culprit: _Culprit | Non
 
 def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) -> Iterator[Problem]:
     """A peer may have addresses only in a family that this host lacks, so a missing route to one peer is no fault."""
-    answers = {name: {packet: look_up(packet) for packet in packets} for name, packets in tunnels.items()}
-    others = {name: found for name, found in answers.items() if all(each.kind != "local" for each in found.values())}
-    blocked = {name: found for name, found in others.items() if not any(_leaves(one, facts) for one in found.values())}
+    lookups = {name: {packet: look_up(packet) for packet in packets} for name, packets in tunnels.items()}
+    others = {name: found for name, found in lookups.items() if all(each.kind != "local" for each in found.values())}
+    blocked = {
+        name: found for name, found in others.items() if not any(_leaves_host(one, facts) for one in found.values())
+    }
     for name, found in blocked.items():
         for packet, routed in found.items():
-            if (culprit := _culprit(packet, routed, facts)) or routed.interface:
-                seen = f"WireGuard's packets for {name} at {packet.destination} {_fate(routed)}"
-                yield _blame(TUNNEL_MISROUTED, seen, packet, culprit)
+            if (culprit := _find_culprit(packet, routed, facts)) or routed.interface:
+                symptom = f"WireGuard's packets for {name} at {packet.destination} {_describe_result(routed)}"
+                yield _blame(TUNNEL_MISROUTED, symptom, packet, culprit)
     has_uplink = any(route.is_wide and route.kind == "unicast" and not route.is_own for route in facts.routes)
     if others and blocked == others and not has_uplink:
         yield NO_DEFAULT_ROUTE.problem("this host has no route to the internet")
 
 
-def _leaves(routed: RouteLookup, facts: HostFacts) -> bool:
+def _leaves_host(routed: RouteLookup, facts: HostFacts) -> bool:
     return routed.interface not in ("", DEAD_END, *facts.mesh_indexes)
 
 
-def _fate(routed: RouteLookup) -> str:
+def _describe_result(routed: RouteLookup) -> str:
     return f"go to {routed.interface}" if routed.interface else "are not sent"
 
 
-def _rules(packet: Packet, facts: HostFacts) -> list[ForeignRule]:
+def _matching_rules(packet: Packet, facts: HostFacts) -> list[ForeignRule]:
     listed = facts.other_rules.get(packet.destination.version, ForeignRuleSummary()).listed
     return [rule for rule in listed if rule.matches(packet, facts.user)]
 
 
-def _culprit(packet: Packet, routed: RouteLookup, facts: HostFacts) -> _Culprit | None:
-    for rule in _rules(packet, facts):
+def _find_culprit(packet: Packet, routed: RouteLookup, facts: HostFacts) -> _Culprit | None:
+    for rule in _matching_rules(packet, facts):
         if rule.refusal == routed.kind:
             return _Culprit(rule, None)
         routes = (each for each in facts.routes if each.table == rule.table and packet.destination in each.prefix)
@@ -215,23 +215,23 @@ def _culprit(packet: Packet, routed: RouteLookup, facts: HostFacts) -> _Culprit 
     return None
 
 
-def _blame(kind: ProblemKind, seen: str, packet: Packet, culprit: _Culprit | None) -> Problem:
+def _blame(kind: ProblemKind, symptom: str, packet: Packet, culprit: _Culprit | None) -> Problem:
     ip = f"ip -{packet.destination.version}"
-    if culprit is None or _is_ordinary(culprit):
-        return kind.problem(seen, "unknown", ip=ip)
+    if culprit is None or _is_default_route(culprit):
+        return kind.problem(symptom, "unknown", ip=ip)
     rule, route = culprit.rule, culprit.route
     if route is None or (route.is_wide and not (route.table == MAIN_TABLE and rule.is_catch_all)):
         sender = f"from {rule.source} " if rule.source and not rule.is_inverted else ""
         to = f"to {rule.destination} " if rule.destination and not rule.is_inverted else ""
         command = f"{ip} rule delete priority {rule.priority} {sender}{to}{_action(rule)}"
-        return kind.problem(f"{seen}, because of {_described(rule)}", command=command)
+        return kind.problem(f"{symptom}, because of {_describe(rule)}", command=command)
     words = str(route.prefix) if route.kind == "unicast" else f"{route.kind} {route.prefix}"
     table = "" if route.table == MAIN_TABLE else f" in table {route.table}, to which routing rule {rule.priority} leads"
-    message = f"{seen}, because of another program's route {words}{table}"
+    message = f"{symptom}, because of another program's route {words}{table}"
     return kind.problem(message, command=f"{ip} route delete {words} table {route.table} metric {route.metric}")
 
 
-def _described(rule: ForeignRule) -> str:
+def _describe(rule: ForeignRule) -> str:
     return f"another program's routing rule {rule.priority} ({_action(rule)})"
 
 
@@ -239,8 +239,8 @@ def _action(rule: ForeignRule) -> str:
     return rule.refusal or f"table {rule.table}"
 
 
-def _is_ordinary(culprit: _Culprit) -> bool:
-    """Every packet ends at the host's default route if nothing else takes it. Removing that route is no remedy."""
+def _is_default_route(culprit: _Culprit) -> bool:
+    """Whether the culprit is only the host's normal default route, whose removal would fix nothing."""
     route = culprit.route
     is_default = route is not None and route.kind == "unicast" and not route.prefix.prefixlen
     return is_default and culprit.rule.table == MAIN_TABLE and culprit.rule.is_catch_all

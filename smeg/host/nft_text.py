@@ -1,4 +1,4 @@
-"""Writes tables, chains and sets in the language of nftables.
+"""Renders tables, chains and sets in nftables syntax.
 
 Every table has to load with the oldest nftables and Linux in `docs/guides/install.md`, and without the names in
 `/etc/protocols` and `/etc/services`, which a minimal system lacks. `tests/edges/firewalls/test_every_table.py` loads
@@ -17,7 +17,7 @@ from smeg.model.host_setup.kernel_routing import Network
 MESHES = '"smeg-*"'
 """The interfaces of all meshes, as a pattern in a rule."""
 MIDSTREAM = "tcp flags & (syn | rst) == 0"
-"""The packets of a TCP connection after its beginning."""
+"""Matches TCP packets that neither open nor reset a connection."""
 FAMILIES = {4: "ip", 6: "ip6"}
 _SET = re.compile(r"\b(saddr|daddr|iifname) (!= )?@(\w+)")
 _COUNTER = re.compile(r"counter name (\w+)")
@@ -34,7 +34,7 @@ def table_name(interface: str) -> str:
 
 
 def only(family: int) -> str:
-    """The beginning of a rule for one family."""
+    """The match that limits a rule to one IP version."""
     return f"meta nfproto ipv{family}"
 
 
@@ -60,7 +60,7 @@ def contents(wanted: Filter) -> str:
 
 
 def changed_elements(table: str, before: Filter, after: Filter) -> str:
-    """Input for `nft` that changes only the elements that differ. Empty if the chains differ, too."""
+    """An `nft` script that changes only the set elements that differ. Empty if the chains differ, too."""
     if before.chains != after.chains:
         return ""
     return "".join(
@@ -86,13 +86,11 @@ def collapsed(networks: Iterable[Network], family: int) -> list[Network]:
 
 
 class DualStackTable:
-    """Writes a table whose rules are written once for IPv4 and IPv6.
+    """Renders a table from rule templates that are written once for IPv4 and IPv6.
 
-    A rule names a set of `networks` as in `daddr @near`, and one of `interfaces` as in `iifname @inside`. It becomes
-    one rule for each family. A rule that can match nothing is left out, and so is a chain without rules.
-    The counters that the rules name are declared, and so are the sets of addresses that they update, as in
-    `update @answered4`.
-    """
+    A template names a set of `networks` as in `daddr @near`, or of `interfaces` as in `iifname @inside`, and expands to
+    one rule for each IP version. Rules that cannot match, and chains without rules, are omitted. Named counters and
+    dynamic sets (`update @answered4`) are declared automatically."""
 
     def __init__(
         self, networks: Mapping[str, Collection[Network]], interfaces: Mapping[str, Mapping[int, Collection[str]]]
@@ -103,9 +101,9 @@ class DualStackTable:
         self._chains: list[str] = []
 
     def add_chain(self, name: str, hook: str, rules: Iterable[str]) -> None:
-        """Without a `hook`, only other chains lead to this one."""
-        if written := [each for rule in rules if rule for each in self._for_each_family(rule)]:
-            self._chains.append(base_chain(name, hook, written) if hook else chain(name, written))
+        """With an empty `hook`, this is a regular chain: a jump target only."""
+        if expanded := [each for rule in rules if rule for each in self._for_each_family(rule)]:
+            self._chains.append(base_chain(name, hook, expanded) if hook else chain(name, expanded))
 
     def text(self) -> str:
         chains = "".join(self._chains)
@@ -116,12 +114,12 @@ class DualStackTable:
         return "".join([*self._sets.values(), *recent, *counters, chains])
 
     def _for_each_family(self, rule: str) -> Iterator[str]:
-        named = _SET.findall(rule)
-        if not named:
+        references = _SET.findall(rule)
+        if not references:
             yield rule
             return
         for family in [each for each in FAMILIES if rule.startswith(only(each))] or FAMILIES:
-            if all(negated or self._elements(name, family) for _, negated, name in named):
+            if all(negated or self._elements(name, family) for _, negated, name in references):
                 yield self._for_family(rule.removeprefix(f"{only(family)} "), family)
 
     def _for_family(self, rule: str, family: int) -> str:

@@ -1,4 +1,7 @@
-"""Judges a host after its plan was applied: which problems it has, and which of its offers are set up."""
+"""Evaluates a host after its desired state was applied: its problems, and which offers may be advertised.
+
+An *offer* is a subnet that this node is configured to advertise, or its service as an exit node (`DEFAULT`).
+"""
 
 from __future__ import annotations
 
@@ -34,7 +37,7 @@ from smeg.problems.names import CONTAINER_DNS_UNUSABLE
 from smeg.problems.nftables import nft_remedy
 
 _RESOLVED_STUB = IPv4Address("127.0.0.53")
-"""systemd-resolved listens there, and asks the other servers."""
+"""The stub resolver of systemd-resolved."""
 
 
 class ApplyResult(Struct, frozen=True):
@@ -42,7 +45,7 @@ class ApplyResult(Struct, frozen=True):
 
     table_error: str = ""
     kill_switch_remains: bool = False
-    """Whether the table in the kernel keeps traffic in, although that is no longer wanted."""
+    """Whether the kill switch is still in the kernel although it is no longer wanted."""
     holding_error: str = ""
     boot_problem: Problem | None = None
     routing_problems: tuple[Problem, ...] = ()
@@ -50,8 +53,9 @@ class ApplyResult(Struct, frozen=True):
     sysctls: Sysctls = field(default_factory=dict)
     """The values that the kernel has now."""
     closed: Mapping[Opening, Problem] = field(default_factory=dict)
+    """The forwarded traffic that a foreign firewall still blocks."""
     firewall_failures: tuple[str, ...] = ()
-    """The errors about firewalls that keep no opening closed."""
+    """The errors with foreign firewalls that block no traffic."""
 
     @property
     def is_worth_retrying(self) -> bool:
@@ -61,7 +65,7 @@ class ApplyResult(Struct, frozen=True):
 
 
 class Outcome(Struct, frozen=True, dict=True):
-    """`dns_problem`: why the daemon cannot answer the queries of an exit's users, or those of devices."""
+    """`dns_problem`: why the daemon cannot answer the DNS queries of devices or of this exit node's users."""
 
     layout: Layout
     plan: HostPlan
@@ -82,7 +86,7 @@ class Outcome(Struct, frozen=True, dict=True):
         if applied.sysctl_problem is not None:
             yield applied.sysctl_problem
         for mesh in self.layout.meshes:
-            yield from filter(None, (self._not_forwarded(mesh, 4), self._not_forwarded(mesh, 6)))
+            yield from filter(None, (self._forwarding_problem(mesh, 4), self._forwarding_problem(mesh, 6)))
         yield from applied.closed.values()
         if (self.layout.is_exit or self.layout.devices) and self.dns_problem is not None:
             yield self.dns_problem
@@ -93,7 +97,7 @@ class Outcome(Struct, frozen=True, dict=True):
             yield CONTAINER_DNS_UNUSABLE.problem(message, nft_remedy(error))
 
     def exit_problems(self) -> Iterator[Problem]:
-        """The problems for which a command about the use of an exit fails."""
+        """The problems that make `smeg-cli exit use` fail."""
         applied, error = self.applied, self.applied.table_error
         if applied.kill_switch_remains:
             yield EXIT_STAYS.problem(f"the kill switch could not be removed: {error}", nft_remedy(error))
@@ -120,12 +124,12 @@ class Outcome(Struct, frozen=True, dict=True):
             message = f"hosts on the LAN can reach services on this host's mesh addresses: {error}"
             yield MESH_ADDRESSES_OPEN.problem(message, nft_remedy(error))
         if error and (layout.is_exit or layout.shares or layout.phones):
-            yield _untranslated(error)
+            yield _nat_problem(error)
         if error := self.applied.holding_error:
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
             yield TABLES_NOT_HELD.problem(message)
 
-    def _not_forwarded(self, mesh: MeshOnHost, family: int) -> Problem | None:
+    def _forwarding_problem(self, mesh: MeshOnHost, family: int) -> Problem | None:
         forwarding = ForwardingPlan(self.layout, is_filtered=not self.applied.table_error)
         beyond = forwarding.beyond(mesh, family)
         if not beyond and not forwarding.between_members(mesh, family):
@@ -142,9 +146,11 @@ class Outcome(Struct, frozen=True, dict=True):
     @cached_property
     def for_devices(self) -> list[m.DeviceServices]:
         layout, error = self.layout, self.applied.table_error
-        # The problem of an actor that has been stopped since says nothing about the next one.
-        listening = self.dns_problem if layout.is_exit or layout.devices else None
-        return [for_devices(layout, mesh, device_dns_problem(error) if error else listening) for mesh in layout.meshes]
+        # The DNS actor runs only for an exit node or devices. Otherwise its last problem is stale.
+        dns_problem = self.dns_problem if layout.is_exit or layout.devices else None
+        return [
+            for_devices(layout, mesh, device_dns_problem(error) if error else dns_problem) for mesh in layout.meshes
+        ]
 
     @cached_property
     def devices_blocked(self) -> Problem | None:
@@ -159,16 +165,9 @@ class Outcome(Struct, frozen=True, dict=True):
     @cached_property
     def closed_to_users(self) -> m.DnsDeniedNetworks:
         layout = self.layout
-        nowhere = (ip_network(str(each)) for each in ANY_DNS_SERVER)
-        return m.DnsDeniedNetworks(
-            (
-                *layout.closed_to_users,
-                *layout.near,
-                *layout.shared,
-                *layout.own_meshes,
-                *nowhere,
-            )
-        )
+        dns_aliases = (ip_network(str(each)) for each in ANY_DNS_SERVER)
+        local = (*layout.closed_to_users, *layout.near)
+        return m.ClosedToUsers((*local, *layout.shared, *layout.own_meshes, *dns_aliases))
 
     @cached_property
     def offers(self) -> list[tuple[m.AdvertisementsChecked, Mapping[IPv6Network, Problem]]]:
@@ -182,36 +181,37 @@ class Outcome(Struct, frozen=True, dict=True):
         return found
 
     def _check_offers(self, mesh: MeshOnHost) -> Iterator[tuple[IPv6Network, Problem | None]]:
-        """An offer is left out while it waits for the mesh's IPv4 address, or for the daemon's DNS server."""
+        """Each offer with its problem, if any. Skips offers that wait for the mesh's IPv4 address or the DNS server."""
         layout, error = self.layout, self.applied.table_error
-        unfiltered = _untranslated(error) if error else None
-        ipv6 = self._fault(mesh, 6)
-        ipv4 = unfiltered or self.plan.clashes.get(mesh.interface) or self._fault(mesh, 4)
+        nat_problem = _nat_problem(error) if error else None
+        ipv6_fault = self._fault(mesh, 6)
+        ipv4_fault = nat_problem or self.plan.clashes.get(mesh.interface) or self._fault(mesh, 4)
         for network in layout.settings.routes.behind - {DEFAULT}:
-            yield network, (unfiltered if network in layout.shares else None) or ipv6
+            yield network, (nat_problem if network in layout.shares else None) or ipv6_fault
         published = {share.network for share in mesh.shares}
         for share in layout.settings.shared.ipv4:
-            if ipv4 is not None or share.network in published:
-                yield mapped(share.network), ipv4
+            if ipv4_fault is not None or share.network in published:
+                yield mapped(share.network), ipv4_fault
         if layout.is_exit:
             has_ipv6 = layout.has_kill_switch or any(6 in link.default_routes for link in layout.facts.links)
-            fault = ipv4 or (ipv6 if has_ipv6 else None) or (None if mesh.answers_dns else self.dns_problem)
+            fault = ipv4_fault or (ipv6_fault if has_ipv6 else None) or (None if mesh.answers_dns else self.dns_problem)
             if fault is not None or (mesh.address is not None and mesh.answers_dns):
                 yield DEFAULT, fault
         elif layout.advertises_default:
-            yield DEFAULT, ipv6
+            yield DEFAULT, ipv6_fault
 
     def _fault(self, mesh: MeshOnHost, family: int) -> Problem | None:
-        """A firewall that is left to its owner may accept the packets by rules that smegmesh does not understand."""
+        """Why forwarding fails. An unmanaged firewall does not count: it may have accept rules that are not
+        understood."""
         if family == 4 and self.applied.routing_problems:
             return self.applied.routing_problems[0]
         closed = self.applied.closed.items() if self.layout.settings.opens_firewalls else ()
         own = (
             problem for opening, problem in closed if (opening.interface, opening.family) == (mesh.interface, family)
         )
-        return self._not_forwarded(mesh, family) or next(own, None)
+        return self._forwarding_problem(mesh, family) or next(own, None)
 
 
-def _untranslated(error: str) -> Problem:
+def _nat_problem(error: str) -> Problem:
     message = "this host cannot set up NAT for members, because nftables rejected a table"
     return EXIT_UNTRANSLATED.problem(f"{message}: {error}", nft_remedy(error))

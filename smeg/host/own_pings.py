@@ -1,8 +1,8 @@
-"""The marks of the echo requests that smegmesh itself sends. The rules of a mesh let them pass."""
+"""Identifies smegmesh's own ICMPv6 echo requests, which the access rules of a mesh always allow."""
 
 SELF_TEST = b"smeg"
-"""The first bytes of the data with which `up` and `doctor` test a tunnel."""
+"""The payload prefix with which `smeg-cli up` and `doctor` test a tunnel."""
 ROUTINE_TEST = SELF_TEST + b"idle"
-"""The first bytes of the data with which a daemon tests a tunnel unasked. Such a test is no use of the tunnel."""
+"""The payload prefix of the daemon's periodic tunnel tests, which do not count as use of the tunnel."""
 IDENTIFIER = 0x534D
-"""The identifier in the header of the requests that measure paths."""
+"""The ICMP identifier of the requests that measure paths."""

@@ -1,6 +1,6 @@
-"""Makes the wanted state of a host from the user's settings, its meshes, and its own networks.
+"""Computes the host's desired state (`HostPlan`) from the user's settings, the meshes, and the host's own networks.
 
-`packet_path.py` shows how the parts work together.
+`packet_path.py` shows how the nftables chains, routes and policy routing rules work together.
 """
 
 from __future__ import annotations
@@ -39,19 +39,19 @@ def plan_host(
     gossip_ports: Collection[int] = (),
     is_filtered: bool = True,
 ) -> tuple[Layout, HostPlan]:
-    """`has_kill_switch`: internet traffic has to take an exit. `has_rules`: a mesh has rules. `is_filtered`: the table
-    of the packet path could be loaded."""
+    """`has_kill_switch`: internet traffic has to use an exit node. `has_rules`: a mesh has access rules (ACL).
+    `is_filtered`: the main nftables table (`packet_path.py`) could be loaded."""
     usable, clashes = without_clashes(meshes, facts)
     layout = Layout(settings, tuple(usable), facts, has_kill_switch)
     forwarding = ForwardingPlan(layout, is_filtered)
-    must_hold = has_kill_switch or has_rules or layout.is_exit or bool(layout.shares or layout.exit_devices)
+    needs_owned_copy = has_kill_switch or has_rules or layout.is_exit or bool(layout.shares or layout.exit_devices)
     is_needed = has_kill_switch or settings.answers_containers or bool(usable or facts.mesh_addresses)
     return layout, HostPlan(
         has_kill_switch=has_kill_switch,
-        packet_path=Filter(packet_path(layout), is_held=must_hold) if is_needed else None,
-        at_boot=_at_boot(layout),
+        packet_path=Filter(packet_path(layout), is_held=needs_owned_copy) if is_needed else None,
+        at_boot=_boot_table(layout),
         addresses={mesh.interface: mesh.address.ip for mesh in usable if mesh.address is not None},
-        routes=frozenset([*_ipv4_routes(layout), *_routes_without_exit(layout)]),
+        routes=frozenset([*_ipv4_routes(layout), *_kill_switch_routes(layout)]),
         rules=frozenset(routing_rules(layout, gossip_ports)),
         sysctls=forwarding.sysctls(),
         lasting_sysctls=forwarding.lasting_sysctls(),
@@ -60,34 +60,35 @@ def plan_host(
     )
 
 
-def _at_boot(layout: Layout) -> Filter | None:
-    """A pause of the exit does not outlast a boot. The host's networks may be different then, so none is named."""
-    switch = layout.settings.exit
-    if not layout.has_kill_switch and not (switch.paused_until and switch.use):
+def _boot_table(layout: Layout) -> Filter | None:
+    """The kill switch to load at boot, even if it is paused now. It names no local network, as those may change."""
+    exit_setting = layout.settings.exit
+    if not layout.has_kill_switch and not (exit_setting.paused_until and exit_setting.use):
         return None
     facts = HostFacts(first_ephemeral_port=layout.facts.first_ephemeral_port, user=layout.facts.user)
     return Filter(packet_path(replace(layout, meshes=(), facts=facts, has_kill_switch=True)))
 
 
 def _ipv4_routes(layout: Layout) -> Iterator[HostRoute]:
-    shared: dict[Network, str] = {}
+    interface_of: dict[Network, str] = {}
     for mesh in layout.meshes:
         yield from (HostRoute(MAIN_TABLE, each, mesh.interface, METRIC) for each in _own_networks(mesh))
-        exit_ = [_EVERYTHING[4]] if mesh.has_ipv4_exit and 4 in layout.exit_families else []
-        # If two meshes have the same network, the first one counts.
-        shared = dict.fromkeys((each for each in (*exit_, *mesh.shared) if each.version == 4), mesh.interface) | shared
-    yield from (HostRoute(UNMARKED_TABLE, network, interface, METRIC) for network, interface in shared.items())
+        exit_ = [_EVERYTHING[4]] if mesh.has_ipv4_exit and layout.ipv4_uses_exit else []
+        ipv4 = (each for each in (*exit_, *mesh.shared) if each.version == 4)
+        # If two meshes have the same network, the first mesh wins.
+        interface_of = dict.fromkeys(ipv4, mesh.interface) | interface_of
+    yield from (HostRoute(UNMARKED_TABLE, network, interface, METRIC) for network, interface in interface_of.items())
     for mesh in layout.meshes:
-        yield from _mtu_routes(mesh, shared)
+        yield from _mtu_routes(mesh, interface_of)
     for mesh, address in layout.own_mapped_addresses():
         yield HostRoute(LOCAL_TABLE, IPv4Network(address), mesh.interface, METRIC, "local")
 
 
-def _mtu_routes(mesh: MeshOnHost, shared: Mapping[Network, str]) -> Iterator[HostRoute]:
-    """These routes change only the MTU, never the interface. So there is none for a destination that is not routed into
-    this mesh, such as that of an outdated measurement. `shared` has the interface of each subnet and of the exit."""
+def _mtu_routes(mesh: MeshOnHost, interface_of: Mapping[Network, str]) -> Iterator[HostRoute]:
+    """Routes that only set a path MTU. A destination that is not routed into this mesh, such as one with a stale
+    measurement, gets none. `interface_of` maps each shared subnet and the default route to its mesh interface."""
     for network, mtu in mesh.mtus:
-        if shared.get(network) == mesh.interface:
+        if interface_of.get(network) == mesh.interface:
             yield HostRoute(UNMARKED_TABLE, network, mesh.interface, MTU_METRIC, mtu=mtu)
         elif any(map(network.subnet_of, _own_networks(mesh))):
             yield HostRoute(MAIN_TABLE, network, mesh.interface, MTU_METRIC, mtu=mtu)
@@ -97,11 +98,11 @@ def _own_networks(mesh: MeshOnHost) -> Iterator[IPv4Network]:
     return filter(None, (mesh.address.network if mesh.address is not None else None, mesh.phones))
 
 
-def _routes_without_exit(layout: Layout) -> Iterator[HostRoute]:
-    """The default routes that are left when there is no exit.
+def _kill_switch_routes(layout: Layout) -> Iterator[HostRoute]:
+    """The fallback default routes, which block internet traffic while there is no exit node.
 
-    The kernel looks for a route before the packet path can mark a packet as an answer. An unreachable route would end
-    every answer there, also those of ssh. So the first route leads to an interface that leads nowhere."""
+    The kernel looks up a route before nftables can mark a packet as a reply, so an unreachable route alone would also
+    drop replies, such as those of sshd. The preferred route therefore leads to a dummy interface (`DEAD_END`)."""
     for family in () if layout.settings.exit.or_direct else layout.exit_families:
         yield HostRoute(UNMARKED_TABLE, _EVERYTHING[family], DEAD_END, DEAD_END_METRIC)
         yield HostRoute(UNMARKED_TABLE, _EVERYTHING[family], "", _UNREACHABLE_METRIC, "unreachable")

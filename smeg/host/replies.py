@@ -1,6 +1,6 @@
-"""Answers the commands that change the settings of the host, such as `share` and `exit use`.
+"""Replies to the commands that change the host's setup, such as `share` and `exit use`.
 
-The setting is saved by then. The reply waits until the host follows the setting, or has the problem that prevents it.
+The setting has already been saved. The reply waits until the setting is in effect, or a problem prevents that.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ from smeg.schedule import Schedule
 ROUTE_TIMEOUT = 2.0
 """Seconds for which `exit use` and `share` wait for the routing table."""
 OFFER_TIMEOUT = 7.0
-"""Seconds for which `exit offer` waits until the offer is checked."""
+"""Seconds for which `exit offer` waits until the exit node's setup has been checked."""
 _STILL_BUSY = HOST_NOT_SET_UP.problem("the setting is saved, but this host is not set up for it yet", "pending")
 
 
 class _Result(NamedTuple):
     problem: Problem | None = None
     timeout: float = 0.0
-    """For how many seconds after the command's arrival a better result may still come."""
+    """How long after the command's arrival to wait for a better result, in seconds."""
 
 
 class PendingCommands:
@@ -62,11 +62,11 @@ class PendingCommands:
         return _Result()
 
     def _result_of_offer(self, offer: IPv6Network, outcome: Outcome) -> _Result:
-        """An offer has failed only if it has failed in every mesh."""
+        """The result of advertising a subnet or an exit node (`DEFAULT`): a failure only if it failed in every mesh."""
         if offer not in self._meshes.settings.routes.offers or not outcome.layout.meshes:
             return _Result()
         problems = [failed.get(offer) for checked, failed in outcome.offers if offer in checked.checked]
         if problems:
             return _Result(problems[0] if all(problems) else None)
-        # A share that the certificate does not allow, or that has no route, is never checked. The command finds that.
+        # A subnet that the certificate forbids, or that has no route, is never checked. The CLI detects that itself.
         return _Result(_STILL_BUSY, OFFER_TIMEOUT) if offer == DEFAULT else _Result(timeout=ROUTE_TIMEOUT)

@@ -1,15 +1,15 @@
-"""The routing rules of a host, for IPv4 and IPv6, in the order in which the kernel applies them.
+"""Generates the host's policy routing rules (`ip rule`), for IPv4 and IPv6.
 
 | Priority | Rules | They exist |
 |---|---|---|
-| just before another program's rule | `_overtaking_rules` | while that rule takes all traffic |
-| 79 to 89 | `_exit_rules` | while internet traffic has to take an exit |
-| 21240 to 21242, 32770 | `_share_rules` | while other members share networks |
-| 21244 | `_device_rules` | on a host with devices and several meshes |
+| just before a foreign rule | `_preempting_rules` | while that rule captures all traffic, as a full-tunnel VPN does |
+| 79 to 89 | `_exit_rules` | while internet traffic has to use an exit node (kill switch) |
+| 21240 to 21242, 32770 | `_share_rules` | while other members share subnets |
+| 21244 | `_device_rules` | on a host with devices (phones) and several meshes |
 | 21245 to 21253 | `ipv6_rules.py` | with the IPv6 routes of the mesh interfaces |
 
 While the exit node is gone, the default route leads to the interface `smeg_dead_end`. An "unreachable" route would also
-cut off incoming ssh sessions, because the kernel looks for a route before nftables can mark a packet as an answer.
+cut off incoming ssh sessions, because the kernel looks for a route before nftables can mark a packet as a reply.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ EXIT_RULES = range(79, 90)
 """The priorities of the rules that exist while an exit is used."""
 _LOCAL, _MARKED, _EXEMPT, _QUERIES, _NEAR, _INTERNET, _BOUND_QUERIES, _REFUSED = EXIT_RULES[:8]
 _END = EXIT_RULES[-1]
-_HIDDEN, _OWN_ROUTES, _SHARED = range(21240, 21243)
+_SHADOWED, _OWN_ROUTES, _SHARED = range(21240, 21243)
 PREEMPTING_PRIORITIES = 3
-"""How many priorities the rules before a diversion take."""
+"""How many priorities `_preempting_rules` needs before the foreign rule."""
 _DEVICES = 21244
 _LAST = 32770
 """This priority comes after that of the main table."""
@@ -53,17 +53,16 @@ _GOSSIP_CLASS = GOSSIP_DSCP << 2
 
 
 def routing_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
-    return (_inside_other_vpn(rule, layout) for rule in _all_rules(layout, gossip_ports))
+    return (_gossip_through_foreign_vpn(rule, layout) for rule in _all_rules(layout, gossip_ports))
 
 
-def _inside_other_vpn(rule: RoutingRule, layout: Layout) -> RoutingRule:
-    """Gossip avoids the meshes by the main table, which would also take it past a VPN whose rule comes later. There
-    gossip jumps to the rules just before that VPN's."""
-    diverted_at = layout.facts.overtaken.get(rule.family, 0)
+def _gossip_through_foreign_vpn(rule: RoutingRule, layout: Layout) -> RoutingRule:
+    """Gossip uses the main table to avoid the meshes, which would also bypass a foreign VPN whose rule comes later. In
+    that case, make the gossip rule jump to just before the VPN's rule instead."""
+    vpn_priority = layout.facts.overtaken.get(rule.family, 0)
     is_for_gossip = rule.table == MAIN_TABLE and (rule.tos == _GOSSIP_CLASS or rule.priority == GOSSIP_RULE)
-    return (
-        replace(rule, table=0, goto=diverted_at - 1) if is_for_gossip and diverted_at > INTERFACE_RULES.stop else rule
-    )
+    bypasses_vpn = is_for_gossip and vpn_priority > INTERFACE_RULES.stop
+    return replace(rule, table=0, goto=vpn_priority - 1) if bypasses_vpn else rule
 
 
 def _all_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
@@ -71,7 +70,7 @@ def _all_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[Routin
         rules = [
             *_exit_rules(layout, family, gossip_ports),
             *_share_rules(layout, family),
-            *_overtaking_rules(layout, family),
+            *_preempting_rules(layout, family),
         ]
         yield from (replace(rule, family=family) for rule in rules)
     yield from _device_rules(layout)
@@ -79,8 +78,8 @@ def _all_rules(layout: Layout, gossip_ports: Collection[int]) -> Iterator[Routin
 
 
 def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> Iterator[RoutingRule]:
-    """These rules keep traffic inside the exit even if all tables of nftables are gone. They cannot tell an answer from
-    a leak, so answers to the internet then stop."""
+    """The routing half of the kill switch, which prevents leaks even if nftables is flushed. Without marks, these rules
+    cannot tell a reply from a leak, so replies to the internet then stop, too."""
     if family not in layout.exit_families:
         return
     if layout.facts.other_rules.get(family, ForeignRuleSummary()).local_priority > _LOCAL:
@@ -114,16 +113,16 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
     yield RoutingRule(_INTERNET, UNMARKED_TABLE)
     if family == 6 and not layout.settings.exit.or_direct:
         # A socket that is bound to an interface skips the routes through all others. systemd-resolved binds its
-        # sockets, and the packet path sends their queries to the exit.
+        # sockets, and nftables sends their queries to the exit node.
         yield RoutingRule(_BOUND_QUERIES, goto=_END, destination_port=53)
         yield RoutingRule(_REFUSED, refuses=True)
     yield RoutingRule(_END)
 
 
 def _device_rules(layout: Layout) -> Iterator[RoutingRule]:
-    """The packets of a device take the bridges that those from this host's own address in the mesh take. Other meshes
-    accept them only there, even one of which this host is a member (`smeg/routing/core.py`). Packets that
-    come by the device's other peer have chosen this host as their bridge already."""
+    """Route a device's packets over the same bridges as packets from this host's own address in that mesh. Other meshes
+    accept them only on that route, even if this host is a member there (`smeg/routing/core.py`). Packets that arrive
+    through the device's other peer have already chosen this host as their bridge."""
     for mesh in layout.meshes if len(layout.meshes) > 1 else ():
         if index := layout.facts.mesh_indexes.get(mesh.interface):
             addresses = (str(each) for each in mesh.devices if each.version == 6 and each not in mesh.standby)
@@ -131,47 +130,46 @@ def _device_rules(layout: Layout) -> Iterator[RoutingRule]:
 
 
 def _share_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
-    """The host's own routes come before those to shared networks, except very wide ones such as the default route.
+    """Route to other members' shared subnets. The host's own routes win, except very wide ones such as the default.
 
-    Packets from its addresses outside the meshes do not take the routes to shared networks. So its answers leave the
-    way that the request came, and a strict `rp_filter` finds the way back. Nor do packets with the marks of WireGuard
-    and other VPNs, because a tunnel may itself lead through such a network."""
+    Packets from the host's addresses outside the meshes skip the shared subnets, so replies leave by the request's
+    interface and pass a strict `rp_filter`. Packets marked by WireGuard or another VPN skip them too, because a
+    tunnel's endpoint may lie in such a subnet."""
     if not collapsed(layout.shared, family):
         return
     for server in collapsed(layout.shadowed_servers, family):
-        yield RoutingRule(_HIDDEN, MAIN_TABLE, destination=str(server))
-    senders = [RoutingRule(0, mark=SHARED_MARK)]
+        yield RoutingRule(_SHADOWED, MAIN_TABLE, destination=str(server))
+    selectors = [RoutingRule(0, mark=SHARED_MARK)]
     if family == 4:
-        yield RoutingRule(_HIDDEN, MAIN_TABLE, tos=_GOSSIP_CLASS)
+        yield RoutingRule(_SHADOWED, MAIN_TABLE, tos=_GOSSIP_CLASS)
         # A socket that has chosen no source address yet looks up its route with 0.0.0.0.
         sources = ["0.0.0.0", *(mesh.address.ip for mesh in layout.meshes if mesh.address is not None)]
-        senders += [RoutingRule(0, source=f"{source}/32", mark=0) for source in sources]
+        selectors += [RoutingRule(0, source=f"{source}/32", mark=0) for source in sources]
         # On a host without a default route, `rp_filter` needs this to find the way back.
         yield RoutingRule(_LAST, UNMARKED_TABLE, suppress=0, unmarked=True)
-    for sender in senders:
-        yield replace(
-            sender, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=MIN_PREFIX_LENGTH - 1 if family == 4 else 0
-        )
-        yield replace(sender, priority=_SHARED, table=UNMARKED_TABLE, suppress=0)
+    for selector in selectors:
+        suppress = MIN_PREFIX_LENGTH - 1 if family == 4 else 0
+        yield replace(selector, priority=_OWN_ROUTES, table=MAIN_TABLE, suppress=suppress)
+        yield replace(selector, priority=_SHARED, table=UNMARKED_TABLE, suppress=0)
 
 
-def _overtaking_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
-    """These rules lead only into the meshes and to shared networks, so no other packet bypasses the other VPN."""
-    diverted_at = layout.facts.overtaken.get(family)
-    if diverted_at is None:
+def _preempting_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
+    """Rules ahead of a foreign VPN's. They match only meshes and shared subnets, so nothing else bypasses that VPN."""
+    vpn_priority = layout.facts.overtaken.get(family)
+    if vpn_priority is None:
         return
-    first = min(diverted_at - PREEMPTING_PRIORITIES, _HIDDEN)
+    first = min(vpn_priority - PREEMPTING_PRIORITIES, _SHADOWED)
     meshes, shared = collapsed(layout.networks()["meshes"], family), collapsed(layout.shared, family)
-    # The rules of the interfaces choose among bridges, and keep their turn where they still come before the diversion.
-    to_main = first + 1 if diverted_at <= INTERFACE_RULES.stop else diverted_at - 1
+    # The rules of `ipv6_rules.py` choose among bridges, so they must still apply first if they precede the VPN's rule.
+    to_main = first + 1 if vpn_priority <= INTERFACE_RULES.stop else vpn_priority - 1
     yield from (RoutingRule(to_main, MAIN_TABLE, suppress=0, destination=str(each)) for each in meshes)
-    if diverted_at > INTERFACE_RULES.stop:
+    if vpn_priority > INTERFACE_RULES.stop:
         return
     rules = [rule for rule in _share_rules(layout, family) if rule.priority != _LAST]
     if family == 6:
         yield from (replace(rule, priority=first) for rule in (*_device_rules(layout), *own_address_rules(layout)))
         yield from (RoutingRule(to_main, OVERLAY_TABLE, destination=str(each)) for each in meshes if shared)
         rules += [replace(rule, mark=0) for rule in rules if rule.mark == SHARED_MARK]
-        rules.append(RoutingRule(_HIDDEN, MAIN_TABLE, tos=_GOSSIP_CLASS))
+        rules.append(RoutingRule(_SHADOWED, MAIN_TABLE, tos=_GOSSIP_CLASS))
     for rule, network in product(rules, shared):
-        yield replace(rule, priority=first + rule.priority - _HIDDEN, destination=rule.destination or str(network))
+        yield replace(rule, priority=first + rule.priority - _SHADOWED, destination=rule.destination or str(network))

@@ -1,8 +1,8 @@
-"""Lives with the routing rules of other programs, and names those rules that are in the way.
+"""Resolves and reports conflicts with foreign policy routing rules.
 
-A VPN for all traffic would also take the packets for shared networks. wg-quick puts its rules just before the first
-rule that it finds, so no fixed priority wins. smegmesh therefore *overtakes* such a diversion: it adds rules just
-before it (`routing_rules.py`), and removes them when the diversion goes.
+A full-tunnel VPN has a rule that captures all traffic (a `Diversion`), including that for shared subnets. wg-quick
+inserts its rules just before the first existing rule, so no fixed priority wins. smegmesh therefore *preempts* the
+foreign rule: it keeps its own rules just before it (`routing_rules.py`) for as long as that rule exists.
 """
 
 from __future__ import annotations
@@ -18,14 +18,14 @@ from smeg.model.host_setup.kernel_routing import Diversion
 from smeg.problems.host import EXIT_DIVERTED, MAIN_RULE_MISSING, SHARES_DIVERTED
 
 LOWEST_PRIORITY = 3
-"""Below it, wg-quick still has room for its two rules."""
+"""The lowest priority number that smegmesh uses. It leaves room for the two rules of wg-quick."""
 MAX_MOVES = 3
 MOVES_SECONDS = 60.0
-"""If a program overtakes smegmesh's rules more than `MAX_MOVES` times within this time, smegmesh gives up the race."""
+"""If another tool preempts smegmesh's rules more than `MAX_MOVES` times in this period, smegmesh stops competing."""
 
 
 class RulePreemption:
-    """Decides for one family which diversion is overtaken. Times are monotonic seconds."""
+    """Tracks the foreign rule to preempt, for one IP version. Times are monotonic seconds."""
 
     def __init__(self) -> None:
         self._moved_at: deque[float] = deque(maxlen=MAX_MOVES)
@@ -33,7 +33,7 @@ class RulePreemption:
         self._has_given_up = False
 
     def update(self, diversion: Diversion | None, now: float) -> int | None:
-        """The priority before which smegmesh's rules have to be. None if no such rules are needed, or possible."""
+        """Returns the priority that smegmesh's rules have to precede. None if preemption is needless or impossible."""
         if diversion is None or diversion.priority - PREEMPTING_PRIORITIES < LOWEST_PRIORITY:
             self._priority, self._has_given_up = None, False
         elif self._priority is None or diversion.priority >= self._priority:
@@ -47,13 +47,13 @@ class RulePreemption:
 
 
 def conflicting_vpn_problem(facts: HostFacts, families: Collection[int]) -> Problem | None:
-    """The problem if a diversion keeps these families from an exit. Even a VPN whose rule comes after the exit's rules
-    does that, because each of the two tunnels would run through the other."""
+    """The problem if a foreign VPN prevents these IP versions from using an exit node. That includes a VPN whose rule
+    follows the exit node's rules, because each of the two tunnels would run through the other."""
     for family, rules in facts.other_rules.items():
-        found = rules.diversion
-        if family in families and found and (found.is_tunnel or found.priority < EXIT_RULES.stop):
-            message = f"this host cannot use an exit node, because {_described(found, family)}"
-            return EXIT_DIVERTED.problem(message, interface=found.interface)
+        diversion = rules.diversion
+        if family in families and diversion and (diversion.is_tunnel or diversion.priority < EXIT_RULES.stop):
+            message = f"this host cannot use an exit node, because {_describe(diversion, family)}"
+            return EXIT_DIVERTED.problem(message, interface=diversion.interface)
     return None
 
 
@@ -64,15 +64,15 @@ def rule_problems(layout: Layout) -> Iterator[Problem]:
         message = f"the routing rule for the main table is missing for {' and '.join(f'IPv{each}' for each in missing)}"
         commands = " && ".join(f"ip -{family} rule add priority 32766 lookup main" for family in missing)
         yield MAIN_RULE_MISSING.problem(message, commands=commands)
-    if 4 in layout.exit_families and (problem := conflicting_vpn_problem(facts, layout.exit_families)):
+    if layout.ipv4_uses_exit and (problem := conflicting_vpn_problem(facts, layout.exit_families)):
         yield problem
     for family, rules in facts.other_rules.items():
-        found, has_shares = rules.diversion, any(each.version == family for each in layout.shared)
-        if found and has_shares and found.priority != facts.overtaken.get(family):
-            message = f"this host cannot reach shared subnets, because {_described(found, family)}"
-            yield SHARES_DIVERTED.problem(message, interface=found.interface)
+        diversion, has_shares = rules.diversion, any(each.version == family for each in layout.shared)
+        if diversion and has_shares and diversion.priority != facts.overtaken.get(family):
+            message = f"this host cannot reach shared subnets, because {_describe(diversion, family)}"
+            yield SHARES_DIVERTED.problem(message, interface=diversion.interface)
 
 
-def _described(diversion: Diversion, family: int) -> str:
+def _describe(diversion: Diversion, family: int) -> str:
     rule = f"another program's routing rule {diversion.priority} (table {diversion.table})"
     return f"{rule} sends all of IPv{family} to {diversion.interface}"

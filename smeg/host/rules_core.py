@@ -1,17 +1,16 @@
-"""The core that works out the rules of this host's meshes: it makes one table of nftables for each mesh interface.
+"""Compiles each mesh's access rules (ACL) into an nftables table. A sans-I/O state machine (`smeg.core`).
 
-1. The rules are a setting of the mesh that an admin has signed. Gossip delivers it, in `FactsChanged`. That
-   message also comes when a trial is over.
-2. `rules_of` unpacks it: the YAML text, and the id that each name had when it was signed.
-3. `KnownEntities` lists the members, phones and networks, and `targets` computes which of their addresses may reach
-   which ports here. This is repeated when members or annexes change.
-4. `rules_filter` makes chains and sets of that. The Host actor loads them, restores them when another program has
-   changed nftables, and answers with `FilterLoaded`.
+1. The rules are a mesh setting that an admin has signed. They arrive in `FactsChanged`, as does their rollback when a
+   trial (commit-confirmed) expires.
+2. `rules_of` unpacks the setting: the YAML text, and the id that each name had when it was signed.
+3. `KnownEntities` lists the members, devices and subnets, and `targets` computes which of their addresses may reach
+   which local ports. This is repeated when members or annexes change.
+4. `rules_filter` renders chains and sets. The Host actor loads them, and replies with `FilterLoaded`.
 5. `RulesEnforced` reports the version or the error to the other members, for `smeg-cli rules status`.
 
-A new interface gets a closed table until its rules are known. After a boot its tunnels wait for that table; those of a
-node that joins do not. A table that an earlier daemon has left stays until the rules replace it. A node
-that has lost the rules with its database enforces rules that allow nothing.
+A new interface gets a deny-all table until its rules are known. After a boot, its tunnels wait for that table; during a
+join they do not. The previous daemon's table stays until the rules replace it. A node that has lost the rules along
+with its database denies everything.
 """
 
 from __future__ import annotations
@@ -40,12 +39,12 @@ from smeg.rules.signed_rules import SignedRules, rules_of
 from smeg.schedule import Schedule, Scheduled
 
 PAUSE_AFTER_UPDATE = 5.0
-"""The least time until the next update for changed members, as a multiple of the time that the last one took. Changes
-that admins have signed do not wait."""
+"""Rate limit for membership changes: the pause after an update, as a multiple of its duration. Changes of the signed
+settings do not wait."""
 REPORTS_PER_SECOND = 500.0
 """Members report new rules after a random delay, so that a whole mesh sends about this many reports a second."""
 DryRunTables = Callable[[str], DryRunRulesTable]
-"""Gives the table in memory for the name of an interface."""
+"""Returns the in-memory table of an interface."""
 
 
 class _Mesh(Struct):
@@ -68,16 +67,16 @@ class _Mesh(Struct):
     senders: Senders = field(default_factory=Senders)
     networks: tuple[Network, ...] = ()
     sent: tuple[str, int, Targets | None, tuple[int, str, tuple[Network, ...], Senders]] | None = None
-    """The values from which the last `FilterWanted` was made."""
+    """The inputs of the last `FilterWanted`, to skip an unchanged table."""
     loading: tuple[int, float] | None = None
-    """The number of that message and the time of its update, until the answer has come."""
+    """The sequence number and the time of the `FilterWanted` that awaits its `FilterLoaded`."""
     enforced: tuple[int, str, FallbackPolicy] = (0, "", FallbackPolicy.OPEN)
-    """The version of the rules. If they could not be written, also the error, and what the table does instead."""
+    """The version of the rules. After a load failure, also the error and the fallback behaviour."""
     reported: tuple[int, str, FallbackPolicy] = (0, "", FallbackPolicy.OPEN)
     """The value of `enforced` that the other members know."""
     report_at: float | None = None
 
-    def take(self, facts: MeshFacts) -> None:
+    def update_facts(self, facts: MeshFacts) -> None:
         before, self.facts, self.has_facts = self.facts, facts, True
         if facts.settings is not before.settings:
             self.changed, self.paused_until = True, 0.0
@@ -101,11 +100,7 @@ class _Mesh(Struct):
 
 class Rules(Scheduled):
     def __init__(
-        self,
-        own: NodeKey,
-        random: Random,
-        stopwatch: Callable[[], float],
-        dry_run: DryRunTables | None = None,
+        self, own: NodeKey, random: Random, stopwatch: Callable[[], float], dry_run: DryRunTables | None = None
     ) -> None:
         """`stopwatch` gives monotonic seconds, to measure an update. `dry_run` is for a node without a Host actor."""
         self._own = own
@@ -119,10 +114,10 @@ class Rules(Scheduled):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.FactsChanged():
-                self._mesh(message.mesh).take(message.facts)
+                self._mesh(message.mesh).update_facts(message.facts)
             case m.InterfaceReady():
                 self._mesh(message.mesh).former_interface = message.former_interface
-                return self._close_until_known(self._mark_changed(message.mesh), message.interface)
+                return self._set_interface(self._mark_changed(message.mesh), message.interface)
             case m.MeshStarted():
                 self._mark_changed(message.mesh).started = True
             case m.MeshStopped():
@@ -134,7 +129,7 @@ class Rules(Scheduled):
                 for mesh in self._meshes.values():
                     mesh.changed = True
             case m.FilterLoaded() if message.mesh in self._meshes:
-                self._loaded(self._meshes[message.mesh], message, now)
+                self._record_loaded(self._meshes[message.mesh], message, now)
         return []
 
     def act(self, schedule: Schedule) -> Iterator[Message]:
@@ -155,13 +150,12 @@ class Rules(Scheduled):
         return self._meshes[mesh_id]
 
     def _mark_changed(self, mesh_id: str) -> _Mesh:
-        """Mark a mesh for an update, and return it."""
         mesh = self._mesh(mesh_id)
         mesh.changed = True
         return mesh
 
-    def _close_until_known(self, mesh: _Mesh, interface: str) -> list[Message]:
-        """Close a new interface until the rules are known."""
+    def _set_interface(self, mesh: _Mesh, interface: str) -> list[Message]:
+        """Record the mesh's interface. If it is new, deny all connections on it until the rules are known."""
         is_new = mesh.interface != interface
         mesh.interface = interface
         mesh.paused_until = 0.0
@@ -175,12 +169,12 @@ class Rules(Scheduled):
     def _update(self, mesh: _Mesh, interface: str, now: float) -> Iterator[Message]:
         mesh.changed = False
         version, signed = mesh.rules
-        allowed = self._targets(mesh, signed) if signed.text is not None else None
+        allowed = self._update_targets(mesh, signed) if signed.text is not None else None
         ended = self._stopwatch()
         mesh.paused_until = ended + PAUSE_AFTER_UPDATE * (ended - now)
         if self._dry_run is not None:
             self._dry_run(interface).enforce(allowed)
-            self._loaded(mesh, m.FilterLoaded(mesh.id, 0, version), now)
+            self._record_loaded(mesh, m.FilterLoaded(mesh.id, 0, version), now)
             return
         former = mesh.former_interface
         arguments = self._gossip_port, former, mesh.networks, mesh.senders
@@ -190,7 +184,7 @@ class Rules(Scheduled):
             wanted = open_filter(interface, former) if allowed is None else rules_filter(interface, allowed, *arguments)
             yield m.FilterWanted(mesh.id, interface, wanted, number, version, former)
 
-    def _loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> None:
+    def _record_loaded(self, mesh: _Mesh, loaded: m.FilterLoaded, now: float) -> None:
         if mesh.loading is not None and mesh.loading[0] == loaded.number:
             if mesh.paused_until:
                 mesh.paused_until = now + PAUSE_AFTER_UPDATE * (now - mesh.loading[1])
@@ -199,8 +193,8 @@ class Rules(Scheduled):
         if mesh.enforced != mesh.reported and mesh.report_at is None:
             mesh.report_at = now + self._random.uniform(0, len(mesh.facts.members) / REPORTS_PER_SECOND)
 
-    def _targets(self, mesh: _Mesh, signed: SignedRules) -> Targets:
-        """The result is cached, because most changes of members and annexes do not affect it."""
+    def _update_targets(self, mesh: _Mesh, signed: SignedRules) -> Targets:
+        """Update `mesh.targets` and `mesh.senders` if their inputs have changed, which is rare. Returns the targets."""
         mesh.entities.update(mesh.facts)
         if mesh.named is None or mesh.named.signed != signed:
             mesh.named = NamedMembers(signed, self._own)

@@ -1,18 +1,18 @@
-"""Writes the table of nftables by which this host enforces the rules of a mesh. It stays as long as the mesh's
+"""Generates the nftables table that enforces a mesh's access rules (ACL). The table lasts as long as the mesh's
 interface, even without a daemon.
 
 Every packet of a connection is tested, in both directions, by the addresses and the port with which the connection
-began (`ct original`). So open connections end as soon as they are no longer allowed. The table only ever refuses: what
-it accepts, other tables can still refuse.
+began (`ct original`). So open connections end as soon as they are no longer allowed. Other tables can still reject what
+this one accepts.
 
-The rules belong to the addresses of the mesh, by whatever interface a packet comes: that of the mesh, that of a former
-key, that of another mesh, or one to a network that is shared both ways.
+The rules apply to the mesh's addresses on any input interface: the mesh's own, the one kept during a key rotation,
+another mesh's, or that of a subnet shared in both directions.
 
 The destination selects a chain `toN`. From there a search tree of chains `fromportsN` leads to a chain `fromN`, which
 looks the source up in a set. So a packet passes few rules however many there are, and each group of sources is stored
-once. `phoneN` and `peer` do the same for destinations (`smeg/rules/senders.py`).
+once. `phoneN` (traffic of devices) and `peer` (this host's) do the same for destinations (`smeg/rules/senders.py`).
 
-A verdict map cannot replace the tree: while the kernel replaces a table, it misses, and allowed connections are reset.
+A verdict map cannot replace the tree: its lookups miss during a table replacement, which resets allowed connections.
 """
 
 from __future__ import annotations
@@ -31,11 +31,11 @@ from smeg.rules.senders import Senders
 from smeg.rules.services import ICMP, Service
 
 _BRANCHES = 6
-"""Rules in one chain of a search tree, at most."""
+"""The fan-out of the search tree."""
 _NO_SENDERS = Senders()
-_REQUEST, _ANSWER = "ct direction original", "ct direction reply"
+_REQUEST, _REPLY = "ct direction original", "ct direction reply"
 _UNTRACKED = "meta l4proto tcp ct state untracked accept"
-"""`_ask_other_end` lets such packets out."""
+"""`_recover_direction` lets such packets out."""
 _PROBES = (
     f'icmpv6 id {IDENTIFIER} accept comment "smegmesh measures its paths"',
     f'icmpv6 type {{ echo-request, echo-reply }} @th,64,32 0x{SELF_TEST.hex()} accept comment "up and doctor"',
@@ -50,31 +50,31 @@ _REFUSED = (
 
 
 def open_filter(interface: str, former_interface: str = "") -> Filter:
-    """Lets everything in. It makes the kernel track connections, so that rules can apply to them later."""
-    return Filter(_ask_other_end(_names([interface, former_interface])))
+    """Allows everything, but enables connection tracking, so that later rules can apply to existing connections."""
+    return Filter(_recover_direction(_names([interface, former_interface])))
 
 
 def closed_filter(interfaces: Iterable[str]) -> Filter:
-    """Lets no connection begin, until the rules are known."""
+    """Denies all incoming connections, until the rules are known."""
     mesh = _names(interfaces)
     rules = [f"iifname {mesh} {_REQUEST} drop"]
     chains = _filter_chain("arriving", "input", rules) + _filter_chain("passing", "forward", rules)
-    return Filter(_ask_other_end(mesh) + chains)
+    return Filter(_recover_direction(mesh) + chains)
 
 
 def pausing_filter(interfaces: Iterable[str]) -> Filter:
-    """Holds back the packets of open TCP connections, and tracks none. The kernel begins to track connections while it
-    loads a table, before the rules of that table apply. Such a packet would slip past `_ask_other_end`."""
+    """Drops the packets of open TCP connections, without conntrack. Loading a table enables conntrack before the
+    table's rules apply, and a packet in that gap would slip past `_recover_direction`."""
     rules = [f"oifname {_names(interfaces)} {MIDSTREAM} drop"]
     return Filter(_filter_chain("pausing_own", "output", rules) + _filter_chain("pausing_behind", "forward", rules))
 
 
-def _ask_other_end(mesh: str, behind: Collection[Network] = ()) -> str:
-    """The kernel takes the first packet that it sees of a connection for its beginning. If that is one into the mesh,
-    the rules would never judge the connection. So that packet is dropped, and its repetitions pass untracked. The
-    acknowledgement of the other end is then the first that the kernel sees. `behind` are the networks behind this host.
+def _recover_direction(mesh: str, behind: Collection[Network] = ()) -> str:
+    """Chains for TCP connections that predate conntrack, which takes the first packet that it sees as the original
+    direction. If that packet goes into the mesh, the rules would never check the connection. So it is dropped, and its
+    retransmissions pass untracked: conntrack then sees the remote ACK first. `behind` are this host's subnets.
 
-    The set keeps the ports for longer than TCP ever waits before it repeats a packet."""
+    The set keeps the ports for longer than TCP's maximum retransmission timeout."""
     ports = "tcp sport . tcp dport"
     into_mesh = f"oifname {mesh} {MIDSTREAM} ct state new meta mark != {{ {DIRECT_MARK:#x}, {EXIT_MARK:#x} }}"
     unseen = f"{into_mesh} update @unseen {{ {ports} }} drop"
@@ -98,12 +98,12 @@ def rules_filter(
     mesh_networks: Collection[Network] = (),
     senders: Senders = _NO_SENDERS,
 ) -> Filter:
-    """Enforces the rules for these targets, of which the last is the internet."""
+    """The table that allows each of `targets` (a destination with its permitted sources). The last is the internet."""
     mesh = _names([interface, former_interface])
-    by_source = _Chains("from", "ct original {family} saddr", "ct original proto-dst")
+    by_source = _ChainBuilder("from", "ct original {family} saddr", "ct original proto-dst")
     chains = [chain(f"to{at}", [*by_source.allowing(each), "goto refused"]) for at, each in enumerate(targets)]
-    # A shared network may contain members and other sites. A connection into the mesh is not for that network.
-    into_mesh = [f"oifname {mesh} {_REQUEST} return", f"iifname {mesh} {_ANSWER} return"]
+    # A shared subnet may cover members and other sites. A connection into the mesh is not for that subnet.
+    into_mesh = [f"oifname {mesh} {_REQUEST} return", f"iifname {mesh} {_REPLY} return"]
     to_subnets = _towards(targets, is_subnet=True)
     towards = [*_towards(targets, is_subnet=False), *(into_mesh if to_subnets else ()), *to_subnets]
     own = next(f"to{at}" for at, target in enumerate(targets) if target.is_self)
@@ -111,17 +111,17 @@ def rules_filter(
     own_addresses = [network for target in targets if target.is_self for network in target.networks]
     behind = [network for target in targets if not target.is_self for network in target.networks]
 
-    by_destination = _Chains("reach", "{family} daddr", "th dport")
-    named = {f"phone{at}": each for at, each in enumerate(senders.phones)} | (
-        {"peer": senders.own} if senders.own else {}
-    )
-    chains += [chain(name, [*by_destination.allowing(each), "goto refused"]) for name, each in named.items()]
-    of_phones = [
+    by_destination = _ChainBuilder("reach", "{family} daddr", "th dport")
+    sender_chains = {f"phone{at}": each for at, each in enumerate(senders.phones)}
+    if senders.own:
+        sender_chains["peer"] = senders.own
+    chains += [chain(name, [*by_destination.allowing(each), "goto refused"]) for name, each in sender_chains.items()]
+    from_devices = [
         f"ip saddr {each} goto phone{at}" for at, phone in enumerate(senders.phones) for each in phone.networks
     ]
-    of_peer = [f"ip daddr {networks} goto peer" for _, networks in _sets(senders.judged)]
+    from_this_host = [f"ip daddr {networks} goto peer" for _, networks in _sets(senders.judged)]
 
-    # A packet to another address has been diverted here: a query to a DNS server on the internet, for example.
+    # A packet to another address was redirected here: a query to a DNS server on the internet, for example.
     to_this_host = [
         f"meta l4proto tcp ct original proto-dst {gossip_port} accept" if gossip_port else "",
         "meta l4proto icmpv6 jump probes",
@@ -132,7 +132,7 @@ def rules_filter(
     to_this_mesh = [f"ct original {family} daddr {networks}" for family, networks in _sets(mesh_networks)]
     from_outside = f'iifname != {MESHES} iifname != "lo" {_REQUEST}'
     arriving = [
-        f"iifname {mesh} {_ANSWER} accept",
+        f"iifname {mesh} {_REPLY} accept",
         f"iifname {mesh} goto this_host",
         *(f"iifname {MESHES} {_REQUEST} {each} goto this_host" for each in to_this_mesh),
         *(
@@ -144,12 +144,12 @@ def rules_filter(
     ]
     answering = [
         f"oifname != {MESHES} accept",
-        # With an exit in use, an answer to the outside still has the interface of its first route here.
+        # With an exit node in use, a reply to the outside still has the output interface of its first route lookup.
         f"meta mark {DIRECT_MARK:#x} accept",
         _UNTRACKED,
-        *(f"oifname != {mesh} {_ANSWER} {each} goto this_host" for each in to_this_mesh),
+        *(f"oifname != {mesh} {_REPLY} {each} goto this_host" for each in to_this_mesh),
         f"oifname != {mesh} accept",
-        *(f"{_REQUEST} ct state != related {each}" for each in of_peer),
+        *(f"{_REQUEST} ct state != related {each}" for each in from_this_host),
         f"{_REQUEST} accept",
         "goto this_host",
     ]
@@ -158,20 +158,20 @@ def rules_filter(
         *(f"iifname {MESHES} oifname != {MESHES} {_REQUEST} {each} jump towards" for each in to_this_mesh),
         f"iifname != {mesh} oifname != {mesh} accept",
         f"iifname != {MESHES} {_UNTRACKED}",
-        # A query from behind this host takes its exit, even if it was meant for a server in a network that it shares.
+        # A query from behind this host uses its exit node, even if it was for a server in a subnet that it shares.
         f"iifname != {MESHES} {_REQUEST} meta mark {EXIT_MARK:#x} accept",
-        f"oifname != {MESHES} {_ANSWER} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept",
+        f"oifname != {MESHES} {_REPLY} meta l4proto {{ tcp, udp }} ct original proto-dst 53 accept",
         "jump towards",
         f"iifname {mesh} {_REQUEST} oifname != {MESHES} goto {internet}",
-        # This host passes the traffic of a device, or of its own users, on to another exit.
+        # This host forwards the traffic of a device, or of its own users, to another exit node.
         f"iifname {mesh} {_REQUEST} meta mark {EXIT_MARK:#x} goto {internet}",
-        *(f"iifname {mesh} {_REQUEST} {each}" for each in of_phones),
-        f"oifname {mesh} {_ANSWER} iifname != {MESHES} goto {internet}",
-        *(f"iifname != {MESHES} {_REQUEST} {not_as_site}{each}" for each in of_peer),
+        *(f"iifname {mesh} {_REQUEST} {each}" for each in from_devices),
+        f"oifname {mesh} {_REPLY} iifname != {MESHES} goto {internet}",
+        *(f"iifname != {MESHES} {_REQUEST} {not_as_site}{each}" for each in from_this_host),
     ]
     text = [
         "  set ending { typeof ct id; size 65535; flags dynamic, timeout; timeout 1m; }\n",
-        _ask_other_end(mesh, behind),
+        _recover_direction(mesh, behind),
         chain("refused", _REFUSED),
         chain("probes", _PROBES),
         *by_source.chains,
@@ -187,7 +187,7 @@ def rules_filter(
 
 
 def _towards(targets: Sequence[Target], is_subnet: bool) -> list[str]:
-    """The rules that select the chain of each shared network, or of each other target."""
+    """The rules that dispatch to the chain of each shared subnet (`is_subnet`), or of each other target."""
     return [
         f"ct original {FAMILIES[network.version]} daddr {network} goto to{at}"
         for at, target in enumerate(targets)
@@ -202,15 +202,15 @@ def _names(interfaces: Iterable[str]) -> str:
 
 
 def _sets(networks: Collection[Network]) -> Iterator[tuple[str, str]]:
-    """The name of each family that has networks, and these as a set."""
+    """For each IP version among the networks, its nftables keyword and an anonymous set."""
     for version, family in FAMILIES.items():
         if found := collapsed(networks, version):
             yield family, f"{{ {', '.join(map(str, found))} }}"
 
 
-class _Chains:
-    """The chains for ports and for groups of addresses. Their names begin with `prefix`. `address` and `port` are the
-    fields of a packet that they test."""
+class _ChainBuilder:
+    """Builds the chains that match ports and address groups. Their names begin with `prefix`. `address` and `port` are
+    the nftables expressions to match."""
 
     def __init__(self, prefix: str, address: str, port: str) -> None:
         self._prefix = prefix
