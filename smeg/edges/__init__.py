@@ -1,10 +1,10 @@
-"""The outside world: sockets, WireGuard, the disk, and this host.
+"""Performs all I/O of the daemon: sockets, WireGuard, the disk, and the host's network configuration.
 
-When a member is evicted, the news arrives through `gossip`, is saved by `disk`, and ends a tunnel in `wireguard`. Yet
-none of the three knows what an eviction is: an edge moves bytes and carries out operations, and the pure folders
-decide. So tests and the simulator replace the edges and keep all decisions.
+When a member is evicted, the update arrives through `gossip`, `disk` saves it, and `wireguard` removes a tunnel. None
+of the three knows what an eviction is: they move bytes and apply operations, and the sans-I/O packages decide. So tests
+and the simulator can replace this package with fakes, and keep all the logic.
 
-`as_root` is the helper of a daemon that has given up root.
+`as_root` is the privileged helper of a daemon that has dropped root.
 
-Nothing else in `smeg`, save the programs that ask the daemon, has a clock, a socket, a thread or a file.
+Apart from the clients (`steps`, `cli` and `api`), nothing else in `smeg` uses a clock, a socket, a thread or a file.
 """

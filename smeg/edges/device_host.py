@@ -1,4 +1,4 @@
-"""Reads the facts about this host on which the file of a device depends."""
+"""Reads the host's network and DNS settings that go into the WireGuard config file of a device, such as a phone."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from smeg.errors import LocalError
 from smeg.model.storage.stored_mesh import StoredMesh
 
 _DOMAIN = re.compile(r"(?=.{1,253}\Z)([a-z0-9][a-z0-9-]*\.)*[a-z][a-z0-9-]*")
-_STUBS_OF_RESOLVED = (IPv4Address("127.0.0.53"), IPv4Address("127.0.0.54"))
+_RESOLVED_STUBS = (IPv4Address("127.0.0.53"), IPv4Address("127.0.0.54"))
 
 
 def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool) -> PeerHost:
@@ -27,7 +27,7 @@ def read_peer_host(config: Config, mesh: StoredMesh, forwards_ipv6: bool) -> Pee
             "routed": list(map(str, routed_ipv4())),
             "resolvers": list(map(str, effective_nameservers())),
             "search_domains": search_domains(),
-            "runs_dns_server": _has_dns_socket() and not (config.dns_address and config.dns_port == PORT),
+            "runs_dns_server": _has_local_dns_server() and not (config.dns_address and config.dns_port == PORT),
             "has_device_dns": bool(config.device_dns),
             "has_outside_domains": bool(config.domains_in_force({mesh.id: mesh.name})),
             "forwards_ipv6": forwards_ipv6,
@@ -50,5 +50,5 @@ def search_domains(file: Path = Path("/etc/resolv.conf")) -> list[str]:
     return [word for word in dict.fromkeys(words) if _DOMAIN.fullmatch(word)]
 
 
-def _has_dns_socket() -> bool:
-    return any(each.address not in _STUBS_OF_RESOLVED for each in dns_sockets())
+def _has_local_dns_server() -> bool:
+    return any(each.address not in _RESOLVED_STUBS for each in dns_sockets())

@@ -1,7 +1,7 @@
-"""Collects the facts about this host that `smeg-cli doctor` checks (`smeg.answers.doctor.checks`).
+"""Collects the host's properties that `smeg-cli doctor` checks (`smeg.answers.doctor.checks`).
 
-They come from the kernel, from other programs and from the system's resolver. No setting is changed. Only name lookups
-may send packets, and every port that is tried is released at once. Facts that cannot be determined are left open.
+They come from the kernel, from system tools and from the system's resolver. No setting is changed. Only name lookups
+may send packets, and every port that is tried is released at once. A property that cannot be determined is None.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from smeg.model.host_setup.kernel_routing import PROTOCOL
 from smeg.problems.kind import encodable
 
 MAX_NAMES = 16
-"""The most host names that are looked up."""
+"""The maximum number of host names that are looked up."""
 RESOLVE_SECONDS = 2.0
 _NET_ADMIN = 12
 """CAP_NET_ADMIN of linux/capability.h."""
@@ -61,7 +61,7 @@ def collect_facts(
         forwarding=read_kernel_file(CONF / "all" / "forwarding") not in ("", "0"),
         can_forward_per_interface=(CONF / "default" / "force_forwarding").exists(),
         listening=_bind_errors(config),
-        synchronised=_synchronised(),
+        synchronised=_is_clock_synchronised(),
         wall=time.time(),
         installed=Path(installed).stat().st_mtime,
         link=_default_link(),
@@ -78,8 +78,8 @@ def collect_facts(
 def _interfaces_with(addresses: Iterable[str]) -> tuple[str, ...]:
     """The interfaces that have these addresses of this host."""
     published = set(addresses)
-    four = {each.interface for each in ipv4_addresses() if str(each.address) in published}
-    return tuple(sorted(four | {each.interface for each in ipv6_addresses() if str(each.address) in published}))
+    with_ipv4 = {each.interface for each in ipv4_addresses() if str(each.address) in published}
+    return tuple(sorted(with_ipv4 | {each.interface for each in ipv6_addresses() if str(each.address) in published}))
 
 
 def _has_capability(number: int) -> bool:
@@ -90,7 +90,7 @@ def _has_capability(number: int) -> bool:
 
 
 def _module_state(name: str) -> str | None:
-    """`loaded`, or `there` if the kernel can load the module. None if the kernel lacks it."""
+    """The state of a kernel module: "loaded", "there" if it is available but not loaded, or None if it is missing."""
     if Path("/sys/module", name).exists():
         return "loaded"
     folder = Path("/lib/modules", os.uname().release)
@@ -132,7 +132,7 @@ def _bind_error(kind: socket.SocketKind, address: str, port: int) -> str:
     return ""
 
 
-def _synchronised() -> bool | None:
+def _is_clock_synchronised() -> bool | None:
     """Whether the clock is synchronised; None if that is unknown. `modes`, the first field of struct timex, is 0, so
     adjtimex(2) changes nothing."""
     try:
@@ -152,8 +152,8 @@ def _default_link() -> tuple[str, int] | None:
 
 
 def _networkd_removes_rules() -> bool:
-    """Whether systemd-networkd removes the routing rules of meshes. Whenever it sets up an interface, it removes all
-    rules that it has not made itself, unless its configuration forbids that: networkd.conf(5)."""
+    """Whether systemd-networkd would remove smegmesh's policy routing rules. By default it removes all foreign rules
+    whenever it configures an interface: networkd.conf(5)."""
     has_rules = f"proto {PROTOCOL}" in run(["ip", "-6", "-N", "rule"]).output
     if not has_rules or not run(["systemctl", "is-active", "systemd-networkd.service"]).worked:
         return False
@@ -171,9 +171,7 @@ def networkd_keeps_rules(configuration: str) -> bool:
 
 
 def _lookup_errors(hosts: Iterable[str]) -> dict[str, str]:
-    names = [
-        host for host in dict.fromkeys(hosts) if any(character.isalpha() for character in host) and ":" not in host
-    ]
+    names = [host for host in dict.fromkeys(hosts) if any(map(str.isalpha, host)) and ":" not in host]
     return {name: _lookup_error(name) for name in names[:MAX_NAMES]}
 
 

@@ -1,9 +1,9 @@
-"""The tables that smegmesh loads into nftables (`nftables.py`), and the firewalls of other programs.
+"""Loads smegmesh's nftables tables (`nftables.py`), and opens foreign firewalls for mesh traffic.
 
-Docker starts on a host that shares a network, and sets up a firewall that drops forwarded packets:
+Docker starts on a subnet router, and sets up a firewall that drops forwarded packets:
 
-1. `smeg/edges/netlink/host_watch.py` hears from the kernel that nftables has changed, and wakes the Host actor.
-2. `firewall_chains.py` reads the other programs' chains, and finds a chain that drops by default.
+1. `smeg/edges/netlink/host_watch.py` gets a netlink event about nftables, and wakes the Host actor.
+2. `firewall_chains.py` reads the foreign chains, and finds one that drops by default.
 3. `opening.py` inserts accept rules for the mesh (`firewall_rules.py`).
-4. `direct_access.py` reports the rules with which Docker still drops the packets for a shared container.
+4. `direct_access.py` reports the rules with which Docker still drops packets for containers in a shared subnet.
 """

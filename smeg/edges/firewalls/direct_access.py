@@ -1,12 +1,12 @@
-"""Finds the firewall rules with which Docker 28 and later keep other hosts from the addresses of its containers.
+"""Finds the firewall rules with which Docker 28 and later block direct access to containers in a shared subnet.
 
 Such a rule drops the packets for a container that do not arrive by the container's bridge:
 
     iptables -t raw -A PREROUTING -d 172.17.0.2 ! -i docker0 -j DROP
 
-It acts before routing, where the openings of `opening.py` and the counters of the packet path see nothing. Docker has
-options that lift it, so it is reported and not overridden. A trusted interface gets an accept rule before it, or is one
-of the interfaces that the rule excepts.
+It acts before routing, ahead of smegmesh's accept rules (`opening.py`) and drop counters. Docker has options that
+disable it, so it is reported and not overridden. A trusted interface gets an accept rule before it, or is excluded in
+the rule itself.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class _Rule(Struct):
     verdict: str = ""
     destination: Network | None = None
     interfaces: tuple[str, ...] = ()
-    """They may end with `*`."""
+    """Input interface names, which may end with the wildcard `*`."""
     excepts_interfaces: bool = False
     has_protocol: bool = False
     """Whether it applies only to one protocol or port. Docker 28.0 has a rule for each published port."""
@@ -46,36 +46,39 @@ class _Rule(Struct):
         is_named = any(fnmatchcase(interface, each) for each in self.interfaces)
         return not self.interfaces or is_named != self.excepts_interfaces
 
-    def lets_pass(self, interface: str, destination: Network) -> bool:
-        """Conditions that are not understood may hold. A rule for one protocol has to be meant for this interface."""
+    def may_accept(self, interface: str, destination: Network) -> bool:
+        """Whether this accept rule may match. Unknown conditions are assumed to match, but a rule for one protocol
+        counts only if it names an input interface."""
         covers = self.destination is None or _overlap(self.destination, destination)
         return covers and self.applies_to(interface) and (bool(self.interfaces) or not self.has_protocol)
 
 
 class DirectAccessCheck:
+    """`check` updates `problems`. The firewalls are parsed again only after they have changed."""
+
     def __init__(self) -> None:
         self.problems: list[Problem] = []
         self.unreadable: list[str] = []
         """Why some firewalls could not be read."""
         self._fingerprint: Fingerprint | None = None
         self._chains: dict[str, list[_Rule]] = {}
-        """By the command that lists the chain."""
+        """The rules of each prerouting chain that can drop packets, by the command that lists the chain."""
 
     def check(self, offered: Mapping[str, Collection[Network]]) -> None:
-        """`offered` has the networks that this host shares or advertises, by mesh interface."""
+        """`offered` has the subnets that this host shares or advertises, by mesh interface."""
         if any(offered.values()):
-            self._read()
+            self._refresh()
         blocked = [
             (listing, interface, network, destination)
             for listing, rules in self._chains.items()
             for interface, networks in offered.items()
-            for destination in (_dropped(rules, interface) if networks else ())
+            for destination in (_dropped_destinations(rules, interface) if networks else ())
             for network in networks
             if _overlap(network, destination)
         ]
         self.problems = [_problem(*zip(*blocked, strict=True))] if blocked else []
 
-    def _read(self) -> None:
+    def _refresh(self) -> None:
         try:
             if (present := fingerprint("raw")) == self._fingerprint:
                 return
@@ -84,21 +87,24 @@ class DirectAccessCheck:
             self.unreadable = [error.problem.message]
             return
         self._fingerprint = None if self.unreadable else present
-        self._chains = {_listing(chain): _rules(chain) for chain in chains if chain.families and chain.drops}
+        self._chains = {_list_command(chain): _rules(chain) for chain in chains if chain.families and chain.drops}
 
 
 def _overlap(one: Network, other: Network) -> bool:
     return one.version == other.version and one.overlaps(other)
 
 
-def _dropped(rules: Iterable[_Rule], interface: str) -> Iterator[Network]:
+def _dropped_destinations(rules: Iterable[_Rule], interface: str) -> Iterator[Network]:
+    """The destinations that Docker-style rules drop for packets from `interface`, with no accept rule before."""
     accepting: list[_Rule] = []
     for rule in (each for each in rules if each.applies_to(interface)):
         is_like_dockers = rule.verdict == "drop" and rule.excepts_interfaces and not rule.has_other_conditions
         if rule.verdict in ("accept", "return"):
             accepting.append(rule)
         elif is_like_dockers and (destination := rule.destination) is not None:
-            yield from () if any(each.lets_pass(interface, destination) for each in accepting) else (destination,)
+            if any(each.may_accept(interface, destination) for each in accepting):
+                continue
+            yield destination
 
 
 def _problem(
@@ -117,15 +123,15 @@ def _problem(
     return BlockedSubnets(problem.code, problem.message, problem.hint, subnets)
 
 
-def _listing(chain: FilterChain) -> str:
+def _list_command(chain: FilterChain) -> str:
     return f"nft list chain {chain.name}" if chain.program == "nft" else f"{chain.program} -t raw -S {chain.name}"
 
 
 def _rules(chain: FilterChain) -> list[_Rule]:
-    return [(_from_json if chain.program == "nft" else _from_options)(rule.text) for rule in chain.rules]
+    return [(_parse_nftables if chain.program == "nft" else _parse_iptables)(rule.text) for rule in chain.rules]
 
 
-def _from_options(text: str) -> _Rule:
+def _parse_iptables(text: str) -> _Rule:
     rule = _Rule()
     for negation, option, spaced_value in _OPTION.findall(text):
         value = spaced_value.strip()
@@ -142,7 +148,7 @@ def _from_options(text: str) -> _Rule:
     return rule
 
 
-def _from_json(text: str) -> _Rule:
+def _parse_nftables(text: str) -> _Rule:
     """The format is that of libnftables-json(5). nft also shows the rules of iptables-nft."""
     rule = _Rule()
     for kind, value in (item for each in orjson.loads(text) if isinstance(each, dict) for item in each.items()):

@@ -1,4 +1,4 @@
-"""Which firewalls of this host are active, and the commands with which their owner opens the ports of meshes.
+"""Detects the host's active firewalls, and generates the commands with which the user opens the mesh ports.
 
 Each command opens one port. If a firewall has permanent settings, the port is opened there, too.
 """
@@ -24,44 +24,43 @@ def active_firewalls(
     meshes: Collection[str],
     links: Collection[str],
 ) -> tuple[tuple[Firewall, ...], tuple[str, ...]]:
-    """The firewalls, and why others could not be read.
+    """Returns the firewalls that can drop packets, and the errors for those that could not be read.
 
-    `ports` are the ports of this host, and `closed` the ones that members could not reach. `dialled` are ports of other
-    hosts. `meshes` are the mesh interfaces, and `links` the other interfaces by which packets come in.
-    """
+    `ports` are this host's listening ports, and `closed` those that members could not reach. `dialled` are the remote
+    ports that it connects to. `meshes` are the mesh interfaces, and `links` the other ingress interfaces."""
     chains, unreadable = read_filters((*INCOMING, *OUTGOING))
-    managed: dict[str, list[FilterChain]] = defaultdict(list)
+    by_manager: dict[str, list[FilterChain]] = defaultdict(list)
     for chain in chains:
-        managed[chain.manager].append(chain)
+        by_manager[chain.manager].append(chain)
     found = []
-    for name, own in managed.items():
-        incoming = [chain for chain in own if chain.hook in INCOMING and chain.drops]
-        outgoing = [chain for chain in own if chain.hook in OUTGOING and chain.drops_by_default]
+    for manager, its_chains in by_manager.items():
+        incoming = [chain for chain in its_chains if chain.hook in INCOMING and chain.drops]
+        outgoing = [chain for chain in its_chains if chain.hook in OUTGOING and chain.drops_by_default]
         if incoming or outgoing:
-            opening = {
-                port: _open_port_commands(name, _blocking_chains(incoming, port, port in closed), port, links)
+            open_commands = {
+                port: _open_port_commands(manager, _blocking_chains(incoming, port, port in closed), port, links)
                 for port in ports
             }
-            pings = {mesh: tuple(dict.fromkeys(_allow_pings_commands(name, incoming, mesh))) for mesh in meshes}
-            allow_outgoing = (command for port in dialled for command in _allow_outgoing_commands(name, outgoing, port))
-            closes = any(chain.hook == "input" and chain.drops_by_default for chain in incoming)
-            found.append(Firewall(name, closes, opening, pings, tuple(dict.fromkeys(allow_outgoing))))
+            pings = {mesh: tuple(dict.fromkeys(_allow_pings_commands(manager, incoming, mesh))) for mesh in meshes}
+            allow_out = (command for port in dialled for command in _allow_outgoing_commands(manager, outgoing, port))
+            is_default_deny = any(chain.hook == "input" and chain.drops_by_default for chain in incoming)
+            found.append(Firewall(manager, is_default_deny, open_commands, pings, tuple(dict.fromkeys(allow_out))))
     return tuple(found), tuple(unreadable)
 
 
 def _blocking_chains(chains: Iterable[FilterChain], port: Port, closed: bool) -> list[FilterChain]:
-    """The chains that may drop packets to this port. A rule that opens it is believed, unless the port is known to be
-    `closed`."""
+    """The chains that may drop packets to this port. An accept rule for the port is trusted, unless the port is known
+    to be `closed`."""
     if closed:
         return list(chains)
     return [chain for chain in chains if chain.hook == "input" and chain.drops_by_default and not chain.accepts(*port)]
 
 
-def _open_port_commands(name: str, chains: list[FilterChain], port: Port, links: Iterable[str]) -> tuple[str, ...]:
+def _open_port_commands(manager: str, chains: list[FilterChain], port: Port, links: Iterable[str]) -> tuple[str, ...]:
     protocol, number = port
     if not chains:
         return ()
-    match name:
+    match manager:
         case "ufw":
             return (f"ufw allow {number}/{protocol}",)
         case "firewalld":
@@ -70,11 +69,11 @@ def _open_port_commands(name: str, chains: list[FilterChain], port: Port, links:
     return tuple(_insert(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}") for chain in chains)
 
 
-def _allow_pings_commands(name: str, chains: Iterable[FilterChain], mesh: str) -> Iterator[str]:
+def _allow_pings_commands(manager: str, chains: Iterable[FilterChain], mesh: str) -> Iterator[str]:
     """Only pings, because the owner decides which services members may use. ufw allows pings by default."""
-    if name == "firewalld":
+    if manager == "firewalld":
         yield from _in_zone(zone_of(mesh), f"--add-rich-rule='{_FIREWALLD_PING_RULE}'")
-    if name in ("firewalld", "ufw"):
+    if manager in ("firewalld", "ufw"):
         return
     for chain in chains:
         is_ipv4_only = chain.name.startswith("ip ") or chain.program in ("iptables", "iptables-legacy")
@@ -83,12 +82,12 @@ def _allow_pings_commands(name: str, chains: Iterable[FilterChain], mesh: str) -
             yield _insert(chain, condition, f"-i {mesh} -p icmpv6 --icmpv6-type echo-request")
 
 
-def _allow_outgoing_commands(name: str, chains: Iterable[FilterChain], port: Port) -> Iterator[str]:
+def _allow_outgoing_commands(manager: str, chains: Iterable[FilterChain], port: Port) -> Iterator[str]:
     protocol, number = port
     for chain in chains:
-        if chain.accepts(protocol, number) or name == "firewalld":
+        if chain.accepts(protocol, number) or manager == "firewalld":
             continue
-        if name == "ufw":
+        if manager == "ufw":
             yield f"ufw allow out {number}/{protocol}"
         else:
             yield _insert(chain, f"{protocol} dport {number}", f"-p {protocol} --dport {number}")
@@ -99,8 +98,8 @@ def _in_zone(zone: str, change: str) -> list[str]:
     return [f"firewall-cmd --zone={zone} {change}", f"firewall-cmd --permanent --zone={zone} {change}"]
 
 
-def _insert(chain: FilterChain, by_nft: str, by_iptables: str) -> str:
-    """The command that puts a rule first in the chain. After a final `reject` it would have no effect."""
+def _insert(chain: FilterChain, nft_match: str, iptables_match: str) -> str:
+    """The command that inserts a rule at the head of the chain, where no final `reject` can shadow it."""
     if chain.program == "nft":
-        return f"nft insert rule {chain.name} {by_nft} accept"
-    return f"{chain.program} -I {chain.name} {by_iptables} -j ACCEPT"
+        return f"nft insert rule {chain.name} {nft_match} accept"
+    return f"{chain.program} -I {chain.name} {iptables_match} -j ACCEPT"

@@ -1,8 +1,6 @@
-"""Reads the firewalls that other programs have set up on this host, from nftables and iptables: which chains check
-packets, and whether they drop packets that no rule accepts.
+"""Reads the host's foreign firewalls from nftables and iptables: their base chains, and whether these drop by default.
 
-This does not predict whether a particular packet passes. Other members find that out by sending one (`smeg-cli
-doctor`).
+This does not predict whether a particular packet passes. `smeg-cli doctor` tests that by having a member send one.
 """
 
 from __future__ import annotations
@@ -36,7 +34,7 @@ _COUNTED = re.compile(r'"packets":\d+,"bytes":\d+')
 _COMMENT = re.compile(r'--comment (?:"([^"]*)"|(\S+))')
 _COUNTERS_AND_DATES = re.compile(r"^#.*|\[\d+:\d+\]", re.MULTILINE)
 Fingerprint = tuple[int | str, ...]
-"""The generation of nftables, and the rules in one table of legacy iptables. It stays equal while these do."""
+"""Changes whenever a firewall does: the nftables generation id, and the rules of one legacy iptables table."""
 
 
 class FilterRule(Struct, frozen=True):
@@ -95,8 +93,9 @@ class FilterChain(Struct, frozen=True):
 
     @property
     def writable_view(self) -> FilterChain:
-        """The chain under the program that may add any rule to it. Where iptables is not installed, as in a container,
-        nft shows the chains of the host's iptables. After a rule with `ct state`, iptables cannot read them."""
+        """The chain as seen by the tool that can safely add any rule to it. Where iptables is not installed, as in a
+        container, nft lists the host's iptables chains. But a `ct state` rule from nft makes them unreadable for
+        iptables."""
         table, _, name = self.name.rpartition(" ")
         program = {"ip filter": "iptables", "ip6 filter": "ip6tables"}.get(table)
         if program and name in ("FORWARD", "INPUT") and (self._mentions('"xt"') or self.manager in ("Docker", "ufw")):
@@ -115,7 +114,7 @@ class FilterChain(Struct, frozen=True):
 
 
 def read_filters(hooks: Collection[str], families: Collection[int] = (4, 6)) -> tuple[list[FilterChain], list[str]]:
-    """The chains at these hooks for packets of these families (IPv4 and 6), and why filters could not be read."""
+    """The chains at these hooks for packets of these families (4 and 6), and the errors for unreadable firewalls."""
     chains: list[FilterChain] = []
     unreadable: list[str] = []
     iptables_tables = set()
@@ -180,12 +179,13 @@ def _legacy_listings(table: str) -> Iterator[tuple[str, CommandResult]]:
             yield program, run([f"{program}-save", "-t", table])
 
 
-def _has_legacy_here(family: int, table: str) -> bool:
+def _read_has_legacy(family: int, table: str) -> bool:
     return table in read_kernel_file("/proc/net/ip_tables_names" if family == 4 else "/proc/net/ip6_tables_names")
 
 
-has_legacy = here_or_in_helper(_has_legacy_here, lambda family, table: ask(HasLegacyIptables(family, table), bool))
-"""Whether the legacy variant of iptables has this table, beside nftables. Only root can read that."""
+has_legacy = here_or_in_helper(_read_has_legacy, lambda family, table: ask(HasLegacyIptables(family, table), bool))
+"""Whether the legacy variant of iptables has this table, beside nftables. Only root can read that, so a daemon may ask
+its root helper."""
 
 
 def _read_nftables(hooks: Collection[str], skipped: Collection[str]) -> tuple[list[FilterChain], list[str]]:

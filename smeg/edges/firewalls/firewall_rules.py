@@ -1,4 +1,4 @@
-"""The accept rules that an opening needs in a chain of another program's firewall, and the commands that add them."""
+"""Builds the accept rules that let mesh traffic (an `Opening`) through a foreign firewall chain, and their commands."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS, Opening
 from smeg.replacing import replace
 
 COMMENT_PREFIX = "smegmesh "
-"""Marks a rule as one of smegmesh's. The interface follows, and then all that tells the rule from its others."""
+"""Begins the comment of each rule that smegmesh adds. The interface and a unique description follow."""
 _ACCEPTS = re.compile(r'"accept"|-j ACCEPT')
 _NAMES_INTERFACE = re.compile(r'"iif(name)?"| -i ')
 
@@ -26,14 +26,14 @@ class AcceptRule(Struct, frozen=True):
     comment: str
     in_interface: str = ""
     out_interface: str = ""
-    """The interfaces by which packets come in and go out. They may end with `*`."""
+    """Both interface names may end with the wildcard `*`."""
     source: IPv4Network | IPv6Network | None = None
     established: bool = False
     """Whether the rule accepts only packets of established connections."""
     redirected_to: tuple[str, int] | None = None
     """A protocol and a port of this host. The rule accepts only packets that were redirected there."""
     family: int | None = None
-    """The family to which the rule is limited in a chain for both."""
+    """The IP version to which the rule is limited in a dual-stack chain."""
 
     def nftables(self) -> str:
         words = [f"meta nfproto ipv{self.family}"] if self.family else []
@@ -82,13 +82,13 @@ class RuleChange(Struct, frozen=True):
 
 
 def needed_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
-    """The rules that a chain needs for an opening. None if it lets the packets pass, or if its owner has decided."""
+    """The rules that a chain needs. Empty if it accepts by default, or if its owner has rules for this traffic."""
     if opening.family not in chain.families or not chain.drops_by_default:
         return []
     if chain.hook == "input":
         rules = [rule for rule in _input_rules(opening) if not _owner_accepts(chain, rule)]
     else:
-        rules = [] if _owner_names(chain, opening.interface) else list(_forward_rules(chain, opening))
+        rules = [] if _owner_has_rule_for(chain, opening.interface) else list(_forward_rules(chain, opening))
     return [replace(rule, family=opening.family) for rule in rules] if len(chain.families) > 1 else rules
 
 
@@ -103,7 +103,7 @@ def interface_of(rule: FilterRule) -> str:
 
 
 def insertions(chain: FilterChain, rules: Collection[AcceptRule]) -> list[RuleChange]:
-    """iptables can read the rules of nft that name only interfaces and addresses."""
+    """Stateful rules go through `writable_view`. iptables can read nft's rules with only interfaces and addresses."""
     is_stateful = any(rule.established or rule.redirected_to for rule in rules)
     return [_insertion(chain.writable_view if is_stateful else chain, rule) for rule in rules]
 
@@ -124,19 +124,19 @@ def deletion(chain: FilterChain, rule: FilterRule) -> RuleChange:
 def command_for_user(chain: FilterChain, rule: AcceptRule) -> str:
     """The command with which the owner adds a rule; empty if none is needed.
 
-    The rule is not limited to a family, because a chain whose owner names the interface is left alone for both.
-    """
+    The rule is not limited to a family, because smegmesh leaves a chain alone for both once the owner's rules name the
+    interface."""
     if chain.manager == "ufw":
         return rule.ufw()
     return shlex.join(_insertion(chain.writable_view, replace(rule, comment="", family=None)).command)
 
 
-def _name(opening: Opening) -> str:
+def _comment_prefix(opening: Opening) -> str:
     return f"{COMMENT_PREFIX}{opening.interface} IPv{opening.family}"
 
 
 def _forward_rules(chain: FilterChain, opening: Opening) -> Iterator[AcceptRule]:
-    name, interface = _name(opening), opening.interface
+    name, interface = _comment_prefix(opening), opening.interface
     if opening.between_members:
         yield AcceptRule(f"{name} to members", interface, f"{MESH_PREFIX}*")
         yield AcceptRule(f"{name} from members", f"{MESH_PREFIX}*", interface)
@@ -155,7 +155,7 @@ def _input_rules(opening: Opening) -> Iterator[AcceptRule]:
     interface = "" if opening == FOR_CONTAINERS else opening.interface
     if port := opening.dns_port:
         for protocol in ("udp", "tcp"):
-            comment = f"{_name(opening)} DNS {protocol} {port}"
+            comment = f"{_comment_prefix(opening)} DNS {protocol} {port}"
             yield AcceptRule(comment, interface, redirected_to=(protocol, port))
 
 
@@ -164,19 +164,18 @@ def _owners_rules(chain: FilterChain) -> list[str]:
     return [text for text in chain.reachable_rules if text not in ours]
 
 
-def _names(text: str, interface: str) -> bool:
+def _mentions_interface(text: str, interface: str) -> bool:
     return any(name in text for name in (f'"{interface}"', f" {interface} ", f'"{MESH_PREFIX}*"', f" {MESH_PREFIX}+ "))
 
 
-def _owner_names(chain: FilterChain, interface: str) -> bool:
-    return any(_names(text, interface) for text in _owners_rules(chain))
+def _owner_has_rule_for(chain: FilterChain, interface: str) -> bool:
+    return any(_mentions_interface(text, interface) for text in _owners_rules(chain))
 
 
 def _owner_accepts(chain: FilterChain, rule: AcceptRule) -> bool:
-    """Whether the owner accepts the redirected queries: at their port, or with all else from the interface.
+    """Whether the owner's rules accept the redirected DNS queries, by their port or by their whole interface.
 
-    Other rules about the interface, such as one for ssh, are no decision about an exit.
-    """
+    Other rules for the interface, such as one for ssh, say nothing about DNS."""
     assert rule.redirected_to is not None
     protocol, port = rule.redirected_to
     to_port = re.compile(rf'"protocol":"{protocol}","field":"dport".*\b{port}\b|-p {protocol} .*--dport {port}\b')
@@ -184,7 +183,7 @@ def _owner_accepts(chain: FilterChain, rule: AcceptRule) -> bool:
         if not rule.in_interface:
             if to_port.search(text) and not _NAMES_INTERFACE.search(text):
                 return True
-        elif _names(text, rule.in_interface):
+        elif _mentions_interface(text, rule.in_interface):
             only_interface = text.count('"match":') == 1 or re.fullmatch(r"-A \S+ -i \S+ -j ACCEPT", text)
             if only_interface or to_port.search(text):
                 return True

@@ -1,9 +1,9 @@
-"""Makes firewalld accept the packets that this host forwards for members, with a policy that does nothing else.
+"""Makes firewalld accept the packets that this host forwards for members, through a dedicated policy.
 
-firewalld lets no other program change its rules. The policy is for forwarded packets only: services of this host stay
-as open as they are, and the same zone applies to each interface. firewalld learns of a new policy only when it is
-reloaded, which would undo changes that were never made permanent. So the policy is empty and permanent, and its rules
-come and go with the meshes.
+firewalld lets no other process change its nftables rules. The policy is for forwarded packets only: access to local
+services and the zone of each interface do not change. firewalld learns of a new policy only when it is reloaded, which
+would undo changes that were never made permanent. So the policy is empty and permanent, and its rules come and go with
+the meshes.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _CREATE = (
 )
 RELOAD = "--reload"
 _TIMEOUT = 20.0
-"""Seconds for a command. firewalld answers none while it reloads."""
+"""The timeout of one `firewall-cmd`, in seconds. firewalld does not respond while it reloads."""
 _POLICY_SECONDS = 6 * _TIMEOUT
 """The time that the root helper has for all commands of one `Policy.ensure`."""
 _MAX_RULES = 256
@@ -37,18 +37,18 @@ Network = IPv4Network | IPv6Network
 
 
 class Policy:
-    """The rules of smegmesh's policy. Permanent rules in it are the owner's, and stay."""
+    """Manages the runtime rich rules of smegmesh's policy. Permanent rules in it are the user's, and stay."""
 
     def __init__(self) -> None:
         self._added: set[str] = set()
         self._missing: dict[Opening, list[str]] = {}
-        self._outside_zones: set[str] = set()
+        self._without_zone: set[str] = set()
 
     def ensure(self, openings: Collection[Opening], manage: bool, is_alone: bool) -> str:
-        """Accept the packets of `openings` and no others. Returns an error message, which is empty on success.
+        """Accept exactly the traffic in `openings`, or only find the missing rules if not `manage`. Returns an error
+        message, which is empty on success.
 
-        The rules have no comments. So those of an earlier daemon are removed only if this one `is_alone` on the host.
-        """
+        Rich rules have no comments, so leftovers are removed only if no other daemon runs on this host (`is_alone`)."""
         needed = {opening: rules_for(opening, openings) for opening in openings}
         wanted = list(dict.fromkeys(rule for rules in needed.values() for rule in rules)) if manage else []
         present, error = self._set_rules(set(wanted[:_MAX_RULES]), manage and is_alone)
@@ -58,14 +58,14 @@ class Policy:
         # firewalld 2 applies policies only between interfaces that were added to a zone.
         failures = {each: _add_to_zone(each) for each in outside} if manage else {}
         still_outside = [each for each in outside if not manage or failures[each]]
-        self._outside_zones = set(still_outside) if still_outside and _needs_zones() else set()
+        self._without_zone = set(still_outside) if still_outside and _requires_explicit_zones() else set()
         return error or next(filter(None, failures.values()), "")
 
     def commands_for_user(self, opening: Opening) -> list[str]:
         """The commands that add permanently what the last `ensure` has left missing for an opening."""
         missing, interface = self._missing.get(opening), opening.interface
         found = _commands_for_rules(missing) if missing else []
-        if interface in self._outside_zones:
+        if interface in self._without_zone:
             found.append(f"firewall-cmd --permanent --zone={zone_of(interface)} --add-interface={interface}")
         return [*found, f"firewall-cmd {RELOAD}"] if found else []
 
@@ -78,11 +78,11 @@ class Policy:
                 return set(), ""
             if error := _make_policy():
                 return set(), error
-        present = _rules_in(listed.output)
+        present = _parse_rules(listed.output)
         obsolete = (present & self._added) - wanted
         if remove_unknown and (unknown := present - self._added - wanted):
             permanent = run(["firewall-cmd", "--permanent", *listing], timeout=_TIMEOUT)
-            obsolete |= unknown - _rules_in(permanent.output) if permanent.worked else set()
+            obsolete |= unknown - _parse_rules(permanent.output) if permanent.worked else set()
         self._added = obsolete | (self._added & wanted) | (wanted - present)
         # One command cannot both add and remove rules. Adding comes first, so that no packet is dropped in between.
         if error := _change_rules("--add-rich-rule", wanted - present):
@@ -91,7 +91,7 @@ class Policy:
 
 
 class PolicyInHelper:
-    """The `Policy` of the root helper. firewalld obeys only root."""
+    """A proxy for the `Policy` in the root helper, because firewalld accepts changes only from root."""
 
     def __init__(self) -> None:
         self._commands: dict[Opening, list[str]] = {}
@@ -113,7 +113,7 @@ def _for_helper(opening: Opening) -> PolicyOpening:
 
 
 def rules_for(opening: Opening, openings: Iterable[Opening]) -> list[str]:
-    """The rich rules that accept the packets of one opening. All `openings` tell which networks are in meshes."""
+    """The rich rules that accept the packets of one opening. `openings` provides the networks of all meshes."""
     own = _collapsed(opening.routed)
     pairs: list[tuple[Network, Network | None]] = []
     if opening.between_members:
@@ -127,7 +127,7 @@ def rules_for(opening: Opening, openings: Iterable[Opening]) -> list[str]:
     pairs += product(_collapsed(opening.behind), own)
     to_anywhere = {source for source, to in pairs if to is None}
     return list(
-        dict.fromkeys(_accepting(source, to) for source, to in pairs if to is None or source not in to_anywhere)
+        dict.fromkeys(_rich_rule(source, to) for source, to in pairs if to is None or source not in to_anywhere)
     )
 
 
@@ -148,7 +148,7 @@ def _is_in_zone(interface: str) -> bool:
     return run(["firewall-cmd", f"--get-zone-of-interface={interface}"], timeout=_TIMEOUT).worked
 
 
-def _needs_zones() -> bool:
+def _requires_explicit_zones() -> bool:
     return not run(["firewall-cmd", "--version"], timeout=_TIMEOUT).output.startswith(("0.", "1."))
 
 
@@ -158,8 +158,8 @@ def _add_to_zone(interface: str) -> str:
 
 
 def _commands_for_rules(rules: Iterable[str]) -> list[str]:
-    made = run(["firewall-cmd", "--permanent", f"--info-policy={POLICY}"]).worked
-    create = [] if made else [f"firewall-cmd {' '.join(arguments)}" for arguments in _CREATE]
+    exists = run(["firewall-cmd", "--permanent", f"--info-policy={POLICY}"]).worked
+    create = [] if exists else [f"firewall-cmd {' '.join(arguments)}" for arguments in _CREATE]
     added = " ".join(f"--add-rich-rule='{rule}'" for rule in rules)
     return [*create, f"firewall-cmd --permanent --policy={POLICY} {added}"]
 
@@ -170,7 +170,7 @@ def zone_of(interface: str) -> str:
     return found or run(["firewall-cmd", "--get-default-zone"]).output.strip()
 
 
-def _rules_in(listed: str) -> set[str]:
+def _parse_rules(listed: str) -> set[str]:
     """The rules that firewalld lists. An empty line stands for none, and firewalld 2 refuses to remove it as a rule."""
     return {line.strip() for line in listed.splitlines() if line.strip()}
 
@@ -187,8 +187,9 @@ def _make_policy() -> str:
         return error
     # A reload forgets the zones of interfaces, unless they are permanent or NetworkManager knows them.
     for interface, zone in sorted(zones.items() - _zones_of_interfaces().items()):
-        error = error or run(["firewall-cmd", f"--zone={zone}", f"--change-interface={interface}"]).error
-    return error
+        if error := run(["firewall-cmd", f"--zone={zone}", f"--change-interface={interface}"]).error:
+            return error
+    return ""
 
 
 def _zones_of_interfaces() -> dict[str, str]:
@@ -198,10 +199,7 @@ def _zones_of_interfaces() -> dict[str, str]:
 
 
 def _has_unsaved_changes() -> bool:
-    """Whether a reload would change any zone or policy that is in use. Some that come with firewalld are turned off.
-
-    True if that cannot be found out.
-    """
+    """Whether a reload would change any zone or policy that is in use. True if that is unknown."""
     options = ("--list-all-zones", "--list-all-policies")
     commands = [["firewall-cmd", *which, option] for option in options for which in ([], ["--permanent"])]
     # Each listing takes about a second.
@@ -215,7 +213,7 @@ def _has_unsaved_changes() -> bool:
 
 
 def _settings(listed: str) -> dict[str, list[str]]:
-    """The settings of each zone or policy, in any order. Interfaces are left out: they get their zones back."""
+    """The sorted settings of each zone or policy. Interfaces are omitted, because `_make_policy` restores them."""
     found: dict[str, list[str]] = {}
     for section in re.split(r"\n(?=\S)", listed.strip()):
         name, *lines = section.split("\n")
@@ -224,7 +222,7 @@ def _settings(listed: str) -> dict[str, list[str]]:
     return found
 
 
-def _accepting(source: Network, to: Network | None) -> str:
+def _rich_rule(source: Network, to: Network | None) -> str:
     # Spelled as firewalld lists it, so that the two can be compared.
     destination = f' destination address="{to}"' if to is not None else ""
     return f'rule family="ipv{source.version}" source address="{source}"{destination} accept'

@@ -1,4 +1,4 @@
-"""Loads a table of nftables with `nft`, and restores it when another program has changed or removed it.
+"""Loads an nftables table with `nft`, and restores it when another process has changed or removed it.
 
 The owner of a table calls `NftablesTable.ensure` when the rules change, and whenever `HostWatch` reports a change of
 the host. The name of every table begins with `smeg-`. `smeg/host/nft_text.py` writes their contents.
@@ -16,10 +16,10 @@ from smeg.edges.system.commands import run
 
 _LOAD = ("nft", "-f", "-")
 _COUNT_OF_ELEMENTS = re.compile(r"[ \t]*# count \d+")
-_LEARNED_ELEMENTS = re.compile(r"(flags dynamic[^}]*?)\s*elements = \{[^}]*\}")
+_DYNAMIC_ELEMENTS = re.compile(r"(flags dynamic[^}]*?)\s*elements = \{[^}]*\}")
 TIMEOUT_SECONDS = 45.0
-"""On a slow machine, the first table has to wait until the kernel has loaded its modules. This limit has to stay
-below the time after which a waiting actor counts as stuck."""
+"""On a slow machine, the first table has to wait until the kernel has loaded its modules. The timeout has to stay below
+the time after which an actor counts as stuck."""
 # From linux/netlink.h, linux/netfilter.h and linux/netfilter/nf_tables.h.
 _NETLINK_NETFILTER = 12
 _GET_TABLE = 10 << 8 | 1
@@ -50,7 +50,7 @@ def has_table(family: str, name: str) -> bool:
 
 def has_chain(table: str, name: str) -> bool:
     """Whether an `inet` table has this chain. The kernel is asked directly, because `nft` may be what has failed.
-    Raises `OSError` if it does not say."""
+    Raises `OSError`."""
     return _is_found(_GET_CHAIN, "inet", text_attribute(_NAME_OF_TABLE, table) + text_attribute(_NAME_OF_CHAIN, name))
 
 
@@ -78,17 +78,18 @@ class NftablesTable:
         self._listing = ""
         """The table as nftables listed it after that."""
         self._generation = 0
-        """The generation of nftables' rules at the last listing."""
+        """The nftables generation id at the last listing. The kernel increments it with every change."""
 
     def ensure(self, rules: str, update: str = "", first: str = "") -> str:
         """Make the table contain exactly these rules, or remove it if there are none. Returns an error message, which
         is empty on success.
 
-        `update` is input for `nft -f` that turns the rules of the last call into these. If it is missing or fails, the
-        whole table is replaced. `first` is further input for the same transaction."""
+        `update` is an incremental `nft` script from the previous rules to these. If it is empty or fails, the whole
+        table is replaced. `first` is a script to run before that, in the same transaction."""
         if rules == self._rules and not first and self.is_intact():
             return ""
-        is_updated = bool(update) and not first and self.is_intact() and run(_LOAD, update, TIMEOUT_SECONDS).worked
+        can_update = bool(update) and not first and self.is_intact()
+        is_updated = run(_LOAD, update, TIMEOUT_SECONDS).worked if can_update else False
         whole = first + replacement_script(self._family, self._name, rules)
         error = "" if is_updated else run(_LOAD, whole, TIMEOUT_SECONDS).error
         self._rules = None if error else rules
@@ -104,7 +105,7 @@ class NftablesTable:
         if self._rules is None:
             return False
         if self._rules and not self._listing:
-            # Another program removed the table before it could be listed.
+            # Another process removed the table before it could be listed.
             return False
         generation = nftables_generation()
         if generation != self._generation and self._list() != self._listing:
@@ -117,4 +118,4 @@ class NftablesTable:
         if not self.exists():
             return ""
         listed = run(["nft", *self._list_options, "list", "table", self._family, self._name], timeout=TIMEOUT_SECONDS)
-        return _LEARNED_ELEMENTS.sub(r"\1", _COUNT_OF_ELEMENTS.sub("", listed.output))
+        return _DYNAMIC_ELEMENTS.sub(r"\1", _COUNT_OF_ELEMENTS.sub("", listed.output))

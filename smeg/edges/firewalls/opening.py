@@ -1,9 +1,8 @@
-"""Opens the firewalls of other programs for the packets that this host forwards for members, and for the DNS queries
-that it answers.
+"""Opens foreign firewalls for the traffic that this host forwards for members, and for the DNS queries it answers.
 
-If a chain drops packets by default, accept rules are inserted at its beginning (`firewall_rules`); firewalld gets a
-policy instead (`firewalld`). Other programs reload their firewalls at any time, so `Firewalls.ensure` has to be called
-after every change of the host. That costs next to nothing while no firewall has changed.
+An `Opening` describes such traffic. A chain that drops by default gets accept rules at its head (`firewall_rules.py`),
+and firewalld gets a policy (`firewalld.py`). A firewall can be reloaded at any time, so `Firewalls.ensure` has to be
+called after every change of the host. It is cheap while no firewall has changed.
 """
 
 from __future__ import annotations
@@ -58,7 +57,7 @@ def _needs_rules(openings: Collection[Opening]) -> bool:
 
 
 class Firewalls:
-    """The firewalls of all other programs on this host. One thread at a time may use it."""
+    """All foreign firewalls of this host. Not thread-safe."""
 
     def __init__(self) -> None:
         self._policy = root_helper.here_or_in_helper(firewalld.Policy, firewalld.PolicyInHelper)()
@@ -66,8 +65,8 @@ class Firewalls:
         self._chains: list[FilterChain] = []
         """The chains as they were read last, after `_fingerprint` was taken."""
         self._unreadable: list[str] = []
-        self._settled: _Request | None = None
-        """The request for which `_chains` need no change, and for which `_closed` is the result."""
+        self._reconciled: _Request | None = None
+        """The last request that was fully applied. `_closed` is its result."""
         self._closed: dict[Opening, Problem] = {}
         self._open: set[Opening] = set()
         """The openings that were open when the firewalls were last read."""
@@ -78,36 +77,38 @@ class Firewalls:
     def ensure(
         self, openings: Collection[Opening], interfaces: Collection[str], manage: bool
     ) -> dict[Opening, Problem]:
-        """Let the packets of `openings` pass, if `manage` allows that. Returns the openings that are still closed.
+        """Allow the traffic in `openings`, unless `manage` is false. Returns the openings that are still blocked.
 
-        smegmesh's other rules for `interfaces` are removed, and those for interfaces that are gone.
-        """
+        Also removes smegmesh's obsolete rules for `interfaces`, and for interfaces that no longer exist."""
         existing = frozenset(name for _, name in socket.if_nameindex() if name.startswith(MESH_PREFIX))
-        answered_for = frozenset({*interfaces, *(each.interface for each in openings)})
+        own_interfaces = frozenset({*interfaces, *(each.interface for each in openings)})
         ordered = sorted(openings, key=lambda each: (each.interface, each.family))
-        request = _Request(tuple(ordered), answered_for, manage, existing)
+        request = _Request(tuple(ordered), own_interfaces, manage, existing)
         if self._retry_at is not None and time.monotonic() >= self._retry_at:
-            self._settled = self._fingerprint = None
+            self._reconciled = self._fingerprint = None
         try:
-            if request != self._settled or (not request.is_empty and self._read()):
-                self._settle(request)
+            is_outdated = request != self._reconciled
+            if not is_outdated and not request.is_empty:
+                is_outdated = self._refresh_chains()
+            if is_outdated:
+                self._reconcile(request)
         except LocalError as error:
-            # The root helper has failed. That closes nothing that was open.
-            self._settled = self._fingerprint = None
+            # The root helper has failed. Openings that were open are still open.
+            self._reconciled = self._fingerprint = None
             self._unreadable = [error.problem.message]
             return {each: self._closed.get(each, error.problem) for each in openings if each not in self._open}
         return dict(self._closed)
 
     @property
     def failures(self) -> list[str]:
-        """All that failed in the last `ensure`, for the log. A firewall that cannot be read, or a rule that cannot be
-        removed, is in no problem of an opening."""
+        """The errors of the last `ensure`, for the log. They include some that block no opening, such as an unreadable
+        firewall or a rule that cannot be removed."""
         return [
             *(f"a firewall cannot be read: {error}" for error in self._unreadable),
             *(f"the firewall's chain {name} cannot be changed: {error}" for (_, name), error in self._errors.items()),
         ]
 
-    def _read(self) -> bool:
+    def _refresh_chains(self) -> bool:
         """Bring `_chains` up to date. Returns whether they have changed."""
         present = fingerprint("filter")
         if present == self._fingerprint:
@@ -118,15 +119,16 @@ class Firewalls:
         before, self._chains, self._fingerprint = self._chains, chains, present
         return chains != before
 
-    def _settle(self, request: _Request) -> None:
+    def _reconcile(self, request: _Request) -> None:
         """Change the firewalls and read them again, until they need no more changes."""
-        self._settled = None
-        self._read()
+        self._reconciled = None
+        self._refresh_chains()
         for _ in range(MAX_ROUNDS):
             self._errors = {}
             is_complete = self._change(request)
-            if not self._read() and is_complete:
-                self._settled = request
+            has_changed = self._refresh_chains()
+            if is_complete and not has_changed:
+                self._reconciled = request
                 break
         self._closed = {each: problem for each in request.openings if (problem := self._problem(each))}
         self._open = set(request.openings) - self._closed.keys()
@@ -134,15 +136,15 @@ class Firewalls:
         self._retry_at = time.monotonic() + RETRY_SECONDS if has_failed else None
 
     def _change(self, request: _Request) -> bool:
-        """Add the missing rules, and then remove the obsolete ones. Returns false if removals had to be put off."""
+        """Add the missing rules, and then remove the obsolete ones. Returns False if the removals were deferred."""
         wanted = request.openings if request.manage else ()
-        plain = [chain for chain in self._chains if chain.manager != "firewalld"]
-        for chain in plain:
+        direct_chains = [chain for chain in self._chains if chain.manager != "firewalld"]
+        for chain in direct_chains:
             for opening in wanted:
                 for change in insertions(chain, _missing_rules(chain, opening)):
                     self._run(chain, change)
-        obsolete = [(chain, change) for chain in plain for change in _removals(chain, wanted, request)]
-        # After a reload, the handles in these changes could belong to rules of other programs.
+        obsolete = [(chain, change) for chain in direct_chains for change in _removals(chain, wanted, request)]
+        # After a reload, the handles in these changes could belong to foreign rules.
         is_current = not obsolete or fingerprint("filter") == self._fingerprint
         if is_current:
             for chain, change in obsolete:
@@ -157,7 +159,8 @@ class Firewalls:
         return is_current
 
     def _run(self, chain: FilterChain, change: RuleChange) -> None:
-        if error := _change_here(change) if change.program == "nft" else _change_iptables(change):
+        error = _change_here(change) if change.program == "nft" else _change_iptables(change)
+        if error:
             self._errors.setdefault((chain.program, chain.name), error)
 
     def _error(self, chain: FilterChain) -> str:
@@ -174,8 +177,8 @@ class Firewalls:
         message = f"the firewall ({names}) drops IPv{opening.family} {packets} {senders}"
         if errors := "; ".join(dict.fromkeys(error for chain, _ in closed if (error := self._error(chain)))):
             message += f": {errors}"
-        typed = " && ".join(dict.fromkeys(command for _, commands in closed for command in commands))
-        return PACKET_FILTER.problem(message, commands=typed)
+        command_line = " && ".join(dict.fromkeys(command for _, commands in closed for command in commands))
+        return PACKET_FILTER.problem(message, commands=command_line)
 
     def _commands_for_user(self, chain: FilterChain, opening: Opening) -> list[str]:
         if chain.manager != "firewalld":
@@ -212,7 +215,7 @@ def _missing_rules(chain: FilterChain, opening: Opening) -> list[AcceptRule]:
 def _removals(chain: FilterChain, wanted: Collection[Opening], request: _Request) -> Iterator[RuleChange]:
     """The changes that remove smegmesh's obsolete rules from a chain."""
     needed = {rule.comment for opening in wanted for rule in needed_rules(chain, opening)}
-    of_others = request.existing - request.interfaces
+    other_daemons = request.existing - request.interfaces
     for rule in added_rules(chain):
-        if rule.comment not in needed and interface_of(rule) not in of_others:
+        if rule.comment not in needed and interface_of(rule) not in other_daemons:
             yield deletion(chain, rule)

@@ -1,7 +1,7 @@
-"""Reads the counters of the packet path, which show dropped packets and an exit without internet.
+"""Polls the nftables counters that reveal drops by a foreign firewall, and an exit node whose uplink is down.
 
-A packet that a firewall drops on its way out reaches no socket that could wake the daemon. So the counters are read on
-an idle host, too. That takes one request to the kernel, and an answer that has not changed is not decoded.
+An outgoing packet that a firewall drops causes no event that could wake the daemon, so an idle host polls, too. A poll
+is one netlink request, and an unchanged response is not decoded.
 """
 
 from __future__ import annotations
@@ -37,58 +37,62 @@ class CounterCheck:
         self.problems: list[Problem] = []
         self.internet = UplinkMonitor()
         self._drops = DropMonitor()
-        self._listed: list[bytes] | None = None
+        self._raw_counters: list[bytes] | None = None
         self._counts: Counter[str] = Counter()
-        self._is_watching = True
-        """False while the host has no mesh, or its packet path has a known problem."""
+        self._is_monitoring = True
+        """False while the host has no mesh, or its nftables setup has a known problem."""
         self._read_at = self._busy_until = 0.0
         self._suspects: dict[tuple[object, ...], Sequence[str]] = {}
 
     def host_checked(self, outcome: Outcome) -> None:
+        """Start or stop monitoring, after the host was reconciled."""
         self._suspects.clear()
         if not outcome.layout.is_exit:
             self.internet = UplinkMonitor()
             self.problems = [each for each in self.problems if each != _NO_INTERNET]
-        # A firewall that is known to be closed has a problem of its own, with the commands that open it.
-        self._is_watching = bool(outcome.layout.meshes) and not (outcome.applied.table_error or outcome.applied.closed)
-        if not self._is_watching:
+        # A firewall that is known to block traffic already has its own problem, with the commands that fix it.
+        self._is_monitoring = bool(outcome.layout.meshes) and not (
+            outcome.applied.table_error or outcome.applied.closed
+        )
+        if not self._is_monitoring:
             self.problems, self._drops, self.internet = [], DropMonitor(), UplinkMonitor()
-            self._listed, self._read_at = None, 0.0
+            self._raw_counters, self._read_at = None, 0.0
 
     def forget(self) -> None:
-        """The packets that were counted so far no longer count."""
+        """Discard the evidence so far, as after a suspend or a change of network."""
         self.internet.forget()
-        self.problems, self._drops, self._listed = [], DropMonitor(), None
+        self.problems, self._drops, self._raw_counters = [], DropMonitor(), None
 
     def act(self, schedule: Schedule) -> None:
-        if not self._is_watching or not schedule.is_due(self._read_at):
+        if not self._is_monitoring or not schedule.is_due(self._read_at):
             return
         now = schedule.now
         try:
-            new = self._new_packets()
+            increments = self._poll_counters()
         except LocalError as error:
             self.problems = [error.problem]
         else:
-            self._drops.record(new, now)
-            self.internet.record(new, now)
+            self._drops.record(increments, now)
+            self.internet.record(increments, now)
             self.problems = list(self._drops.problems(self._dropping_chains, now))
             self.problems += [_NO_INTERNET] if self.internet.is_down else []
-            if new:
+            if increments:
                 self._busy_until = now + IDLE_SECONDS
         self._read_at = now + (BUSY_SECONDS if now < self._busy_until else IDLE_SECONDS)
 
-    def _new_packets(self) -> Counter[str]:
-        """The packets since the last reading. The counters begin at 0 again when the table is loaded."""
-        last, self._listed = self._listed, _list_counters()
-        if self._listed == last:
+    def _poll_counters(self) -> Counter[str]:
+        """Read the counters, and return their growth since the last call. Loading the table resets them to 0."""
+        last, self._raw_counters = self._raw_counters, _list_counters()
+        if self._raw_counters == last:
             return Counter()
-        before, self._counts = self._counts, Counter(dict(map(_name_and_packets, self._listed)))
+        before, self._counts = self._counts, Counter(dict(map(_name_and_packets, self._raw_counters)))
         if last is None:
             return Counter()
         return self._counts - before if self._counts >= before else +self._counts
 
     def _dropping_chains(self, hook: str, families: Collection[int]) -> Sequence[str]:
-        """Reading the firewalls starts programs, so the result is kept until the next check of the host."""
+        """The commands that list the suspect chains. Cached until the next `host_checked`, as this runs
+        subprocesses."""
         if (hook, *families) not in self._suspects:
             self._suspects[hook, *families] = listings_of_dropping_chains(hook, families)
         return self._suspects[hook, *families]
@@ -97,8 +101,8 @@ class CounterCheck:
 def _list_counters() -> list[bytes]:
     """The attributes of each counter. Raises `LocalError`."""
     with translate_errors("read the nftables counters", "the kernel"), closing(Netlink(_NETLINK_NETFILTER)) as kernel:
-        answers = kernel.request(_GET_OBJECT, DUMP, _FAMILY_INET + text_attribute(_TABLE_OF_OBJECT, TABLE))
-    return [bytes(answer[HEADER_BYTES + len(_FAMILY_INET) :]) for answer in answers]
+        messages = kernel.request(_GET_OBJECT, DUMP, _FAMILY_INET + text_attribute(_TABLE_OF_OBJECT, TABLE))
+    return [bytes(message[HEADER_BYTES + len(_FAMILY_INET) :]) for message in messages]
 
 
 def _name_and_packets(counter: bytes) -> tuple[str, int]:

@@ -1,4 +1,4 @@
-"""Reads the networks that a host has beside its meshes."""
+"""Reads the host's interfaces, addresses, routes, foreign policy routing rules and DNS servers into `HostFacts`."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from smeg.problems.host import EXIT_DIVERTED
 
 
 def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts:
-    """The facts without the kernel's settings. They include the routes to these networks. Raises `LocalError`."""
+    """Everything but the sysctls, including the routes to `networks`. Raises `LocalError`."""
     addresses: defaultdict[int, list[IPv4Interface | IPv6Interface]] = defaultdict(list)
     for index, address in ip.all_addresses():
         # Each container has an interface with only a link-local address, and they come and go all the time.
@@ -45,11 +45,11 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
     routes = routes_to({*networks, *PRIVATE, *ALWAYS_CHECKED, *map(ip_network, resolvers)})
     wide = [route for route in routes if route.is_wide and route.kind == "unicast" and not route.is_own]
     defaults = [route for route in wide if not route.prefix.prefixlen]
-    links, own, indexes, bridges = [], [], {}, {}
+    links, mesh_addresses, indexes, bridges = [], [], {}, {}
     for index, name in socket.if_nameindex():
         families = frozenset(route.prefix.version for route in defaults if route.interface == name)
         if name.startswith(MESH_PREFIX):
-            own += [each.ip for each in addresses[index]]
+            mesh_addresses += [each.ip for each in addresses[index]]
             indexes[name] = index
         elif name not in ("lo", DEAD_END) and can_be_named(name) and (addresses[index] or families):
             # A bridge with a default route is an uplink, whatever its ports look like.
@@ -60,7 +60,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
     gateways = (route.gateway for route in defaults if route.gateway is not None)
     return HostFacts(
         links=tuple(links),
-        mesh_addresses=tuple(own),
+        mesh_addresses=tuple(mesh_addresses),
         mesh_indexes=indexes,
         ipv4_routes=tuple(routed_ipv4(routes)),
         routes=tuple(routes),
@@ -79,14 +79,16 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
 
 
 def _other_rules(listed: list[ForeignRule] | None, wide: list[ListedRoute], family: int) -> ForeignRuleSummary:
+    """Summarize the foreign rules of one IP version, and find a *diversion*: a rule that captures all traffic, as a
+    full-tunnel VPN's does. `wide` are the foreign default routes, including split ones such as 0.0.0.0/1."""
     if listed is None:
         return ForeignRuleSummary()
-    general = [rule for rule in listed if rule.is_catch_all]
-    local = next((rule.priority for rule in general if rule.table == LOCAL_TABLE), 0)
+    catch_all = [rule for rule in listed if rule.is_catch_all]
+    local = next((rule.priority for rule in catch_all if rule.table == LOCAL_TABLE), 0)
     interfaces = {route.table: route.interface for route in reversed(wide) if route.prefix.version == family}
-    first = next((rule for rule in general if rule.table == MAIN_TABLE or rule.table in interfaces), None)
+    first = next((rule for rule in catch_all if rule.table == MAIN_TABLE or rule.table in interfaces), None)
     diversion = None
-    # The main table diverts, too, if its rule comes before the rules for shared networks.
+    # A rule for the main table is a diversion, too, if it precedes smegmesh's rules for shared subnets.
     if first and first.table in interfaces and (first.table != MAIN_TABLE or first.priority < INTERFACE_RULES.stop):
         name = interfaces[first.table]
         diversion = Diversion(first.priority, first.table, name, is_tunnel(name))
@@ -94,7 +96,7 @@ def _other_rules(listed: list[ForeignRule] | None, wide: list[ListedRoute], fami
 
 
 def check_no_other_vpn() -> None:
-    """Raises `LocalError` if another VPN takes all traffic, so that this host cannot use an exit."""
+    """Raises `LocalError` if another VPN takes all traffic, so that this host cannot use an exit node."""
     with closing(RouteSocket()) as ip:
         problem = conflicting_vpn_problem(read_facts(ip), (4, 6))
     if problem is not None:

@@ -1,7 +1,7 @@
-"""Lifts and restores the kill switch of an exit node while no daemon runs. The choice of the exit stays as it is.
+"""Lifts and restores the kill switch of an exit node while no daemon runs. The exit node setting is not changed.
 
-The kill switch has two halves: the nftables table that the daemon has saved, and routing rules, which survive a flush
-of nftables. `folder` is the state folder. All functions but `restore_after_boot` have to run as its owner.
+The kill switch has two halves: the nftables table that the daemon has saved, and policy routing rules, which survive a
+flush of nftables. `folder` is the state folder. All functions but `restore_after_boot` have to run as its owner.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ from smeg.model.host_setup.host_plan import HostSettings
 from smeg.replacing import replace
 
 LIFTED_FILE = "exit.nft.lifted"
-"""The saved table while the block is lifted. Nothing loads a file of this name."""
+"""The name of the saved table while the kill switch is lifted, so that the next boot does not load it."""
 
 
 def lift_kill_switch(folder: Path) -> bool:
-    """Returns whether a block was saved for the next boot. Raises `LocalError`."""
+    """Turn off the kill switch. Returns whether it was saved for the next boot. Raises `LocalError`."""
     table = _read(folder / BOOT_FILE)
     if table is not None:
         write_file(folder / LIFTED_FILE, table, PRIVATE_FILE)
@@ -42,12 +42,12 @@ def lift_kill_switch(folder: Path) -> bool:
 
 
 def restore_kill_switch(folder: Path) -> bool:
-    """Load the table. Returns whether it was lifted. Does nothing on a host that uses no exit. Raises `LocalError`."""
+    """Load the saved table, if there is one. Returns whether the kill switch had been lifted. Raises `LocalError`."""
     lifted = _read(folder / LIFTED_FILE)
     table = lifted or _read(folder / BOOT_FILE)
     if table is None:
         return False
-    _load(table)
+    _load_table(table)
     if lifted is not None:
         write_file(folder / BOOT_FILE, lifted, PRIVATE_FILE)
         remove_file(folder / LIFTED_FILE)
@@ -57,29 +57,30 @@ def restore_kill_switch(folder: Path) -> bool:
 def restore_routing(config: Config) -> None:
     """Add the routing half, if a table is saved for the next boot. Raises `LocalError`.
 
-    It is planned for the host's present networks, which may differ from those before a reboot."""
+    The rules are computed for the host's present networks, which may differ from those before a reboot."""
     folder = config.state_dir
-    switch = replace(config, exit=read_exit_override(folder)).exit_in_force
-    if not is_kill_switch_saved(folder) or switch.or_direct:
+    exit_setting = replace(config, exit=read_exit_override(folder)).exit_in_force
+    if not is_kill_switch_saved(folder) or exit_setting.or_direct:
         return
     sysctls = SysctlManager(folder, lambda *_: None)
     with closing(RouteSocket()) as ip:
         facts = read_facts(ip)
         facts = replace(facts, sysctls=sysctls.update_baseline(link.name for link in facts.links))
-        _, plan = plan_host(HostSettings(exit=switch), (), facts, has_kill_switch=True)
+        _, plan = plan_host(HostSettings(exit=exit_setting), (), facts, has_kill_switch=True)
         # Without these, a strict `rp_filter` would drop what the routing rules exempt.
         problem = sysctls.ensure({name: value for name, value in plan.sysctls.items() if "valid_mark" in name}, ())
-        for each in filter(None, (*HostRouting(ip).add_exit(plan), problem)):
-            raise LocalError(each.code, each.message, each.hint)
+        routing_problems = HostRouting(ip).add_exit(plan)
+        if first := next(iter(routing_problems), problem):
+            raise LocalError(first.code, first.message, first.hint)
 
 
 def restore_after_boot(config: Config) -> None:
-    """Restore both halves, unless the block is lifted or a daemon has set up the host. Raises `LocalError`."""
+    """Restore both halves, unless the kill switch is lifted or a daemon has set up the host. Raises `LocalError`."""
 
     def restore() -> None:
         try:
             if table := _read(config.state_dir / BOOT_FILE):
-                _load(table)
+                _load_table(table)
         finally:
             restore_routing(config)
 
@@ -87,13 +88,16 @@ def restore_after_boot(config: Config) -> None:
         as_owner(config.state_dir, restore, object)
 
 
-def _load(table: bytes) -> None:
+def _load_table(table: bytes) -> None:
     if has_kill_switch():
         return
     text = table.decode(errors="replace")
     # The daemon's user may have written the file, even if the folder is root's now.
-    error = "the saved table includes other files" if "include" in text else ""
-    if error := error or run(["nft", "-f", "-"], text, TIMEOUT_SECONDS).error:
+    if "include" in text:
+        error = "the saved table includes other files"
+    else:
+        error = run(["nft", "-f", "-"], text, TIMEOUT_SECONDS).error
+    if error:
         hint = "to continue without the exit node, run `smeg-cli exit off`"
         raise LocalError("block-failed", f"cannot turn on the kill switch: {error}", hint)
 

@@ -1,7 +1,7 @@
-"""Holds tables of nftables that no other program can change or remove, not even by `flush ruleset`.
+"""Maintains owned copies of nftables tables, which no other process can change or remove, even by `flush ruleset`.
 
-A table with `flags owner` belongs to the netlink socket that has made it, and ends with that socket. The program `nft`
-ends after each command, so these tables are loaded by `table_holder.py`, a child process that ends with the daemon.
+A table with `flags owner` belongs to the netlink socket that created it, and is deleted when that socket closes. `nft`
+exits after each command, so a long-lived child process of the daemon, the *holder* (`table_holder.py`), loads them.
 """
 
 from __future__ import annotations
@@ -15,63 +15,70 @@ from smeg.host.nft_text import changed_elements, contents
 from smeg.model.host_setup.host_plan import Filter
 
 SUFFIX = ".held"
-"""The name of a held table is that of the ordinary one, and this."""
+"""Appended to the name of the ordinary table."""
 
 
 class OwnedTables:
-    """For use from one thread, with which the held tables end. `close` has to be called."""
+    """For use from one thread; the tables are deleted when that thread exits. `close` has to be called."""
 
     def __init__(self) -> None:
         self._holder: _Holder | None = None
-        self._held: dict[str, Filter] = {}
-        self._refused: dict[str, tuple[Filter, str]] = {}
+        self._loaded: dict[str, Filter] = {}
+        self._failed: dict[str, tuple[Filter, str]] = {}
         """The contents that could not be loaded, and why. They are not tried again."""
 
     def __contains__(self, name: str) -> bool:
-        self._forget_lost_tables()
-        return name in self._held
+        return name in self._loaded and self._holder is not None and self._holder.is_running
 
     @property
     def error(self) -> str:
-        """Why a table is not held; empty if all are."""
-        return next((error for _, error in self._refused.values()), "")
+        """Why a table could not be loaded; empty if all were."""
+        return next((error for _, error in self._failed.values()), "")
 
     def ensure(self, name: str, wanted: Filter | None) -> None:
-        """Hold a copy of the table with this name, or none."""
+        """Create or update the owned copy of the table `name`. None removes it."""
         self._forget_lost_tables()
-        held = self._held.get(name)
-        if name in self._refused and self._refused[name][0] == wanted:
+        current = self._loaded.get(name)
+        if name in self._failed and self._failed[name][0] == wanted:
             return
-        self._refused.pop(name, None)
-        if held == wanted:
+        self._failed.pop(name, None)
+        if current == wanted:
             return
         table = f"{name}{SUFFIX}"
-        removal = f"delete table inet {table}\n" if held is not None else ""
+        removal = f"delete table inet {table}\n" if current is not None else ""
         if wanted is not None:
-            update = changed_elements(table, held, wanted) if held is not None else ""
-            whole = f"{removal}table inet {table} {{\n  flags owner\n{contents(wanted)}}}\n"
-            error = self._run(whole) if not update or self._run(update) else ""
+            error = self._load(table, current, wanted, removal)
             if not error:
-                self._held[name] = wanted
+                self._loaded[name] = wanted
                 return
-            self._refused[name] = wanted, error
+            self._failed[name] = wanted, error
         # An outdated copy would refuse packets that are allowed now. Closing the socket removes it in any case.
-        self._held.pop(name, None)
-        if removal and self._run(removal):
-            self.close()
+        self._loaded.pop(name, None)
+        if removal:
+            error = self._run(removal)
+            if error:
+                self.close()
 
     def close(self) -> None:
-        """The kernel removes the tables."""
+        """Stop the holder, which makes the kernel delete the tables."""
         if self._holder is not None:
             self._holder.close()
         self._holder = None
-        self._held.clear()
+        self._loaded.clear()
+
+    def _load(self, table: str, current: Filter | None, wanted: Filter, removal: str) -> str:
+        """Update only the set elements if possible, or else replace the table. Returns an error message, or ""."""
+        if current is not None and (update := changed_elements(table, current, wanted)):
+            error = self._run(update)
+            if not error:
+                return ""
+        return self._run(f"{removal}table inet {table} {{\n  flags owner\n{contents(wanted)}}}\n")
 
     def _forget_lost_tables(self) -> None:
         """If the holder was killed, its tables are gone, and the next `ensure` of each table loads it again."""
         if self._holder is not None and not self._holder.is_running:
             self.close()
-            self._refused.clear()
+            self._failed.clear()
 
     def _run(self, commands: str) -> str:
         """Returns an error message, which is empty on success."""
@@ -101,14 +108,14 @@ class _Holder:
     def run(self, commands: str) -> str:
         """Returns an error message, which is empty on success."""
         assert self._process.stdin is not None and self._process.stdout is not None, "both are pipes"
-        # If the pipe is broken, the answer is missing, too.
+        # If the pipe is broken, the reply is missing, too.
         with suppress(BrokenPipeError):
             self._process.stdin.write(commands.encode() + b"\0")
             self._process.stdin.flush()
-        answer = self._process.stdout.readline()
-        if not answer:
+        reply = self._process.stdout.readline()
+        if not reply:
             return f"the process that holds the tables has ended with status {self._process.wait()}"
-        return answer.decode(errors="replace").strip()
+        return reply.decode(errors="replace").strip()
 
     def close(self) -> None:
         self._process.kill()

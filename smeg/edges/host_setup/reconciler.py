@@ -1,9 +1,9 @@
-"""Changes a host to its plan, in an order in which no packet finds a gap:
+"""Reconciles the host with its desired state (`HostPlan`), in an order that never lets a packet pass unfiltered:
 
-1. Forwarding that is no longer needed is turned off, while the table still guards it.
-2. The table of the packet path is loaded, and saved for the next boot if it keeps traffic in.
-3. Addresses, routes and routing rules.
-4. Forwarding is turned on, and other firewalls are opened. Shares and exits get that only if step 2 has worked.
+1. Forwarding that is no longer needed is disabled, while the old nftables table still filters it.
+2. The main nftables table is loaded. If it has a kill switch, that is also saved for the next boot.
+3. Addresses, routes and policy routing rules are set.
+4. Forwarding is enabled, and foreign firewalls are opened; for subnets and exit nodes only if step 2 has succeeded.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from smeg.problems.host import EXIT_STAYS
 from smeg.replacing import replace
 
 BOOT_FILE = "exit.nft"
-"""In the state folder. `smeg-exit.service` loads it before there is a network."""
+"""The saved kill switch, in the state folder. `smeg-exit.service` loads it before the network comes up."""
 
 
 class HostReconciler:
@@ -40,7 +40,7 @@ class HostReconciler:
     def __init__(self, folder: Path, changed: ChangeCallback) -> None:
         self._boot_file = folder / BOOT_FILE
         self._saved_for_boot: Filter | None = None
-        self._settings = SysctlManager(folder, changed)
+        self._sysctls = SysctlManager(folder, changed)
         self._firewalls = Firewalls()
         self.tables = tables.Tables()
         self._ip = RouteSocket()
@@ -51,9 +51,9 @@ class HostReconciler:
         self._ip.close()
 
     def read(self, networks: Collection[Network] = ()) -> HostFacts:
-        """The facts include the routes to these networks. Raises `LocalError`."""
+        """Read the host's current state, including the routes to `networks`. Raises `LocalError`."""
         facts = read_facts(self._ip, networks)
-        return replace(facts, sysctls=self._settings.update_baseline(_interface_names(facts)))
+        return replace(facts, sysctls=self._sysctls.update_baseline(_interface_names(facts)))
 
     def apply(
         self,
@@ -63,16 +63,16 @@ class HostReconciler:
         interfaces: Collection[str],
         opens_firewalls: bool,
     ) -> ApplyResult:
-        """`unfiltered` makes the plan for a host that cannot load the table. `interfaces` are the mesh interfaces that
-        this daemon has or had."""
-        sysctl_problem = self._settings.restore(plan.sysctls)
+        """`unfiltered` builds the fallback plan, for when the nftables table cannot be loaded. `interfaces` are the
+        mesh interfaces that this daemon has or had."""
+        sysctl_problem = self._sysctls.restore(plan.sysctls)
         error = self.tables.ensure_packet_path(plan.packet_path, interfaces)
         boot_problem = self._save_for_boot(plan.at_boot)
         if error:
             plan = unfiltered()
-            sysctl_problem = self._settings.restore(plan.sysctls)
+            sysctl_problem = self._sysctls.restore(plan.sysctls)
         routing_problems = self._routing.apply(plan, interfaces)
-        sysctl_problem = self._settings.ensure(plan.sysctls, plan.lasting_sysctls) or sysctl_problem
+        sysctl_problem = self._sysctls.ensure(plan.sysctls, plan.lasting_sysctls) or sysctl_problem
         return ApplyResult(
             table_error=error,
             kill_switch_remains=bool(error) and not plan.has_kill_switch and tables.has_kill_switch(),
@@ -80,7 +80,7 @@ class HostReconciler:
             boot_problem=boot_problem,
             routing_problems=routing_problems,
             sysctl_problem=sysctl_problem,
-            sysctls=self._settings.read(_interface_names(facts)),
+            sysctls=self._sysctls.read(_interface_names(facts)),
             closed=self._firewalls.ensure(plan.openings, interfaces, opens_firewalls),
             firewall_failures=tuple(self._firewalls.failures),
         )
@@ -98,18 +98,18 @@ class HostReconciler:
 
 
 def is_kill_switch_saved(folder: Path) -> bool:
-    """Whether an earlier daemon with this state folder has kept internet traffic inside an exit."""
+    """Whether a daemon has saved a kill switch in this state folder."""
     return (folder / BOOT_FILE).exists()
 
 
 def is_kill_switch_active() -> bool:
-    """Whether traffic can leave only by an exit, as far as this user can see. Raises `LocalError`."""
+    """Whether the kernel has a kill switch, as far as this user may see. Raises `LocalError`."""
     with closing(RouteSocket()) as ip:
         return tables.has_kill_switch() or HostRouting(ip).has_kill_switch()
 
 
 def remove_kill_switch(folder: Path) -> None:
-    """Let traffic leave directly, while no daemon runs. Shares and rules stay as they are. Raises `LocalError`."""
+    """Remove the kill switch while no daemon runs. Shared subnets and access rules stay. Raises `LocalError`."""
     if mesh_interfaces():
         error = tables.remove_exit_chains()
     else:
@@ -120,7 +120,9 @@ def remove_kill_switch(folder: Path) -> None:
     remove_file(folder / BOOT_FILE)
     with closing(RouteSocket()) as ip:
         HostRouting(ip).remove_exit()
-    if not mesh_interfaces() and (problem := SysctlManager(folder, lambda *_: None).restore(())):
+    if mesh_interfaces():
+        return
+    if problem := SysctlManager(folder, lambda *_: None).restore(()):
         raise LocalError(problem.code, problem.message, problem.hint)
 
 

@@ -1,4 +1,4 @@
-"""Decides when the kernel is asked where packets go: after a rule or a route has changed, at most once a second."""
+"""Runs the route lookups of `smeg/host/misrouting.py` after a route or rule has changed, at most once a second."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from smeg.schedule import Schedule
 CONFIRMATIONS = 3
 PAUSE_SECONDS = 1.0
 FLOOD_PAUSE_SECONDS = 10.0
-"""The pause after more changes of routes than could be read."""
+"""The pause after the netlink socket has overflowed with route changes."""
 
 
 class RouteChanges:
-    """Notices changes of the routes that matter. A router's other routes change all day, so each such change is
-    followed by a pause, in which the kernel collects the next changes. `close` has to be called."""
+    """Monitors netlink for relevant route changes. A router's other routes change constantly, so an irrelevant change
+    pauses the monitoring, while the kernel queues further ones. `close` has to be called."""
 
     def __init__(self) -> None:
         self._watch = RouteWatch()
@@ -34,33 +34,34 @@ class RouteChanges:
         self._overlaps = OverlapFilter(networks)
 
     def descriptors(self, schedule: Schedule) -> tuple[int, ...]:
-        """The descriptors to wait for now."""
+        """The descriptors to poll; none during a pause."""
         if schedule.is_due(self._paused_until):
             self._paused_until = None
         return self._watch.descriptors if self._paused_until is None else ()
 
     def has_changed(self, now: float) -> bool:
+        """Drain the socket. Returns whether a route of smegmesh, or one to a followed network, has changed."""
         changes = self._watch.take_changes()
         if changes is None:
             self._paused_until = now + FLOOD_PAUSE_SECONDS
             return True
-        matters = any(is_own_route(each) or self._overlaps(each) for each in changes)
-        if changes and not matters:
+        is_relevant = any(is_own_route(each) or self._overlaps(each) for each in changes)
+        if changes and not is_relevant:
             self._paused_until = now + PAUSE_SECONDS
-        return matters
+        return is_relevant
 
     def close(self) -> None:
         self._watch.close()
 
 
 class RouteCheck:
-    """The kernel's answers are judged by the rules and routes in a layout, which may be outdated a moment after they
-    were read. And smegmesh may be about to restore its own. So a wrong answer becomes a problem only when it is given
-    `CONFIRMATIONS` times in a row, each time with a layout that was read anew."""
+    """Reports misrouting only after `CONFIRMATIONS` checks in a row have found it, each with a new snapshot of the host
+    (`Layout`). A snapshot may be stale a moment after it was read, and smegmesh may be about to restore its own
+    routes."""
 
     def __init__(self) -> None:
         self.problems: list[Problem] = []
-        self._found: deque[list[Problem]] = deque([[]] * CONFIRMATIONS, maxlen=CONFIRMATIONS)
+        self._findings: deque[list[Problem]] = deque([[]] * CONFIRMATIONS, maxlen=CONFIRMATIONS)
         self._layout: Layout | None = None
         self._tunnels: TunnelPackets = {}
         self._has_failed = False
@@ -68,21 +69,21 @@ class RouteCheck:
 
     @property
     def needs_layout_at(self) -> float | None:
-        """When the host has to be read again, to confirm a wrong answer. None if no answer waits for that."""
-        return None if self.problems == self._found[-1] else self._paused_until
+        """When a new snapshot is needed to confirm a finding. None if no finding is unconfirmed."""
+        return None if self.problems == self._findings[-1] else self._paused_until
 
     def act(self, layout: Layout, tunnels: TunnelPackets, schedule: Schedule) -> None:
         if layout is self._layout:
             return
-        is_settled = self.needs_layout_at is None and not self._has_failed
-        if is_settled and (layout, tunnels) == (self._layout, self._tunnels):
+        is_stable = self.needs_layout_at is None and not self._has_failed
+        if is_stable and (layout, tunnels) == (self._layout, self._tunnels):
             self._layout = layout
         elif schedule.is_due(self._paused_until):
             self._layout, self._tunnels, self._paused_until = layout, tunnels, schedule.now + PAUSE_SECONDS
-            self._found.append(self._look(layout, tunnels))
-            self.problems = [each for each in self._found[-1] if all(each in found for found in self._found)]
+            self._findings.append(self._check(layout, tunnels))
+            self.problems = [each for each in self._findings[-1] if all(each in found for found in self._findings)]
 
-    def _look(self, layout: Layout, tunnels: TunnelPackets) -> list[Problem]:
+    def _check(self, layout: Layout, tunnels: TunnelPackets) -> list[Problem]:
         self._has_failed = False
         try:
             return routing_problems(layout, tunnels, look_up)

@@ -1,7 +1,7 @@
-"""Compares the addresses, routes and routing rules of a host with its plan, and changes those that differ.
+"""Reconciles the host's IPv4 mesh addresses, routes and policy routing rules with the desired state (`HostPlan`).
 
-Only things with smegmesh's protocol number are changed. The IPv6 routes through the mesh interfaces are left to each
-interface (`smeg/edges/wireguard/routes.py`).
+Only routes and rules with smegmesh's protocol number are changed. The IPv6 routes through a mesh interface are managed
+by `smeg/edges/wireguard/routes.py`.
 """
 
 from __future__ import annotations
@@ -31,7 +31,8 @@ from smeg.model.host_setup.kernel_routing import (
 from smeg.replacing import replace
 
 _DEAD_END_KINDS = ("bridge", "dummy", "wireguard")
-"""Each of these discards all packets while it has no ports or peers. The first one that the kernel has is used."""
+"""Link types for `DEAD_END`, the kill switch's dummy interface, by preference. Without ports or peers, each of them
+discards all packets."""
 _DEAD_END_MTU = 1500
 _EXIT_RULES_OF_RELEASE_3 = (21244, 32770)
 
@@ -44,37 +45,37 @@ class HostRouting:
         self._problems: list[Problem] = []
 
     def apply(self, plan: HostPlan, interfaces: Collection[str]) -> tuple[Problem, ...]:
-        """`interfaces` are the mesh interfaces of this daemon. Everything new is there before anything old goes, so no
-        packet finds a gap. A step that fails does not stop the others. Returns the problems."""
+        """`interfaces` are the mesh interfaces of this daemon. Additions precede removals (make before break). A step
+        that fails does not stop the others. Returns the problems."""
         self._problems = []
         if any(route.interface == DEAD_END for route in plan.routes):
-            with self._step():
-                self._open_dead_end()
+            with self._collect_errors():
+                self._ensure_dead_end()
         indexes = {name: index for index, name in socket.if_nameindex()}
         self._set_addresses(plan.addresses, {name: indexes[name] for name in interfaces if name in indexes})
         others = {index for name, index in indexes.items() if name.startswith(MESH_PREFIX) and name not in interfaces}
-        with self._step():
+        with self._collect_errors():
             self._set_routes_and_rules(plan, indexes, others)
         if DEAD_END in indexes and not any(route.interface == DEAD_END for route in plan.routes):
-            with self._step():
+            with self._collect_errors():
                 self._ip.remove_link(indexes[DEAD_END])
         return tuple(self._problems)
 
     def add_exit(self, plan: HostPlan) -> tuple[Problem, ...]:
-        """Add what is missing of the routes and rules for the use of an exit, and remove nothing. `plan` is that of a
-        host without meshes. Returns the problems."""
+        """Add the kill switch's missing routes and rules, and remove nothing. `plan` is for a host without meshes.
+        Returns the problems."""
         self._problems = []
-        with self._step():
-            self._open_dead_end()
+        with self._collect_errors():
+            self._ensure_dead_end()
         indexes = {name: index for index, name in socket.if_nameindex()}
-        with self._step():
+        with self._collect_errors():
             rules = frozenset(rule for rule in plan.rules if rule.priority in EXIT_RULES)
             routes = {*self._ip.routes(4), *self._ip.routes(6)}
-            self._add(replace(plan, rules=rules), indexes, routes, self._own_rules())
+            self._add_missing(replace(plan, rules=rules), indexes, routes, self._own_rules())
         return tuple(self._problems)
 
     def remove_exit(self) -> None:
-        """Remove the routes and rules for the use of an exit, and nothing else. Raises `LocalError`."""
+        """Remove only the routes and rules for using an exit node. Raises `LocalError`."""
         for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
             if rule.priority in EXIT_RULES or (rule.priority in _EXIT_RULES_OF_RELEASE_3 and not rule.unmarked):
                 self._ip.remove_rule(rule)
@@ -86,14 +87,14 @@ class HostRouting:
             self._ip.remove_link(link.index)
         if all(route.table == MAIN_TABLE for route in self._ip.routes(6)):
             for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
-                if _leads_to_interfaces(rule):
+                if _is_interface_rule(rule):
                     self._ip.remove_rule(rule)
 
     def has_kill_switch(self) -> bool:
-        """Whether a route blocks internet traffic while there is no exit. Raises `LocalError`."""
+        """Whether the kill switch's unreachable route exists. Raises `LocalError`."""
         return any(route.kind == "unreachable" for route in self._ip.routes(6))
 
-    def _open_dead_end(self) -> None:
+    def _ensure_dead_end(self) -> None:
         if self._ip.find_link(DEAD_END) is None:
             for kind in _DEAD_END_KINDS:
                 try:
@@ -105,12 +106,12 @@ class HostRouting:
         self._ip.bring_up(DEAD_END, _DEAD_END_MTU)
 
     def _set_addresses(self, wanted: Mapping[str, IPv4Address], indexes: Mapping[str, int]) -> None:
-        """An interface loses its routes with its last address, so the new one comes first. People may have added other
-        addresses, which stay unless they look like smegmesh's."""
+        """Add before removing, because an interface loses its routes with its last address. Addresses that the user has
+        added stay, unless they look like smegmesh's."""
         for name, index in indexes.items():
-            with self._step():
+            with self._collect_errors():
                 link = self._ip.link_at(index)
-                found = {each for at, each in self._ip.all_addresses() if at == index and _looks_like_own(each)}
+                found = {each for at, each in self._ip.all_addresses() if at == index and _may_be_mesh_address(each)}
                 own = {IPv4Interface(wanted[name])} if name in wanted else set()
                 for address in own - found:
                     self._ip.add_address(link, address)
@@ -118,34 +119,34 @@ class HostRouting:
                     self._ip.remove_address(link, each)
 
     def _set_routes_and_rules(self, plan: HostPlan, indexes: Mapping[str, int], others: Collection[int]) -> None:
-        """`others` are the interfaces of another daemon."""
+        """`others` are the indexes of another daemon's interfaces."""
         all_ipv6 = self._ip.routes(6)
         ipv6 = (route for route in all_ipv6 if route.metric >= DEAD_END_METRIC)
         routes = {route for route in (*self._ip.routes(4), *ipv6) if route.index not in others}
         rules = self._own_rules()
-        wanted = self._add(plan, indexes, routes, rules)
+        wanted = self._add_missing(plan, indexes, routes, rules)
         if any(route.index in others and route.table != MAIN_TABLE for route in all_ipv6):
             # The other daemon needs rules for its own gossip port.
-            rules = {rule for rule in rules if not _leads_to_interfaces(rule)}
+            rules = {rule for rule in rules if not _is_interface_rule(rule)}
         for rule in sorted(rules - plan.rules, key=order_of_adding, reverse=True):
-            with self._step():
+            with self._collect_errors():
                 self._ip.remove_rule(rule)
         for route in routes - wanted:
-            with self._step():
+            with self._collect_errors():
                 self._ip.remove_route(route)
 
-    def _add(
+    def _add_missing(
         self, plan: HostPlan, indexes: Mapping[str, int], routes: Set[KernelRoute], rules: Set[RoutingRule]
     ) -> Set[KernelRoute]:
-        """Add what the plan has beyond the present `routes` and `rules`. Returns all routes of the plan."""
+        """Add the planned routes and rules that are not among `routes` and `rules`. Returns all planned routes."""
         for family in {rule.family for rule in plan.rules}:
             self._ip.check_policy_routing(family)
-        wanted = {_in_kernel(each, indexes): each for each in plan.routes if each.interface in ("", *indexes)}
+        wanted = {_kernel_route(each, indexes): each for each in plan.routes if each.interface in ("", *indexes)}
         for route in wanted.keys() - routes:
-            with self._step():
+            with self._collect_errors():
                 self._ip.add_route(route, wanted[route].interface or "the kernel")
         for rule in sorted(plan.rules - rules, key=order_of_adding):
-            with self._step():
+            with self._collect_errors():
                 self._ip.add_rule(rule)
         return frozenset(wanted)
 
@@ -153,8 +154,8 @@ class HostRouting:
         return {rule for family in (4, 6) for rule in self._ip.rules(family) or ()}
 
     @contextmanager
-    def _step(self) -> Iterator[None]:
-        """An interface that has just been removed needs nothing any more, and its actor reports the loss."""
+    def _collect_errors(self) -> Iterator[None]:
+        """Record a `LocalError` as a problem, and continue. A vanished interface is reported by its own actor."""
         try:
             yield
         except LocalError as error:
@@ -162,15 +163,15 @@ class HostRouting:
                 self._problems.append(error.problem)
 
 
-def _leads_to_interfaces(rule: RoutingRule) -> bool:
+def _is_interface_rule(rule: RoutingRule) -> bool:
     return rule.family == 6 and rule.priority in INTERFACE_RULES
 
 
-def _in_kernel(route: HostRoute, indexes: Mapping[str, int]) -> KernelRoute:
+def _kernel_route(route: HostRoute, indexes: Mapping[str, int]) -> KernelRoute:
     return KernelRoute(route.table, route.prefix, indexes.get(route.interface, 0), route.metric, route.mtu, route.kind)
 
 
-def _looks_like_own(address: object) -> bool:
+def _may_be_mesh_address(address: object) -> bool:
     return (
         isinstance(address, IPv4Interface) and address.network.prefixlen == 32 and is_private(IPv4Network(address.ip))
     )

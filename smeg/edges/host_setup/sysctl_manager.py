@@ -1,10 +1,10 @@
-"""Changes the kernel's network settings, and gives them their former values back.
+"""Sets network sysctls, and restores their former values when they are no longer needed.
 
-The former values are in a file of the state folder, so that the next daemon knows which forwarding is the owner's. The
-file counts only until the next boot. So while the disk is full, a file in /run can take its place.
+The former values are saved in the state folder, so that the next daemon knows which forwarding the host's owner had
+enabled. They are valid only until the next boot, so a file in /run can take over while the disk is full.
 
-Before Linux 6.17, IPv6 forwarding has only a switch for the whole host, and any value but 0 turns it on. The daemon
-writes 2 while it borrows this switch. So it can see when the owner, or Docker, writes the usual 1.
+Before Linux 6.17, IPv6 forwarding has only a global sysctl, and any value but 0 enables it. The daemon *borrows* it by
+writing 2, so that it can notice when the owner, or Docker, writes the usual 1.
 """
 
 from __future__ import annotations
@@ -31,15 +31,16 @@ from smeg.problems.interfaces import NO_PERMISSION
 FILE = "sysctls.json"
 _NET = Path("/proc/sys/net")
 _BOOT_ID = "/proc/sys/kernel/random/boot_id"
-_OF_EACH_INTERFACE = (
+_PER_INTERFACE = (
     "ipv4/conf/{}/forwarding",
     "ipv4/conf/{}/rp_filter",
     "ipv4/conf/{}/src_valid_mark",
     "ipv6/conf/{}/force_forwarding",
     "ipv6/conf/{}/accept_ra",
 )
-_OWN_SETTING = re.compile("|".join(each.format("[^/]+") for each in (GLOBAL_FORWARDING[6], *_OF_EACH_INTERFACE)))
-"""The file may be from a daemon with fewer rights, so no other name in the file counts."""
+_OWN_SETTING = re.compile("|".join(each.format("[^/]+") for each in (GLOBAL_FORWARDING[6], *_PER_INTERFACE)))
+"""The sysctls that may be restored. Other names in the file are ignored: a less privileged daemon may have written
+it."""
 _ON = "1"
 _BORROWED = "2"
 ChangeCallback = Callable[[str, str, str, bool], None]
@@ -53,32 +54,32 @@ class SysctlManager:
         self._file = folder / FILE
         memory = MEMORY_FOLDER if is_daemon_user(os.geteuid()) else "/run"
         self._file_in_memory = Path(memory, f"smegmesh-{blake2b(bytes(folder), digest_size=8).hexdigest()}-{FILE}")
-        self._changed = changed
+        self._on_change = changed
         self._former, self._has_borrowed = self._load()
-        """The former values of the settings that were changed, in that order, and whether `_BORROWED` was written.
-        Release 4 wrote 1, which is then not the owner's."""
+        """The former values of the changed sysctls, in order of change, and whether `_BORROWED` was written. Release 4
+        wrote 1, so without this flag a 1 need not be the owner's."""
         self._saved = dict(self._former), self._has_borrowed
         self._wanted: Sysctls = {}
 
     @staticmethod
     def read(interfaces: Iterable[str]) -> dict[str, str]:
         """The present values for the whole host and for these interfaces, as far as the kernel has them."""
-        names = (each.format(name) for name in ("all", "default", *interfaces) for each in _OF_EACH_INTERFACE)
+        names = (each.format(name) for name in ("all", "default", *interfaces) for each in _PER_INTERFACE)
         found = {name: value for name in (GLOBAL_FORWARDING[6], *names) if (value := read_kernel_file(_NET / name))}
         return found | {GLOBAL_FORWARDING[6]: _ON} if found.get(GLOBAL_FORWARDING[6]) == _BORROWED else found
 
     def update_baseline(self, interfaces: Iterable[str]) -> Sysctls:
-        """The values that these settings would have without smegmesh."""
+        """Note any changes by the host's owner, and return the values that the sysctls would have without smegmesh."""
         present = self.read(interfaces)
         if present.get(GLOBAL_FORWARDING[4]) == _ON:
             # The owner has turned on IPv4 forwarding for all interfaces since.
             self._forget(name for name in self._former if name.startswith("ipv4/") and name.endswith("/forwarding"))
-        self._leave_switch_to_owner()
+        self._yield_global_forwarding()
         return present | {name: value for name, value in self._former.items() if name in present}
 
     def restore(self, wanted: Container[str]) -> Problem | None:
-        """Give all other settings their former values."""
-        self._leave_switch_to_owner()
+        """Restore the former value of every changed sysctl that is not in `wanted`."""
+        self._yield_global_forwarding()
         try:
             for name in [each for each in reversed(self._former) if each not in wanted]:
                 self._write(name, self._former[name], is_repair=False)
@@ -91,7 +92,7 @@ class SysctlManager:
     def ensure(self, wanted: Sysctls, lasting: Container[str]) -> Problem | None:
         """Set these values. Those in `lasting` will not be restored."""
         problems = []
-        self._leave_switch_to_owner()
+        self._yield_global_forwarding()
         self._forget(name for name in self._former if name in lasting)
         if GLOBAL_FORWARDING[6] in wanted and GLOBAL_FORWARDING[6] not in lasting:
             wanted = {**wanted, GLOBAL_FORWARDING[6]: _BORROWED}
@@ -108,18 +109,18 @@ class SysctlManager:
         self._wanted = wanted
         return problems[0] if problems else None
 
-    def _leave_switch_to_owner(self) -> None:
-        """Applies if the owner has turned on IPv6 forwarding since the daemon borrowed the switch. `accept_ra` stays,
-        too: with its former value, the host would lose its default route."""
+    def _yield_global_forwarding(self) -> None:
+        """If the owner has enabled global IPv6 forwarding since it was borrowed, never restore it. Nor restore
+        `accept_ra`, whose former value would cost the host its default route."""
         if self._has_borrowed and read_kernel_file(_NET / GLOBAL_FORWARDING[6]) == _ON:
             self._forget(name for name in self._former if name == GLOBAL_FORWARDING[6] or name.endswith("/accept_ra"))
 
     def _remember(self, name: str, value: str) -> None:
-        """The former value is on disk before the setting changes. Raises `LocalError`."""
+        """Save the current value to disk, before it is changed to `value`. Raises `LocalError`."""
         present = read_kernel_file(_NET / name)
         if present not in ("", value):
             self._former.setdefault(name, present)
-            # The settings of a mesh interface end with it, so a full disk need not stop them.
+            # The sysctls of a mesh interface vanish with it, so they are not saved, and a full disk cannot block them.
             if f"/{MESH_PREFIX}" not in name:
                 self._save()
 
@@ -136,8 +137,8 @@ class SysctlManager:
         except OSError as error:
             message = f"cannot write {path}: {error.strerror}"
             remedy = "read_only" if error.errno == errno.EROFS else "root"
-            raise NO_PERMISSION.error(message, remedy, setting=_for_container(name, value)) from error
-        self._changed(name, present, value, is_repair)
+            raise NO_PERMISSION.error(message, remedy, setting=_container_option(name, value)) from error
+        self._on_change(name, present, value, is_repair)
 
     def _forget(self, names: Iterable[str]) -> None:
         for name in list(names):
@@ -146,16 +147,16 @@ class SysctlManager:
 
     def _save(self) -> None:
         """Raises `LocalError`."""
-        lasting = {name: value for name, value in self._former.items() if f"/{MESH_PREFIX}" not in name}
-        if (lasting, self._has_borrowed) == self._saved:
+        persistent = {name: value for name, value in self._former.items() if f"/{MESH_PREFIX}" not in name}
+        if (persistent, self._has_borrowed) == self._saved:
             return
-        if lasting:
-            saved = {"boot": read_kernel_file(_BOOT_ID), "former": lasting, "has_borrowed": self._has_borrowed}
+        if persistent:
+            saved = {"boot": read_kernel_file(_BOOT_ID), "former": persistent, "has_borrowed": self._has_borrowed}
             self._write_file(orjson.dumps(saved))
         else:
             remove_file(self._file)
             self._remove_file_in_memory()
-        self._saved = lasting, self._has_borrowed
+        self._saved = persistent, self._has_borrowed
 
     def _write_file(self, data: bytes) -> None:
         """If neither file can be written, this raises the `LocalError` about the state folder."""
@@ -175,7 +176,7 @@ class SysctlManager:
             remove_file(self._file_in_memory)
 
     def _load(self) -> tuple[dict[str, str], bool]:
-        """Nothing if the file is missing, damaged, or from an earlier boot."""
+        """Returns `_former` and `_has_borrowed`. Empty if the file is missing, damaged, or from an earlier boot."""
         try:
             found = orjson.loads((self._file_in_memory if self._file_in_memory.exists() else self._file).read_bytes())
         except (OSError, ValueError):
@@ -187,8 +188,8 @@ class SysctlManager:
         return {}, False
 
 
-def _for_container(name: str, value: str) -> str:
-    """A container gets its settings before it has a mesh interface, so the hint is for all interfaces."""
+def _container_option(name: str, value: str) -> str:
+    """The container option for the hint. It names all interfaces, as it applies before a mesh interface exists."""
     family, _, _, setting = name.split("/")
     if setting.endswith("forwarding"):
         setting, value = "forwarding", _ON

@@ -1,10 +1,11 @@
-"""A program that gives commands to libnftables(3), and keeps the library's netlink socket open until its input ends.
+"""A child process that passes commands to libnftables(3), and keeps the library's netlink socket open until its input
+ends.
 
-The library does not run in the daemon itself. It waits with select(2), which aborts the process if the socket has a
-number above 1,023, and a peer with a thousand clients has no lower number left.
+The socket owns the tables with `flags owner` (`owned_tables.py`). The library cannot run in the daemon: its select(2)
+aborts the process for a descriptor above 1,023, and a peer with a thousand clients has no lower one left.
 
-Each command on standard input ends with a zero byte. The answer is one line: the error, or nothing. This file imports
-only the standard library, so that the program starts quickly and stays small.
+Each command on standard input ends with a zero byte. The reply is one line: the error, or empty. This file imports only
+the standard library, so that the process starts quickly and stays small.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ def main() -> None:
 
 
 def _commands() -> Iterator[bytes]:
-    """A command whose end is missing is left out, because the daemon was killed while it wrote the command."""
+    """Yields the complete commands. An unterminated one means that the daemon was killed while writing it."""
     unfinished = b""
     with open(sys.stdin.fileno(), "rb", buffering=0, closefd=False) as source:
         while data := source.read(_READ_BYTES):

@@ -1,6 +1,6 @@
-"""Keeps smegmesh's tables of nftables in the kernel: that of the packet path, and one with the rules of each mesh.
+"""Maintains smegmesh's nftables tables: the main one (`packet_path.py`), and one with each mesh's access rules (ACL).
 
-These tables outlast the daemon. Beside them it holds copies that outlast a reload of the firewall (`held_tables`).
+The tables survive the daemon. Some also get a copy that survives a firewall reload (`owned_tables.py`).
 """
 
 from __future__ import annotations
@@ -34,15 +34,15 @@ class Tables:
         self._inherited = mesh_interfaces()
         """The interfaces that may have carried connections before this daemon has loaded a table for them."""
         self._successors: dict[str, str] = {}
-        """The table that has replaced each one of a former interface."""
-        self._replaced: set[str] | None = None
-        """The interfaces whose tables of earlier releases are gone. None before the first success."""
+        """For the table of each interface from before a key rotation, the table that has replaced it."""
+        self._migrated: set[str] | None = None
+        """The interfaces whose tables from releases 1 to 3 have been removed. None until the first successful load."""
 
     def close(self) -> None:
         self.owned.close()
 
     def can_rewrite_packets(self) -> bool:
-        """Any other failure of `nft` shows when a table is loaded."""
+        """Whether the kernel allows stateless address rewriting. Other `nft` errors surface when a table is loaded."""
         if self._can_rewrite is None:
             checked = run(["nft", "--check", _REWRITING], timeout=TIMEOUT_SECONDS)
             if checked.worked or "Operation not" in checked.error:
@@ -50,25 +50,25 @@ class Tables:
         return bool(self._can_rewrite)
 
     def ensure_packet_path(self, wanted: Filter | None, interfaces: Collection[str]) -> str:
-        """The tables that earlier releases had for the host and for these interfaces go in the same transaction."""
-        is_first = self._replaced is None
-        new = set(interfaces) - (self._replaced or set())
-        error = self._ensure(TABLE, wanted, _earlier_tables(new, is_first))
+        """Load or remove the main table. The same transaction removes the tables of releases 1 to 3."""
+        is_first = self._migrated is None
+        new = set(interfaces) - (self._migrated or set())
+        error = self._ensure(TABLE, wanted, _legacy_removals(new, of_host=is_first))
         if not error:
-            self._replaced = new | (self._replaced or set())
+            self._migrated = new | (self._migrated or set())
         return error
 
     def ensure_rules(self, interface: str, wanted: Filter | None, former_interface: str = "") -> str:
-        """Without a filter, no connection can begin, unless an earlier daemon has left a table. A filter replaces the
-        table that the interface of a former key still has."""
+        """Load the access rules of an interface, and remove the table of its predecessor from before a key rotation. If
+        the rules are still unknown (None), keep the previous daemon's table, or else deny all connections."""
         name, former = table_name(interface), table_name(former_interface)
         if wanted is None:
             if name not in self._loaded and self._table(name).exists():
                 return ""
             has_table = bool(former) and self._table(former).exists()
             closed = closed_filter([interface, "" if has_table else former_interface])
-            return self._ensure_rules(self._loaded.get(name, closed), interface, former_interface)
-        error = self._ensure_rules(wanted, interface, former_interface)
+            return self._load_rules(self._loaded.get(name, closed), interface, former_interface)
+        error = self._load_rules(wanted, interface, former_interface)
         self._successors.pop(name, None)
         if error or not former or self._successors.get(former) == name:
             return error
@@ -77,15 +77,17 @@ class Tables:
             self._successors[former] = name
         return error
 
-    def _ensure_rules(self, wanted: Filter, interface: str, former_interface: str) -> str:
+    def _load_rules(self, wanted: Filter, interface: str, former_interface: str) -> str:
         name = table_name(interface)
         table = self._table(name)
         was_in_use = name in self._loaded or interface in self._inherited
         if not was_in_use or name in self.owned or (name in self._loaded and table.is_intact()) or table.exists():
             return self._ensure(name, wanted)
-        # Connections may have begun while there was no table.
+        # Connections may have been opened while there was no table. Pause them until conntrack is running.
         self._loaded.pop(name, None)
-        error = table.ensure(contents(pausing_filter([interface, former_interface]))) or self._ensure(name, wanted)
+        error = table.ensure(contents(pausing_filter([interface, former_interface])))
+        if not error:
+            error = self._ensure(name, wanted)
         if error:
             self._inherited.add(interface)
             table.ensure("")
@@ -95,14 +97,14 @@ class Tables:
         name = table_name(interface)
         return self._ensure(name, None, removal_script("inet", name))
 
-    def _ensure(self, name: str, wanted: Filter | None, first: str = "") -> str:
+    def _ensure(self, name: str, wanted: Filter | None, preamble: str = "") -> str:
         before = self._loaded.get(name)
         update = changed_elements(name, before, wanted) if before is not None and wanted is not None else ""
         table = self._table(name)
-        if wanted is not None and wanted == before and not first and table.is_intact():
+        if wanted is not None and wanted == before and not preamble and table.is_intact():
             error = ""
         else:
-            error = table.ensure(contents(wanted) if wanted is not None else "", update, first)
+            error = table.ensure(contents(wanted) if wanted is not None else "", update, preamble)
         if wanted is None:
             self._loaded.pop(name, None)
         elif not error:
@@ -118,8 +120,8 @@ class Tables:
 
 
 def fallback_filtering(interface: str) -> FallbackPolicy:
-    """The way the host filters after the rules could not be loaded. The kernel keeps the table that it had, perhaps
-    from an earlier daemon."""
+    """What filtering is in effect after the access rules failed to load. The kernel keeps the previous table, which may
+    be from an earlier daemon."""
     try:
         if has_chain(table_name(interface), "towards"):
             return FallbackPolicy.EARLIER_RULES
@@ -129,7 +131,7 @@ def fallback_filtering(interface: str) -> FallbackPolicy:
 
 
 def has_kill_switch() -> bool:
-    """Whether a table in the kernel keeps internet traffic inside an exit, as far as this user can see."""
+    """Whether a table in the kernel has a kill switch, as far as this user may see."""
     try:
         return has_chain(TABLE, KILL_SWITCH_CHAIN) or has_chain(_EXIT_OF_RELEASE_3, "last")
     except OSError:
@@ -137,19 +139,19 @@ def has_kill_switch() -> bool:
 
 
 def remove_exit_chains() -> str:
-    """Let traffic leave directly, and leave the rest of the packet path as it is. Raises `LocalError` if the kernel
-    does not say which chains there are."""
+    """Remove the chains for using an exit node from the main table. Returns an error message, which is empty on
+    success. Raises `LocalError` if the chains cannot be queried."""
     with translate_errors("read the nftables tables", "the kernel"):
-        named = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if has_chain(TABLE, name)]
+        chains = [f"chain inet {TABLE} {name}" for name in EXIT_CHAINS if has_chain(TABLE, name)]
         has_earlier_table = has_chain(_EXIT_OF_RELEASE_3, "last")
-    commands = [f"{verb} {each}\n" for verb in ("flush", "delete") for each in named]
+    commands = [f"{verb} {each}\n" for verb in ("flush", "delete") for each in chains]
     if has_earlier_table:
         commands.append(removal_script("inet", _EXIT_OF_RELEASE_3))
     return run(["nft", "-f", "-"], "".join(commands)).error if commands else ""
 
 
-def _earlier_tables(interfaces: Iterable[str], of_host: bool) -> str:
-    """Input for `nft` that removes the tables of releases 1 to 3. A mesh called `exit` keeps that of its rules."""
+def _legacy_removals(interfaces: Iterable[str], of_host: bool) -> str:
+    """An `nft` script that removes the tables of releases 1 to 3, except those that are named like a mesh interface."""
     tables = [(family, table_name(interface)) for interface in sorted(interfaces) for family in ("ip", "ip6")]
     if of_host:
         tables += [("inet", name) for name in sorted({_EXIT_OF_RELEASE_3, _OFFER_OF_RELEASE_3} - mesh_interfaces())]
