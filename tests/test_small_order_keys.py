@@ -13,7 +13,8 @@ from smeg.documents.tokens import Contact
 from smeg.documents.verifier import Verifier
 from smeg.edges.gossip import dial_back
 from smeg.edges.gossip.proven_endpoints import ProvenEndpoints
-from smeg.local.joining import JOIN_GIVE_UP_AFTER, JoinHandshake
+from smeg.local.contact_attempts import JOIN_GIVE_UP_AFTER
+from smeg.local.joining import JoinHandshake
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import PeerStats
 from smeg.paths.view import View

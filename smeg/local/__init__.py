@@ -1,15 +1,13 @@
-"""This node's own part in a mesh: what it signs, as a member and as an admin.
+"""Creates and signs this node's own documents in a mesh, as a member and as an admin.
 
 An admin runs `smeg-cli evict laptop`:
 
 1. `core.py` gets the request. `admin/evicting.py` finds the member (`directory.py`), and signs the eviction with this
    node's admin key (`authority.py`).
-2. It describes the result as a `Change`. `changes.py` has that written to disk, then published, then answered.
-3. The Membership actor treats the eviction like any other node's document, and gossip takes it to all members.
+2. The handler returns a `Change`. `changes.py` writes it to disk, publishes it, and then replies to the user.
+3. The Membership actor treats the eviction like any other node's document, and gossips it to all members.
 
-Everything here changes in this one way, so read `changes.py` first. Work that needs no command, such as renewing
-certificates, is a `Behaviour`: `behaviours.py` lists them, and each can be read alone.
-
-The core is at the top of this folder. Below it are `admin/`, `devices/`, `own/` for what this node decides about
-itself, and `codes/`.
+Every change takes this route, so read `changes.py` first. Background tasks, such as certificate renewal, are subclasses
+of `Behaviour`, and `behaviours.py` lists them. The subpackages hold the work of an `admin/`, this node's role
+(`connectivity/`), its keys and certificate (`identity/`), its `devices/`, and the invitation `codes/`.
 """

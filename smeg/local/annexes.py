@@ -1,11 +1,11 @@
-"""This node's own annexes in one mesh. An annex is a signed document beside the record, with a label and a body.
+"""Signs this node's annexes in one mesh. An annex is a labelled, signed blob that is gossiped beside the node's record.
 
-Behaviours `set` the bodies, and the Routing core supplies the advertisements. `sign_if_changed` signs the annexes that
-differ, and `publisher` commits them. Nothing is signed before the first `AdvertisementsChanged`. After a restart the
-node waits a little longer: it does not know yet everything that it can advertise, and would withdraw the rest.
+Background tasks `set` the bodies, and the routing code supplies the route advertisements. `publisher.py` has the
+changed annexes signed and commits them. Nothing is signed before the first `AdvertisementsChanged`. After a restart the
+node waits longer, because it would otherwise withdraw routes that it has not relearned yet.
 
-Annexes share the counter of the node's record. A withdrawn annex is kept as an empty one. When there are too many of
-these, the record's floor is raised above all annexes, and the annexes with contents are signed again above it.
+Annexes share the sequence counter of the node's record. A withdrawn annex stays as a tombstone with an empty body. To
+collect tombstones, the node raises the record's `floor` (the lowest valid counter) and re-signs the live annexes.
 """
 
 from __future__ import annotations
@@ -29,16 +29,16 @@ from smeg.routing.received_advertisements import AFTER_START
 MIN_INTERVAL = 0.1
 """Seconds between two publications."""
 AFTER_CONFLICT = 1.0
-"""Seconds to wait after other members turned out to know newer annexes of this node. There may be a second daemon with
-a copy of the state, and the two must not race each other."""
+"""Seconds to wait after seeing a newer annex of this node that this daemon did not sign. A second daemon may run with a
+copy of the state, and the two must not race."""
 MAX_TOMBSTONES = 64
-"""The most withdrawn labels that are kept. If there are more, the floor is raised above them."""
+"""Withdrawn labels that are kept before they are garbage-collected."""
 MAX_WITH_BODY = MAX_ANNEXES - MAX_TOMBSTONES
-"""The most labels with contents. With the withdrawn labels, that makes as many as other nodes keep."""
+"""Labels with a body. Together with the tombstones, this is the most that other nodes store."""
 
 
 def non_route_bodies(advertised: m.AdvertisementsChanged) -> dict[str, bytes]:
-    """The bodies, by label, for everything in the message but the advertised routes."""
+    """The annex bodies, by label, for everything in the message except the routes."""
     bodies = {
         ipv4.LABEL: ipv4.body(advertised.number) if advertised.number else b"",
         shares.LABEL: shares.body(advertised.shares) if advertised.shares or advertised.ipv4_for_all else b"",
@@ -61,12 +61,12 @@ class OwnAnnexes:
         """By label, the bodies that were `set`."""
         self._advertised: m.AdvertisementsChanged | None = None
         self._replicated: Mapping[str, Annex] = {}
-        """This node's annexes in the replica, which the other members know, too."""
+        """This node's annexes as the local replica of the mesh's documents has them."""
         self.has_changes = False
         """Whether anything has changed since the last `sign_if_changed`."""
         self._publish_at = 0.0
         self._left_out = 0
-        """How many advertisements there was no room for."""
+        """The number of advertisements that did not fit."""
 
     def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
         """Start publishing after this node was admitted."""
@@ -80,7 +80,7 @@ class OwnAnnexes:
         self.has_changes = True
 
     def merge_replica(self, message: m.FactsChanged, now: float) -> bool:
-        """Returns whether other members have newer annexes of this node than it has signed itself."""
+        """Merge this node's annexes from the replica. Returns whether any is newer than what this daemon has signed."""
         before = self._replicated
         self._replicated = message.facts.annexes.get(self._node, {})
         if self._writer is None or self._replicated is before or not self._writer.merge(self._replicated.values()):
@@ -91,14 +91,14 @@ class OwnAnnexes:
         return True
 
     def _resume_evictions(self, writer: AnnexWriter) -> None:
-        """The static clients that this node has evicted are stored nowhere but in their annex."""
+        """Restore the list of devices that this node has evicted, which is stored only in its annex."""
         self._bodies[EVICTED] = self.body(EVICTED) or writer.body(EVICTED)
 
     def body(self, label: str) -> bytes:
         return self._bodies.get(label, b"")
 
     def set(self, label: str, body: bytes) -> None:
-        """Publish this body under a label. An empty one withdraws the annex."""
+        """Publish this body under a label. An empty body withdraws the annex."""
         if body != self.body(label):
             self._bodies[label] = body
             self.has_changes = True
@@ -149,16 +149,16 @@ class OwnAnnexes:
 
 
 class AnnexWriter:
-    """Signs the annexes that differ. `record` provides the counter and the floor."""
+    """Diffs the wanted bodies against the newest annexes, and signs the changes. `record` has the counter and floor."""
 
     def __init__(self, mesh: str, identity: Secret, record: OwnRecordWriter, on_disk: Iterable[Annex] = ()) -> None:
         self._mesh = mesh
         self._identity = identity
         self._record = record
         self._newest: dict[str, Annex] = {}
-        """The newest annex with each label, on disk or about to be saved. Withdrawn ones are included."""
+        """By label, on disk or about to be saved. Includes tombstones."""
         self.problems: list[Problem] = []
-        """One for each of the wanted annexes that cannot be written."""
+        """One for each wanted annex that cannot be signed."""
         self.merge(on_disk)
 
     @property
@@ -172,7 +172,7 @@ class AnnexWriter:
         return annex.body if annex is not None else b""
 
     def merge(self, annexes: Iterable[Annex]) -> bool:
-        """Add annexes of this node that exist already. Returns whether any of them is newer than the one here."""
+        """Add existing annexes of this node. Returns whether any of them replaced an older one."""
         has_newer = False
         for annex in annexes:
             newest = self._newest.get(annex.label)
@@ -183,19 +183,19 @@ class AnnexWriter:
         return has_newer
 
     def sign_changes(self, bodies: Mapping[str, bytes]) -> tuple[bytes, ...]:
-        """The annexes to publish, in this order, so that exactly `bodies` are in effect. Empty if they are already.
-        `bodies` has at most `MAX_WITH_BODY` labels."""
+        """Sign annexes and tombstones so that exactly `bodies` are in effect. Returns them in the order of
+        publication."""
         assert len(bodies) <= MAX_WITH_BODY
-        wanted = self._writable(bodies)
-        withdrawn = {label for label, annex in self._newest.items() if label not in wanted and not annex.body}
-        gone = [label for label, annex in self._newest.items() if label not in wanted and annex.body]
-        documents = [self._write(label, b"") for label in sorted(gone)]
-        rewrite_all = len(withdrawn) + len(gone) > MAX_TOMBSTONES
+        wanted = self._filter_valid(bodies)
+        tombstones = {label for label, annex in self._newest.items() if label not in wanted and not annex.body}
+        newly_withdrawn = [label for label, annex in self._newest.items() if label not in wanted and annex.body]
+        documents = [self._write(label, b"") for label in sorted(newly_withdrawn)]
+        rewrite_all = len(tombstones) + len(newly_withdrawn) > MAX_TOMBSTONES
         if rewrite_all:
             # Other nodes drop annexes below the floor when they get the record that raises it. That record is published
             # after the annexes that are written here.
             self._record.raise_floor(self._record.counter + 1)
-            for label in (*withdrawn, *gone):
+            for label in (*tombstones, *newly_withdrawn):
                 del self._newest[label]
         for label, body in wanted.items():
             if rewrite_all or self.body(label) != body:
@@ -208,8 +208,8 @@ class AnnexWriter:
         self._newest[label] = read_annex(document)
         return document.raw
 
-    def _writable(self, bodies: Mapping[str, bytes]) -> dict[str, bytes]:
-        """The bodies that can be written as annexes. Each of the others is a problem."""
+    def _filter_valid(self, bodies: Mapping[str, bytes]) -> dict[str, bytes]:
+        """Return the bodies that are valid as annexes, and set `problems` for the others."""
         wanted: dict[str, bytes] = {}
         self.problems = []
         for label, body in bodies.items():

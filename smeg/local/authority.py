@@ -1,8 +1,8 @@
-"""This node's keys as an admin of a mesh: creating the mesh, choosing the key that signs, and making tokens.
+"""Holds this node's admin keys for a mesh: creates the mesh, selects the signing key, and issues invitation tokens.
 
-The first admin's key is on the node that created the mesh, or wherever its owner has put it. The key of any other admin
-is the identity key of its node. A node that has neither can sign with the root key. Each member decides for itself
-whether a signed document counts.
+The root key certifies admins, and admins certify nodes. The first admin has a dedicated key, which starts out on the
+node that created the mesh. Any other admin signs with the identity key of its node. A node with neither key can sign
+with the root key, if it has that. A `seed` is an Ed25519 secret key, and `wall` the wall-clock time in Unix seconds.
 """
 
 from __future__ import annotations
@@ -58,8 +58,8 @@ def create_mesh(
     wall: int,
     routed: Collection[IPv4Network] = (),
 ) -> StoredMesh:
-    """Create a mesh with this node as its first member and admin. Its IPv4 network follows from its id, and avoids the
-    `routed` networks if that is possible. Raises `LocalError`: `bad-name`, `clock-wrong`."""
+    """Create a mesh with this node as its first member and admin. The mesh's IPv4 network is derived from its id, which
+    is chosen to avoid the `routed` networks if possible. Raises `LocalError`: `bad-name`, `clock-wrong`."""
     if not MESH_NAME.match(name):
         raise LocalError(
             "bad-name", f"{name!r} cannot be the name of a mesh{did_you_mean(name)}", f"a name is {LABEL_RULE}"
@@ -94,7 +94,7 @@ def _new_root(entropy: Entropy, routed: Collection[IPv4Network]) -> Secret:
 
 
 class Authority:
-    """Signs as an admin of one mesh, if this node holds an admin's key. `wall` gives seconds since 1970."""
+    """Signs as an admin of one mesh, if this node holds an admin key."""
 
     def __init__(
         self,
@@ -121,16 +121,18 @@ class Authority:
         self._stored = replace(self._stored, root_seed=root)
 
     def has_root(self) -> bool:
-        """Whether the root key is on this node."""
         return self._stored.root_seed is not None
 
     def is_admin(self) -> bool:
-        """Whether this node can sign as an admin."""
         try:
             self.admin()
         except LocalError:
             return False
         return True
+
+    def require_admin(self) -> None:
+        """Raise `LocalError` (`not-an-admin`) unless this node can sign as an admin."""
+        self.admin()
 
     def admin(self) -> tuple[AdminCertificate, Secret]:
         """The admin certificate and the key with which this node signs. Raises `LocalError` (`not-an-admin`)."""
@@ -167,8 +169,8 @@ class Authority:
         return certificate, seed
 
     def invite(self, arguments: InviteRequest, contacts: tuple[Contact, ...]) -> tuple[Secret, tuple[bytes, ...]]:
-        """Make a token. Returns it with the documents that record it, of which the last is the invitation. Raises
-        `LocalError`."""
+        """Create a token that names `contacts` as bootstrap peers. Returns it with the documents to publish: the
+        admin's certificate, then the invitation. Raises `LocalError`."""
         admin, seed = self.admin()
         check_clock(self._wall())
         uses, lifetime = arguments.get("uses", 1), arguments.get("expires", TOKEN_HOURS * 3600)
@@ -177,7 +179,7 @@ class Authority:
             prefixes = tuple(map(ipv4.read, arguments.get("prefixes", ())))
         except ValueError as error:
             raise LocalError("bad-argument", f"cannot create the invitation: {error}", _SEE_HELP) from error
-        via = _places(arguments.get("via", ()), contacts)
+        via = _bootstrap_addresses(arguments.get("via", ()), contacts)
         if not via and not any(contact.endpoints for contact in contacts):
             raise LocalError(
                 "no-endpoint",
@@ -186,7 +188,7 @@ class Authority:
             )
         if len(prefixes) > MAX_PREFIXES:
             raise LocalError("bad-argument", f"an invitation can have at most {MAX_PREFIXES} prefixes", _SEE_HELP)
-        # The certificate of the root key never ends.
+        # The certificate of the root key never expires, so the lifetime needs its own cap.
         expires = min(admin.grant.expires, self._wall() + LIFETIME)
         if expires <= self._wall():
             hint = "run `smeg-cli admin add` again on the node with the root key"
@@ -199,17 +201,18 @@ class Authority:
         return token, (admin.document.raw, invite.raw)
 
 
-def _places(texts: Collection[str], contacts: tuple[Contact, ...]) -> tuple[Endpoint, ...]:
-    """The places for a token. Without a port they get the one that most of its contacts have. Raises `LocalError`."""
+def _bootstrap_addresses(texts: Collection[str], contacts: tuple[Contact, ...]) -> tuple[Endpoint, ...]:
+    """Parse the bootstrap addresses of `invite --via`. The port defaults to that of most contacts. Raises
+    `LocalError`."""
     if len(texts) > MAX_BOOTSTRAP_ENDPOINTS:
         raise LocalError("bad-argument", f"a token can name at most {MAX_BOOTSTRAP_ENDPOINTS} places", _SEE_HELP)
     ports = Counter(contact.endpoints[0].port for contact in contacts if contact.endpoints)
-    usual = max(ports, key=ports.__getitem__, default=DEFAULT_GOSSIP_PORT)
-    places = []
+    default_port = max(ports, key=ports.__getitem__, default=DEFAULT_GOSSIP_PORT)
+    addresses = []
     for text in texts:
         try:
-            place = public_endpoint(text)
+            address = public_endpoint(text)
         except ValueError as error:
             raise LocalError("bad-argument", f"via: {error}", "give HOST or HOST:PORT") from error
-        places.append(Endpoint(place.host, place.port or usual))
-    return tuple(dict.fromkeys(places))
+        addresses.append(Endpoint(address.host, address.port or default_port))
+    return tuple(dict.fromkeys(addresses))

@@ -1,8 +1,8 @@
-"""Makes a problem of an error in work that nobody has asked for.
+"""Runs background tasks, reports their errors as problems in `status`, and retries them later.
 
-The error of a command goes to its user. Timers and news from other members have no such user. If their errors ended the
-actor, the whole mesh would restart on this node, and then run into the same error. Exceptions that are no `SmegError`
-are bugs, and still end the actor, because its state may be broken.
+A command's error goes to its user, but a timer has no user. If its error stopped the actor, the whole mesh would
+restart on this node and hit the same error again. Exceptions other than `SmegError` are bugs, and still stop the actor,
+because its state may be corrupt.
 """
 
 from __future__ import annotations
@@ -23,20 +23,20 @@ class BackgroundTasks:
     def __init__(self, mesh_name: str) -> None:
         self._mesh_name = mesh_name
         self._failures: dict[Step, tuple[Problem, float]] = {}
-        """The problem of each step that has failed, and when to take the step again."""
+        """For each failed task: its problem, and when to retry."""
 
-    def run(self, step: Step, schedule: Schedule) -> list[Message]:
-        """Take a step, unless it has failed a moment ago."""
-        if step in self._failures:
-            if not schedule.is_due(self._failures[step][1]):
+    def run(self, task: Step, schedule: Schedule) -> list[Message]:
+        """Run a task, unless it is waiting for a retry."""
+        if task in self._failures:
+            if not schedule.is_due(self._failures[task][1]):
                 return []
-            del self._failures[step]
+            del self._failures[task]
         try:
-            return step(schedule)
+            return task(schedule)
         except SmegError as error:
             message = f"smeg-node could not do its routine work in {self._mesh_name}: {error.problem.message}"
             retry_at = schedule.now + RETRY_AFTER_SECONDS
-            self._failures[step] = replace(error.problem, message=message), retry_at
+            self._failures[task] = replace(error.problem, message=message), retry_at
             schedule.wake_at(retry_at)
             return []
 

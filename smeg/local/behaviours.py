@@ -1,4 +1,4 @@
-"""The list of everything that this node does in a mesh without being asked."""
+"""Creates the background tasks (`Behaviour`) and the command handlers of this node in one mesh, and wires them up."""
 
 from __future__ import annotations
 
@@ -32,13 +32,13 @@ from smeg.model.membership.record_settings import MeshSettings
 
 
 class Behaviours:
-    """The attributes are the behaviours that commands or `core.Mesh` call by name."""
+    """The named attributes are those that `command_queue.py` or `core.py` call directly."""
 
     def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
         self.context = context
         self.alarms = MembershipAlarms(context)
         self.contacts = StoredContacts(context)
-        self.known = KnownEndpoints(context)
+        self.known_endpoints = KnownEndpoints(context)
         self.names = DnsRecordCommands(context)
         self.presence = PresenceReporter(context)
         self.profile = OwnProfile(context, settings)
@@ -49,7 +49,7 @@ class Behaviours:
         self.role = OwnRole(context, settings)
         self.rules = MeshRules(context)
         served = ServedDevices(context)
-        self.static_clients = DeviceCommands(context, served)
+        self.devices = DeviceCommands(context, served)
         self.in_order: tuple[Behaviour, ...] = (
             self.renewer,
             OwnCertificate(context, self.role, self.key_rotation),
@@ -62,18 +62,18 @@ class Behaviours:
             self.rules,
             SettingCopies(context),
             DeviceEvictionUpgrade(context),
-            DeviceExpiry(context, self.static_clients.announce),
+            DeviceExpiry(context, self.devices.announce),
             served,
             FailureTimes(context),
             RejoinIfForgotten(context),
             self.contacts,
-            self.known,
+            self.known_endpoints,
             self.presence,
             self.profile,
             self.role,
             ReflectorChoice(context),
         )
-        """These get all snapshots, and act in this order while the node is active."""
+        """These receive all state updates from other actors, and run in this order while the node is active."""
         self.with_commands = (
             self.granting,
             self.leaving,
@@ -81,6 +81,6 @@ class Behaviours:
             self.profile,
             self.key_rotation,
             self.rules,
-            self.static_clients,
+            self.devices,
         )
-        """These have the methods that are marked with `@method_carries_out`."""
+        """The objects with methods that are decorated with `@method_handles`."""

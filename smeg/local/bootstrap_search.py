@@ -1,11 +1,11 @@
-"""Finds the peers at the places that a token names (`invite --via`). They need not have existed when it was made.
+"""Discovers peers at a token's bootstrap addresses (`invite --via`). These peers may be newer than the token.
 
-1. The Gossip actor asks every address of a place for its CURVE key (`smeg/edges/gossip/key_queries.py`).
-2. This node connects to such a key, and shows its token (`CREDENTIAL_REQUEST`).
-3. The peer answers with its certificates. If they lead from that key up to the mesh's root key, the peer is a contact
-   like those in the token, and `joining.py` asks it.
+1. The Gossip actor asks each address for its ZeroMQ CURVE public key (`smeg/edges/gossip/key_queries.py`).
+2. This node connects with that key, and proves that it has the token (`CREDENTIAL_REQUEST`).
+3. The host responds with its certificates. If they chain from that key to the mesh's root key, the host becomes a
+   contact like the peers listed in the token, and `joining.py` sends it the join request.
 
-Until then nothing that a host says can end the join: its refusals only explain why nobody was found.
+An unverified host cannot abort the join: its refusals only appear in the error message if no peer is found.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from smeg.wire import PayloadKind, pack, unpack
 
 QUERY_INTERVAL_SECONDS = 3.0
 ASK_INTERVAL_SECONDS = 0.5
-"""Hosts are asked for their certificates in turn, because each lets only a few strangers connect in a second."""
+"""Certificates are requested round-robin at this interval, because hosts rate-limit unauthenticated connections."""
 MAX_CANDIDATES = 32
 MAX_CERTIFICATES = 4096
 """Certificates that are read from one host."""
@@ -37,7 +37,7 @@ MAX_FAILURES = 16
 
 
 class _Candidate(Struct):
-    """A host that has told its key."""
+    """A host that has revealed its key, but is not verified yet."""
 
     endpoint: Endpoint
     certificates: dict[bytes, Certificate] = field(default_factory=dict)
@@ -54,8 +54,8 @@ class BootstrapSearch:
         self._ask_at = now
         self._candidates: dict[bytes, _Candidate] = {}
         """By CURVE key."""
-        self._turns: deque[bytes] = deque()
-        """The keys of the candidates, the next one to ask first."""
+        self._queue: deque[bytes] = deque()
+        """The keys of the candidates, in round-robin order."""
         self._proven: set[bytes] = set()
         self.failures: dict[Endpoint, str] = {}
 
@@ -64,11 +64,11 @@ class BootstrapSearch:
         out: list[Message] = []
         if schedule.is_due(self._query_at):
             self._query_at = schedule.now + QUERY_INTERVAL_SECONDS
-            out += [m.QueryKeys(token.mesh, place) for place in token.via]
-        if self._turns and schedule.is_due(self._ask_at):
+            out += [m.QueryKeys(token.mesh, address) for address in token.via]
+        if self._queue and schedule.is_due(self._ask_at):
             self._ask_at = schedule.now + ASK_INTERVAL_SECONDS
-            curve = self._turns[0]
-            self._turns.rotate(-1)
+            curve = self._queue[0]
+            self._queue.rotate(-1)
             proof = sign(token.seed, token_proof_message(self._curve, curve))
             request = pack(PayloadKind.CREDENTIAL_REQUEST, [token.admin.document.raw, token.invite.document.raw, proof])
             out.append(m.Dial(token.mesh, curve, (self._candidates[curve].endpoint,), is_trusted=False))
@@ -76,33 +76,33 @@ class BootstrapSearch:
         return out
 
     def key_queried(self, message: m.KeyQueried) -> Contact | None:
-        """Returns the contact at once if the token itself names its key."""
+        """Add a host as a candidate. Returns its contact at once if the token lists its key."""
         curve = message.curve
         if curve is None:
-            self._note(message.endpoint, message.reason)
+            self._note_failure(message.endpoint, message.reason)
         elif curve not in self._proven and curve not in self._candidates and curve != self._curve:
-            if named := next((each for each in self._token.contacts if each.curve == curve), None):
+            if listed := next((each for each in self._token.contacts if each.curve == curve), None):
                 self._proven.add(curve)
-                return Contact(curve, tuple(dict.fromkeys((message.endpoint, *named.endpoints)))[:MAX_ENDPOINTS])
+                return Contact(curve, tuple(dict.fromkeys((message.endpoint, *listed.endpoints)))[:MAX_ENDPOINTS])
             if len(self._candidates) == MAX_CANDIDATES:
                 self._drop(next(iter(self._candidates)))
             self._candidates[curve] = _Candidate(message.endpoint)
-            self._turns.appendleft(curve)
-            self._note(message.endpoint, "has not shown that it is a peer")
+            self._queue.appendleft(curve)
+            self._note_failure(message.endpoint, "has not shown that it is a peer")
         return None
 
     def is_candidate(self, curve: bytes) -> bool:
         return curve in self._candidates
 
     def receive(self, message: m.Received) -> Contact | None:
-        """Read the answer of a candidate. Returns its contact as soon as it has proven that it is a peer."""
+        """Handle a candidate's response. Returns its contact as soon as it has proven that it is a peer."""
         curve = message.curve
         candidate = self._candidates[curve]
         try:
-            if not self._is_proof(candidate, curve, message.payload):
+            if not self._add_certificates(candidate, curve, message.payload):
                 return None
         except RemoteError as error:
-            self._note(candidate.endpoint, error.problem.message)
+            self._note_failure(candidate.endpoint, error.problem.message)
             self._drop(curve)
             return None
         self._drop(curve)
@@ -110,8 +110,9 @@ class BootstrapSearch:
         self.failures.pop(candidate.endpoint, None)
         return Contact(curve, (candidate.endpoint,))
 
-    def _is_proof(self, candidate: _Candidate, curve: bytes, payload: bytes) -> bool:
-        """False while certificates are missing. Raises `RemoteError` if the host is no peer."""
+    def _add_certificates(self, candidate: _Candidate, curve: bytes, payload: bytes) -> bool:
+        """Collect the certificates in a response. Returns whether the chain is complete. Raises `RemoteError` if the
+        host is no peer."""
         kind, items = unpack(payload)
         if kind is PayloadKind.REFUSED and len(items) == 3:
             raise RemoteError("refused", sanitise_text(items[1]))
@@ -136,15 +137,14 @@ class BootstrapSearch:
 
     def _drop(self, curve: bytes) -> None:
         del self._candidates[curve]
-        self._turns.remove(curve)
+        self._queue.remove(curve)
 
-    def _note(self, endpoint: Endpoint, reason: str) -> None:
+    def _note_failure(self, endpoint: Endpoint, reason: str) -> None:
         if endpoint in self.failures or len(self.failures) < MAX_FAILURES:
             self.failures[endpoint] = reason
 
 
 def sanitise_text(raw: bytes) -> str:
-    """Text from a stranger, made safe for a terminal and a log: without control characters, and at most 500 characters
-    long."""
+    """Make untrusted text safe for a terminal and a log: no control characters, and at most 500 characters."""
     text = raw.decode("utf-8", "replace")[:500]
     return "".join(character if character.isprintable() else "\N{REPLACEMENT CHARACTER}" for character in text)

@@ -1,20 +1,18 @@
-"""The one way in which this node changes anything in a mesh: on disk first, then on the wire.
+"""Commits this node's changes in a mesh in write-ahead order: first to disk, then to the network.
 
-A command or a timer describes what it wants as a `Change`. `Committer.commit` does the rest, always in this order:
+A command or a timer describes what it wants as a `Change`. `Committer.commit` then takes these steps:
 
 1. The Store actor writes the change (`SaveMesh` if the mesh's files change, otherwise `SaveOwn`).
-2. The Membership actor gets the documents in a `Publish`, and treats them like those of any other node: they count on
-   this node, and gossip takes them to all members.
-3. The user gets the answer, and `Published` tells this actor that its directory shows the change.
+2. The Membership actor gets the documents in a `Publish`, applies them like those of any other node, and gossips them.
+3. The user gets the response, and `Published` confirms that the member directory shows the change.
 
-So a counter never goes back, even after a crash. If the change cannot be written, it is undone and the user gets the
-problem. If the store does not answer, the change is sent again, which is harmless.
+So a published sequence number is never reused, even after a crash. If the write fails, the change is rolled back and
+the user gets the error. If the store does not respond, the request is repeated, which is idempotent.
 
-The files of a mesh change one at a time, so timers that change them wait (`is_writing_files`). Commands wait until all
-earlier changes have taken these steps (`blocks_commands`).
+The mesh's files (keys and local state) change one at a time, so timers that change them wait (`is_writing_files`).
+Commands wait until all earlier changes have completed (`blocks_commands`).
 
-Most fields of this node's record, and its annexes, need no `Change` of their own. A behaviour only sets the new value,
-and `publisher` commits the next document.
+Annexes and most fields of this node's record need no `Change` of their own: `publisher.py` commits those.
 """
 
 from __future__ import annotations
@@ -37,7 +35,7 @@ RETRY_AFTER = 5.0
 
 
 class Change(Struct, Generic[R], frozen=True, kw_only=True):
-    """The documents and files that a command or a timer saves. If there are none, only the answer is sent."""
+    """The documents and files that a command or a timer saves. If there are none, only the response is sent."""
 
     documents: tuple[bytes, ...] = ()
     """Signed documents to save and publish."""
@@ -46,11 +44,11 @@ class Change(Struct, Generic[R], frozen=True, kw_only=True):
     response: R | None = None
     """The result of the command. None if another actor reports the success."""
     waits_for_annexes: bool = False
-    """Whether the command has changed an annex. Then it is answered when the next annexes are on disk."""
+    """Whether the command has changed an annex. Then the response is sent when the next annexes are on disk."""
     retry: bool = False
-    """Whether a failed write is repeated until it succeeds, instead of undoing the change."""
+    """Whether a failed write is repeated until it succeeds, instead of being rolled back."""
     blocks_commands: bool = True
-    """False for routine documents that no command reads. A stream of those must not keep commands waiting."""
+    """False for routine documents that no command reads, so that a stream of them cannot starve commands."""
     on_saved: Callable[[float], list[Message]] = lambda now: []
     on_failed: Callable[[Problem, float], list[Message]] = lambda problem, now: []
 
@@ -59,10 +57,10 @@ class _PendingChange(Struct):
     change: Change[Any]
     files_before: StoredMesh
     replies: list[m.Reply]
-    """The answers to send if the change succeeds."""
+    """Sent if the change succeeds."""
     send_at: float = 0.0
     failure: Problem | None = None
-    """Why the store could not write the change so far."""
+    """The error of the last failed write."""
 
 
 class Committer:
@@ -71,21 +69,21 @@ class Committer:
         """The contents of the mesh's files, including a change that is being written."""
         self._last_number = 0
         self._pending: dict[int, _PendingChange] = {}
-        """By the number with which the store answers."""
+        """By the request number, which the store echoes."""
         self._being_published: set[int] = set()
-        """The numbers of the changes that hold commands, and are on disk but not yet in the directory."""
+        """The numbers of the blocking changes that are on disk but not yet in the directory."""
         self._ready_replies: list[m.Reply] = []
         self._replies_after_annexes: list[m.Reply] = []
 
     @property
     def is_writing_files(self) -> bool:
-        """Whether a change of the files may still be undone. No other one is committed meanwhile."""
+        """Whether a change of the files may still be rolled back. No other one may be committed meanwhile."""
         return any(each.change.files is not None and not each.change.retry for each in self._pending.values())
 
     @property
     def blocks_commands(self) -> bool:
-        """Whether a change that commands have to see is on its way into the directory. A change that the store has
-        refused does not count, because the disk may stay full for days."""
+        """Whether a change that commands must see is in flight. A change whose write has failed does not block, because
+        the disk may stay full for days."""
         being_written = (each.change for each in self._pending.values() if each.failure is None)
         return bool(self._being_published) or any(change.blocks_commands for change in being_written)
 
@@ -104,16 +102,16 @@ class Committer:
                 raise LocalError(pending.failure.code, pending.failure.message, pending.failure.hint)
 
     def commit(self, change: Change[Any], ticket: int | None = None) -> None:
-        """Save, publish and answer. `ticket` identifies the request of a user, if there is one."""
+        """Save, publish and reply. The second argument is the id of the user's request, if there is one."""
         self._add(change, [m.Reply(ticket, change.response)] if ticket is not None else [])
 
     def commit_annexes(self, documents: tuple[bytes, ...], blocks_commands: bool = True) -> None:
-        """Commit the next annexes, and answer the commands that wait for them."""
+        """Commit the next annexes, and reply to the commands that wait for them."""
         self._add(Change(documents=documents, retry=True, blocks_commands=blocks_commands), self._replies_after_annexes)
         self._replies_after_annexes = []
 
     def reply_without_annexes(self) -> None:
-        """Answer the commands that wait for the next annexes, because those on disk are up to date."""
+        """Reply to the commands that wait for the next annexes, because the annexes on disk are up to date."""
         self._ready_replies += self._replies_after_annexes
         self._replies_after_annexes = []
 
@@ -127,7 +125,7 @@ class Committer:
             self.stored = change.files
 
     def _hold_for_annexes(self, change: Change[Any], replies: list[m.Reply]) -> list[m.Reply]:
-        """The documents and files of this change are on disk. Returns the answers that need not wait any longer."""
+        """Defer the replies of a saved change if it waits for annexes. Returns the replies to send now."""
         if not change.waits_for_annexes:
             return replies
         self._replies_after_annexes += replies
@@ -155,7 +153,7 @@ class Committer:
         # A repeated change writes the current files, so that it does not undo a later change.
         return m.SaveMesh(replace(self.stored, documents=documents), number, forget_root)
 
-    # Answers of the Store and Membership actors. A change that was repeated may get several.
+    # Responses of the Store and Membership actors. A change that was repeated may get several.
 
     def saved(self, number: int, now: float) -> list[Message]:
         pending = self._pending.pop(number, None)
@@ -163,16 +161,17 @@ class Committer:
             return []
         documents = pending.change.documents
         replies = self._hold_for_annexes(pending.change, [each for each in pending.replies if each.result is not None])
-        following = pending.change.on_saved(now)
+        follow_ups = pending.change.on_saved(now)
         if not documents:
-            return [*following, *replies]
-        # Membership passes a reply on once the documents count, because the user's next command may need them.
+            return [*follow_ups, *replies]
+        # The Membership actor forwards a reply once it has applied the documents, because the user's next command may
+        # need them.
         publish = [m.Publish(self.stored.id, documents, reply) for reply in replies]
         publish = publish or [m.Publish(self.stored.id, documents)]
         if pending.change.blocks_commands:
             self._being_published.add(number)
             publish[-1] = replace(publish[-1], number=number)
-        return [*publish, *following]
+        return [*publish, *follow_ups]
 
     def published(self, number: int) -> None:
         self._being_published.discard(number)
@@ -190,7 +189,7 @@ class Committer:
         return [*pending.change.on_failed(problem, now), *refusals]
 
     def _postpone(self, pending: _PendingChange, problem: Problem) -> list[Message]:
-        """Leave a failed change to `act`. The users who wait for it get the problem now."""
+        """Keep a failed change for `act` to retry, and report the error to the waiting users now."""
         waiting = [*pending.replies, *self._replies_after_annexes]
         self._replies_after_annexes = []
         pending.replies = []

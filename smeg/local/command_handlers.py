@@ -1,6 +1,6 @@
-"""Marks the function or the method that carries out a command in a mesh. `smeg/control_protocol.py` calls it.
+"""Registers the handlers of the commands that act on one mesh. `command_queue.py` looks them up and calls them.
 
-Both get the checked arguments, and return a `Change` with the answer, or raise `LocalError`.
+A handler gets the validated arguments. It returns a `Change`, which includes the response, or raises `LocalError`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ METHODS: dict[Command[Any, Any], Handler[Any, Any, Any]] = {}
 
 
 def handles(command: Command[A, R]) -> Callable[[Handler[MeshContext, A, R]], Handler[MeshContext, A, R]]:
-    """Mark a plain function, whose first argument is the `MeshContext`."""
+    """Register a function whose first argument is the `MeshContext`."""
 
     def register(function: Handler[MeshContext, A, R]) -> Handler[MeshContext, A, R]:
         FUNCTIONS[command] = function
@@ -30,7 +30,7 @@ def handles(command: Command[A, R]) -> Callable[[Handler[MeshContext, A, R]], Ha
 
 
 def method_handles(command: Command[A, R]) -> Callable[[Handler[_Owner, A, R]], Handler[_Owner, A, R]]:
-    """Mark a method. Its object has to be listed in `Behaviours.with_commands`."""
+    """Register a method. Its object has to be listed in `Behaviours.with_commands`."""
 
     def register(method: Handler[_Owner, A, R]) -> Handler[_Owner, A, R]:
         METHODS[command] = method
@@ -40,8 +40,8 @@ def method_handles(command: Command[A, R]) -> Callable[[Handler[_Owner, A, R]], 
 
 
 def handler_for(command: Command[A, R], context: MeshContext, objects: Iterable[object]) -> Callable[[A], Change[R]]:
-    """The marked function with the context, or the marked method with its object. Raises `LookupError` if nothing is
-    marked for the command, or unless exactly one of the `objects` has the method."""
+    """The command's handler, bound to the context or to its object. Raises `LookupError` if the command has no handler,
+    or unless exactly one of the `objects` has the method."""
     if command in FUNCTIONS:
         return partial(FUNCTIONS[command], context)
     method = METHODS[command]

@@ -1,14 +1,12 @@
-"""Carries out the commands that a user gives to this node in one mesh.
+"""Queues and runs the user's commands for one mesh, one at a time.
 
-The function of a command is marked as `command_handlers.py` describes. It returns a `Change`, which `committer` writes,
-publishes and answers.
+A handler (`command_handlers.py`) returns a `Change`, which `changes.py` saves, publishes and acknowledges. A command
+starts only when all earlier local changes are on disk and visible in the member directory, or have failed. So a handler
+can read, modify and sign a value without a guard of its own.
 
-Commands take turns. A command begins only when all earlier changes of this node are on disk and in the directory, or
-have failed. So its function can read something and sign a new version of it, and needs no guard of its own.
-
-A turn never includes waiting for another machine. `grant` is over when this node offers the new certificate, and
-`rotate-key` when it asks for one. `test-ports` is answered later, outside its turn. Only `leave-mesh` may wait
-for members, and the commands behind it would be refused anyway.
+The queue never waits for another machine. `grant` completes when this node offers the new certificate, and `rotate-key`
+when it requests one. `test-ports` replies asynchronously. Only `leave-mesh` may wait for members, and the commands
+behind it would be refused anyway.
 """
 
 from __future__ import annotations
@@ -25,14 +23,11 @@ from smeg.local.joining import join_again
 from smeg.schedule import Schedule
 
 HANDLER_MODULES = (admins, evicting, invitations, ipv4_setting)
-"""The modules with such functions that no behaviour imports."""
+"""Imported only to register their handlers. `behaviours.py` imports the other modules with handlers."""
 MAX_WAITING = 256
-"""Requests that wait for their turn."""
 
 
 class CommandQueue:
-    """Carries out the requests of users in the order of their arrival."""
-
     def __init__(self, behaviours: Behaviours) -> None:
         self._behaviours = behaviours
         self._context = behaviours.context
@@ -46,17 +41,17 @@ class CommandQueue:
         return []
 
     def is_next_due(self, schedule: Schedule) -> bool:
-        """Whether it is the turn of a request. A node that is not active refuses requests without delay."""
+        """Whether to call `run_next` now. An inactive node does not wait, because it refuses every request."""
         context = self._context
         if not self._waiting or (context.lifecycle.active and self._has_to_wait(self._waiting[0], schedule)):
             return False
-        # This makes the core act once more after the request.
+        # Always true, and schedules another `act` for the next request.
         return schedule.is_due(schedule.now)
 
     def _has_to_wait(self, request: m.Request, schedule: Schedule) -> bool:
         if self._context.has_pending_change(schedule.now):
             return True
-        return request.command == LEAVE_MESH.name and self._behaviours.leaving.has_to_wait(schedule)
+        return request.command == LEAVE_MESH.name and self._behaviours.leaving.poll_must_wait(schedule)
 
     def run_next(self, now: float) -> list[Message]:
         request = self._waiting.popleft()
@@ -73,12 +68,12 @@ class CommandQueue:
         if "documents" in command.requires and self._context.directory.is_catching_up:
             message = f"this node is still receiving the documents of {committer.stored.name}"
             raise LocalError("mesh-not-ready", message, "try again in a few seconds")
-        node = self._behaviours
+        behaviours = self._behaviours
         # These two commands talk to other members, and send their own replies.
         if command is TEST_PORTS:
-            return node.role.test_ports(request, now)
+            return behaviours.role.test_ports(request, now)
         if command is JOIN_MESH:
-            return join_again(node.context, node.role, node.alarms, node.contacts, request)
-        function = handler_for(command, node.context, node.with_commands)
-        committer.commit(function(request.arguments), request.ticket)
+            return join_again(behaviours.context, behaviours.role, behaviours.alarms, behaviours.contacts, request)
+        handler = handler_for(command, behaviours.context, behaviours.with_commands)
+        committer.commit(handler(request.arguments), request.ticket)
         return []

@@ -1,8 +1,9 @@
-"""Contacts are the addresses of a few peers. A node that knows no other member finds the mesh through them: after it
-has joined, or when its database is lost.
+"""Maintains and queries the bootstrap peers (`Contact`) through which a node finds the mesh when it knows no other
+member: after it has joined, or when its database is lost.
 
-`StoredContacts` keeps them on disk. For members that were found by a short code, they include the endpoint that
-answered. `Introduction` asks them for all documents of the mesh (`smeg.membership.introductions` answers).
+`StoredContacts` keeps them on disk. If this node joined by a short invitation code, `Contact.found` is the endpoint at
+which the code was redeemed. `Introduction` sends the contacts this node's certificates and record, and requests all
+documents of the mesh. `smeg.membership.introductions` is the responder.
 """
 
 from __future__ import annotations
@@ -25,12 +26,12 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 REFRESH_DELAY = 5.0
-"""Seconds between a change of the members and the refresh of the contacts, because more changes may follow."""
+"""Seconds from a membership change to the refresh of the contacts, so that changes are batched."""
 MIN_REFRESH_INTERVAL = 60.0
 """The shortest time between two refreshes, in seconds."""
 INTRODUCTION_INTERVAL = 2.0
 LONGEST_INTRODUCTION_INTERVAL = 8.0
-"""Seconds between two rounds of introductions. A busy contact answers each of them with all documents."""
+"""The bounds on the seconds between two rounds of introductions. Each costs a contact a full state transfer."""
 
 
 class StoredContacts(Behaviour):
@@ -41,7 +42,7 @@ class StoredContacts(Behaviour):
         self._refreshed_at = -MIN_REFRESH_INTERVAL
 
     def report_code_endpoints(self) -> list[Message]:
-        """Report the endpoints at which the short codes of members were answered."""
+        """Tell other actors the endpoints at which short codes were redeemed."""
         return [m.MembersFoundAt(self._committer.stored.id, self._code_endpoints())]
 
     def add(self, contact: Contact) -> list[Message]:
@@ -83,13 +84,13 @@ def introduce(stored: StoredMesh, own: Record, contacts: Iterable[Contact]) -> l
 
 
 class Introduction:
-    """Asks one contact, after two seconds two others, then four, and so on around the list.
+    """Requests a state transfer from one contact, then from two others, then from four, and so on around the list.
 
-    One live contact is usually enough. But if many nodes lost their disks at once, the first to answer may know no more
-    than this node. So it goes on until it knows at least half of its contacts, or has asked all of them. It
-    begins again if the documents stop coming before their end.
+    One live contact is usually enough. But if many nodes lost their disks at once, the first to respond may know no
+    more than this node. So the rounds continue until at least half of the contacts are known as members, or all were
+    asked. They resume if a transfer stalls.
 
-    `own` is this node's key. It decides which contact is asked first, so that not all nodes begin with the same one.
+    `own`, this node's key, selects the first contact, which spreads the load of many nodes.
     """
 
     def __init__(self, own: NodeKey) -> None:
@@ -99,10 +100,10 @@ class Introduction:
         self._just_joined = False
         self._next_round_at: float | None = None
         self._more_contacts: tuple[Contact, ...] = ()
-        """Peers that an interrupted transfer has made known."""
+        """Peers learned from an interrupted transfer."""
 
     def begin(self, now: float, just_joined: bool, join_seconds: float = 0.0) -> None:
-        """Start asking. A contact that has just admitted this node may need as long again to answer."""
+        """Start the rounds. `join_seconds`, the duration of the join, is an estimate of the contact's response time."""
         self._interval = min(max(INTRODUCTION_INTERVAL, 2 * join_seconds), LONGEST_INTRODUCTION_INTERVAL)
         self._next_round_at = now
         self._just_joined = just_joined
@@ -110,14 +111,14 @@ class Introduction:
             self._first_contact = 0
 
     def members_changed(self, members: Members, contacts: tuple[Contact, ...]) -> None:
-        """Other members are known now. Stop asking if that is enough: for a node that has just joined, it always is."""
+        """Stop the rounds if enough members are known now. For a node that has just joined, any are enough."""
         among_members = [contact for contact in contacts if members.holder(contact.curve) is not None]
         has_asked_all = 2**self._rounds > len(contacts)
         if self._just_joined or 2 * len(among_members) >= len(contacts) or has_asked_all:
             self._next_round_at = None
 
     def interrupted(self, peers: tuple[Contact, ...], now: float) -> None:
-        """The documents have stopped coming. Ask the next contacts, and these peers."""
+        """Resume the rounds after a transfer has stalled, with `peers` as additional contacts."""
         self._more_contacts = peers
         if self._next_round_at is None:
             self._next_round_at = now
@@ -129,9 +130,9 @@ class Introduction:
         self._next_round_at = schedule.now + self._interval
         stored_curves = {contact.curve for contact in stored.contacts}
         more = (contact for contact in self._more_contacts if contact.curve not in stored_curves)
-        return introduce(stored, own, self._next_contacts((*stored.contacts, *more)))
+        return introduce(stored, own, self._take_next_contacts((*stored.contacts, *more)))
 
-    def _next_contacts(self, contacts: tuple[Contact, ...]) -> list[Contact]:
+    def _take_next_contacts(self, contacts: tuple[Contact, ...]) -> list[Contact]:
         count = min(2**self._rounds, len(contacts))
         first = self._first_contact + 2**self._rounds - 1
         self._rounds = min(self._rounds + 1, len(contacts).bit_length())

@@ -1,4 +1,5 @@
-"""The state that all behaviours of this node in one mesh share, and the base class of a behaviour."""
+"""Defines the state that this node's command handlers and background tasks in one mesh share, and the base class of the
+background tasks."""
 
 from __future__ import annotations
 
@@ -41,40 +42,39 @@ class MeshContext:
         self.random = random
         self.entropy = entropy
         self.wall = wall
-        """Returns seconds since 1970."""
+        """Returns the wall-clock time in Unix seconds."""
         self.lifecycle = Lifecycle()
         self.directory = MemberDirectory(node_key(keys.identity), stored.id, stored.name)
         self.authority = Authority(stored, verifier, entropy, wall, keys.identity)
-        self.settings = SettingSigner(stored.id, self.authority, self.directory, wall)
-        self.settings.continue_above(RULES, stored.manifest.rules_version)
+        self.setting_signer = SettingSigner(stored.id, self.authority, self.directory, wall)
+        self.setting_signer.continue_above(RULES, stored.manifest.rules_version)
         self.committer = Committer(stored)
         self.publisher = Publisher(self.directory, keys.identity, self.committer)
         self.backup_devices: tuple[StaticClient, ...] = ()
-        """The devices of other peers for which this node is the spare. `devices/served_devices.py` sets it."""
+        """The devices of other peers for which this node is the backup peer. `devices/served_devices.py` sets it."""
         self.waiting_requests: deque[m.Request] = deque()
-        """The commands that wait for their turn (`smeg/control_protocol.py`)."""
+        """The queued commands (`command_queue.py`)."""
 
     def has_pending_change(self, now: float) -> bool:
-        """Whether the directory is about to show a change of this node that commands have to see."""
+        """Whether a local change that commands must see has not reached the directory yet."""
         return self.committer.blocks_commands or self.publisher.is_about_to_sign_annexes(now)
 
     @property
     def facts(self) -> MeshFacts:
-        """The facts at this moment, even if the clock has just jumped."""
+        """The state derived from the mesh's documents, evaluated at the current time even if the clock just jumped."""
         return self.directory.facts.at(self.wall())
 
 
 class Behaviour:
-    """Something that this node does without being asked. `behaviours` lists them all."""
+    """A background task. `behaviours.py` lists them all."""
 
     def update(self, message: Message, now: float) -> None:
-        """Called for each snapshot from another actor, also before this node is a member. The directory has it
-        already."""
+        """Receive a state update from another actor. The directory has it already. Also called before joining."""
 
     def act(self, schedule: Schedule) -> list[Message]:
-        """Do what is due. Returns the messages to send. A `SmegError` becomes a problem (`unasked_work`)."""
+        """Do the work that is due. Returns the messages to send. A `SmegError` is shown in `status`, and retried."""
         return []
 
     def problems(self) -> Iterable[Problem]:
-        """All problems that this behaviour has now."""
+        """The current problems of this task, for `status`."""
         return ()

@@ -1,7 +1,7 @@
-"""The core of this node's own part in one mesh. It enters the mesh, and then runs the behaviours and the commands.
+"""Drives this node's life cycle in one mesh: joins or resumes the mesh, then runs the background tasks and commands.
 
-It is a state machine over the states in `lifecycle`. `MeshStarted` says that the node is a member and its record is on
-disk. `MeshStopped` says that the mesh has ended on this node, and why. Then the Node actor stops the mesh's actors.
+`Mesh` is a sans-I/O state machine (`smeg.core`) over the states in `lifecycle.py`. It emits `MeshStarted` when the node
+is a member and its signed record is on disk, and `MeshStopped` when the node has left, was removed or failed to join.
 """
 
 from __future__ import annotations
@@ -38,12 +38,12 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule, Scheduled
 
 MEMBERS_TIMEOUT = 3.0
-"""Seconds after which a joiner becomes active even if no records of other members have arrived, and a founder even if
-it is not among the members."""
+"""Seconds after which a joining node becomes active even if no other member's record has arrived, and a founder even if
+it is not in the member list yet."""
 
 
 class Mesh(Scheduled):
-    """`token` is required with `Origin.JOINED`. `wall` gives seconds since 1970."""
+    """`token` is required with `Origin.JOINED`. `wall` returns the wall-clock time in Unix seconds."""
 
     def __init__(
         self,
@@ -68,7 +68,7 @@ class Mesh(Scheduled):
         self._handshake: JoinHandshake | None = None
         self._join_began_at = inf
         self._early_links: list[m.LinkFailed | m.LinkAccepted] = []
-        """The results of the first dial that arrived before the device was ready."""
+        """The results of the first connection attempt, if they arrive before the WireGuard interface is ready."""
         self._activate_at = 0.0
         self._snapshot: m.FactsChanged | None = None
 
@@ -82,7 +82,7 @@ class Mesh(Scheduled):
     def begin(self, now: float) -> list[Message]:
         if self._token is None or not self._token.contacts:
             return []
-        # The connection can be made while the device is still being set up.
+        # Connect while the WireGuard interface is still being set up.
         first = self._token.contacts[0]
         return [m.Dial(self._context.mesh, first.curve, first.dial_endpoints)]
 
@@ -92,14 +92,14 @@ class Mesh(Scheduled):
                 self._update(message, now)
                 return self._interface_ready(message, now)
             case State.WAITING, m.InterfaceFailed() if self._origin is not Origin.RESUMED:
-                return self._end(message.problem)
+                return self._stop(message.problem)
             case State.WAITING, m.LinkFailed() | m.LinkAccepted() if self._token is not None:
                 self._early_links.append(message)
             case State.JOINING, m.Received(channel=m.Channel.WELCOME) if self._handshake is not None:
                 try:
                     self._handshake.receive(message, now)
                 except RemoteError as error:
-                    return self._end(error.problem)
+                    return self._stop(error.problem)
             case State.JOINING, m.LinkFailed() | m.LinkAccepted() if self._handshake is not None:
                 self._handshake.link_changed(message, now)
             case State.JOINING, m.ContactReached() if self._handshake is not None:
@@ -130,7 +130,7 @@ class Mesh(Scheduled):
         return []
 
     def _update(self, message: Message, now: float) -> None:
-        """Pass a snapshot from another actor on to everything that may need it."""
+        """Forward a state update from another actor to all components."""
         self._context.directory.update(message)
         self._context.authority.update(message)
         self._relay.update(message)
@@ -141,7 +141,7 @@ class Mesh(Scheduled):
 
     def _members_changed(self, message: m.MembersChanged, now: float) -> list[Message]:
         if self._behaviours.alarms.removed and self._lifecycle.is_member:
-            return self._end(self._behaviours.alarms.why_removed())
+            return self._stop(self._behaviours.alarms.why_removed())
         if not self._context.directory.is_alone():
             if message.initial_sync is InitialSync.INTERRUPTED:
                 self._introduction.interrupted(self._context.directory.contacts(MAX_CONTACTS), now)
@@ -152,7 +152,7 @@ class Mesh(Scheduled):
         return []
 
     def _has_first_members(self) -> bool:
-        """Whether the members show that this node has made or joined the mesh. The user may ask for them next."""
+        """Whether the member list reflects the creation or the join. The user's next command may list the members."""
         directory = self._context.directory
         return directory.own in directory.members if self._origin is Origin.FOUNDED else not directory.is_alone()
 
@@ -162,7 +162,7 @@ class Mesh(Scheduled):
         if lifecycle.active:
             for behaviour in self._behaviours.in_order:
                 out += self._background.run(behaviour.act, schedule)
-        # The behaviours have acted on the last command. They act on the next command before anything is published.
+        # Run one command per call, so that the background tasks react to it before anything is published.
         if self._requests.is_next_due(schedule):
             return out + self._requests.run_next(schedule.now)
         if lifecycle.state is State.STOPPED:
@@ -186,23 +186,23 @@ class Mesh(Scheduled):
         yield from self._background.problems()
 
     def _advance(self, schedule: Schedule) -> list[Message]:
-        """Go on to the next state, if it is time."""
+        """Make the state transition that is due, if any."""
         if self._lifecycle.is_member and (problem := self._recovery.why_replaced()) is not None:
-            return self._end(problem)
+            return self._stop(problem)
         match self._lifecycle.state:
             case State.JOINING if self._handshake is not None:
                 return self._continue_joining(self._handshake, schedule)
             case State.SYNCING if not self._recovery.is_waiting(schedule) and schedule.is_due(self._activate_at):
                 return self._activate()
             case State.LEAVING if self._behaviours.leaving.is_over(schedule):
-                return self._end(None)
+                return self._stop(None)
         return []
 
-    # Entering the mesh, in this order.
+    # The steps of entering the mesh, in order.
 
     def _interface_ready(self, ready: m.InterfaceReady, now: float) -> list[Message]:
         stored = replace(self._committer.stored, interface=ready.interface)
-        # While another program occupies the mesh's own port, the port that replaces it is not saved.
+        # While another program occupies the mesh's own port, the fallback port is not saved.
         if ready.occupied_port != stored.listen_port or not ready.occupied_port:
             stored = replace(stored, listen_port=ready.listen_port)
         self._committer.stored = stored
@@ -217,14 +217,14 @@ class Mesh(Scheduled):
         on_disk = load_persisted_state(self._committer.stored, context.directory.own, context.verifier)
         self._behaviours.alarms.has_left = on_disk.left
         self._behaviours.role.resume(on_disk.record)
-        self._behaviours.known.resume(on_disk.record)
+        self._behaviours.known_endpoints.resume(on_disk.record)
         self._behaviours.profile.resume(on_disk.record)
         writer = self._new_writer(on_disk.certified)
         if on_disk.record is not None:
             writer.resume(on_disk.record)
         elif self._origin is Origin.RESUMED:
             writer.resume_without_record(context.random)
-            _set_first_end(writer, max(context.wall(), on_disk.certified.admitted_at))
+            _set_first_expiry(writer, max(context.wall(), on_disk.certified.admitted_at))
         self._publisher.begin(writer, on_disk.annexes, now)
         self._behaviours.renewer.resume(on_disk.annexes)
         self._recovery.begin(now)
@@ -245,14 +245,14 @@ class Mesh(Scheduled):
     def _continue_joining(self, joining: JoinHandshake, schedule: Schedule) -> list[Message]:
         out = joining.poll(schedule)
         if joining.problem is not None:
-            return self._end(joining.explain(joining.problem, self._context.wall()))
+            return self._stop(joining.explain(joining.problem, self._context.wall()))
         return out if joining.result is None else self._joined(joining.result, schedule.now)
 
     def _joined(self, result: JoinResult, now: float) -> list[Message]:
         self._handshake = None
         self._committer.stored = replace(self._committer.stored, admission=result.admission, contacts=result.contacts)
         writer = self._new_writer(result.certified)
-        _set_first_end(writer, result.certified.admitted_at)
+        _set_first_expiry(writer, result.certified.admitted_at)
         if result.earlier_counter:
             # Everything that this node published in its earlier membership is void.
             writer.raise_counter(result.earlier_counter)
@@ -266,7 +266,7 @@ class Mesh(Scheduled):
         return OwnRecordWriter(self._context.mesh, self._context.keys.identity, wanted, certified)
 
     def _save_first_record(self, now: float, rules: tuple[bytes, ...] = ()) -> list[Message]:
-        """Save the mesh's files, this node's certificates and record, and the documents with the mesh's rules."""
+        """Save the mesh's files, this node's certificates and record, and the documents with the access rules."""
         self._lifecycle.enter(State.SAVING)
         self._behaviours.presence.begin(now)
         self._behaviours.role.update_record()
@@ -276,12 +276,12 @@ class Mesh(Scheduled):
             writer.sign_if_changed()
         documents = (*stored.admission, *rules, self._publisher.record.raw)
 
-        # A full disk must not end a mesh that worked before. If the record is new, the write is repeated until it
+        # A full disk must not stop a mesh that worked before. If the record is new, the write is repeated until it
         # succeeds. Otherwise everything is on disk already.
         def failed(problem: Problem, now: float) -> list[Message]:
             if self._origin is Origin.RESUMED:
                 return [m.Publish(stored.id, documents), *self._first_record_saved(now)]
-            return self._end(problem)
+            return self._stop(problem)
 
         retry = self._origin is Origin.RESUMED and writer.record is not record_on_disk
         self._committer.commit(
@@ -294,13 +294,15 @@ class Mesh(Scheduled):
         if self._origin is not Origin.RESUMED:
             self._activate_at = now + MEMBERS_TIMEOUT
         self._publisher.first_record_saved(now)
-        # If there are members on disk, they know this node, and a repair brings what it has missed. If thousands of
-        # nodes started at once and each asked for everything, that would move gigabytes.
+        # Members on disk know this node, and anti-entropy brings what it has missed. A full state transfer to each of
+        # thousands of nodes that start at once would move gigabytes.
         if self._context.directory.is_alone():
-            self._introduction.begin(now, self._origin is Origin.JOINED, now - self._join_began_at)
+            self._introduction.begin(
+                now, just_joined=self._origin is Origin.JOINED, join_seconds=now - self._join_began_at
+            )
         out: list[Message] = [m.MayAdmit(self._context.mesh, self._publisher.record.credential)]
         if self._behaviours.alarms.removed and self._origin is Origin.RESUMED:
-            out += self._end(self._behaviours.alarms.why_removed())
+            out += self._stop(self._behaviours.alarms.why_removed())
         return out
 
     def _activate(self) -> list[Message]:
@@ -309,18 +311,18 @@ class Mesh(Scheduled):
         self._behaviours.key_rotation.publish_request()
         stored = self._committer.stored
         ephemeral = self._publisher.certified.grant.ephemeral
-        address, known_at = str(self._publisher.address), self._behaviours.known.endpoints
+        address, known_at = str(self._publisher.address), self._behaviours.known_endpoints.endpoints
         started = m.MeshStarted(stored.id, stored.name, address, stored.interface, ephemeral, known_at)
-        return [started, m.OwnCertificates(stored.id, stored.admission), *self._behaviours.static_clients.announce()]
+        return [started, m.OwnCertificates(stored.id, stored.admission), *self._behaviours.devices.announce()]
 
-    def _end(self, problem: Problem | None) -> list[Message]:
+    def _stop(self, problem: Problem | None) -> list[Message]:
         if self._lifecycle.state is State.STOPPED:
             return []
         self._lifecycle.enter(State.STOPPED)
         return [m.MeshStopped(self._context.mesh, problem)]
 
 
-def _set_first_end(writer: OwnRecordWriter, time: int) -> None:
-    """Give the record of an ephemeral member its end. `time` is in seconds since 1970."""
+def _set_first_expiry(writer: OwnRecordWriter, time: int) -> None:
+    """Set the expiry of an ephemeral member's first record. `time` is in Unix seconds."""
     if writer.certified.grant.ephemeral:
         writer.set_expiry_and_tally(time + RECORD_TERM_SECONDS)

@@ -1,7 +1,8 @@
-"""The directory of a mesh: its members, admins and invitations, and which members are up.
+"""Answers queries about a mesh's members, admins and invitations, and about which members are up.
 
-Everything comes from the latest `FactsChanged`, its parts, and `LivenessChanged`. This file only looks things up. It
-does not decide who is a member, or alive.
+It caches the latest updates from the Membership and Heartbeat actors. Some nodes are not in `members`: *hidden* ones
+are offline ephemeral members, *quarantined* ones joined with an overused token, and *forgotten* ones were removed by
+`forget` until they return. A `Contact` is a peer's gossip key (ZeroMQ CURVE) and endpoints, for bootstrapping.
 """
 
 from __future__ import annotations
@@ -35,30 +36,30 @@ D = TypeVar("D", bound=AdminDocument)
 
 
 class MemberDirectory:
-    """`own` is this node, which is among the members."""
+    """`own` is the key of this node."""
 
     def __init__(self, own: NodeKey, mesh: str, mesh_name: str) -> None:
         self.own = own
         self.mesh_name = mesh_name
         self.former_members = FormerMembers()
         self.members = Members()
-        """Without the nodes in quarantine, and without the hidden ones."""
         self.with_hidden = self.members
         self.is_catching_up = False
-        """Whether this node still waits for documents of the mesh, after it has joined or lost its database."""
+        """Whether the initial sync is still running, after this node has joined or lost its database."""
         self._offline: frozenset[NodeKey] = frozenset()
         self._pruned: frozenset[NodeKey] = frozenset()
         self.quarantined: Mapping[NodeKey, Member] = {}
         self.forgotten: Mapping[NodeKey, Member] = {}
         self.dead_since: Map[NodeKey, int] = Map()
-        """Since when each pruned member is dead, in seconds since 1970. `failure_times.py` sets it."""
+        """The failure time of each pruned member, in Unix seconds. `failure_times.py` sets it."""
         self.dead_before_start: dict[bytes, int] = {}
-        """The same from the disk, for members that are not pruned again yet, by the first 8 bytes of their keys."""
+        """The failure times from the disk, by 8-byte key prefix, for members not yet pruned since the start."""
         self.issuers: Mapping[bytes, AdminCertificate | InviteCertificate] = {}
         """The certificates of admins and the invitations, by hash."""
         self.admins: tuple[AdminCertificate, ...] = ()
         """The certificates of the current admins. The longest-serving admin comes first."""
         self.facts = MeshFacts.without_documents(mesh)
+        """The state that is derived from the mesh's documents."""
         self._credentials: Mapping[bytes, CertifiedNode] = {}
         self._tallies: tuple[Tally, ...] = ()
         self._records: Mapping[NodeKey, Record] = {}
@@ -92,7 +93,7 @@ class MemberDirectory:
         return RetiredTokens(self.facts.settings.documents.values())
 
     def users_by_invite(self) -> dict[bytes, set[NodeKey]]:
-        """For each invitation, all nodes that have joined with it, unless they were ephemeral and are dropped."""
+        """By invitation hash, the nodes that have joined with it, except garbage-collected ephemeral ones."""
         found: defaultdict[bytes, set[NodeKey]] = defaultdict(set)
         for certified in self._credentials.values():
             if certified.joined_with is not None:
@@ -117,9 +118,9 @@ class MemberDirectory:
     def contacts(self, limit: int, code_endpoints: Mapping[bytes, Endpoint] | None = None) -> tuple[Contact, ...]:
         """The contacts of at most `limit` peers. Dead peers come last.
 
-        `code_endpoints` has the endpoints at which short codes were answered, by the CURVE keys of the members that
-        made the codes. These members come first. A private address that the member publishes anyway is not kept,
-        because it may belong to another host tomorrow.
+        `code_endpoints` has the endpoints at which short invitation codes were redeemed, by the inviter's CURVE key.
+        These inviters come first, unless the endpoint is a private address that the inviter publishes anyway: a saved
+        copy of that address may soon belong to another host.
         """
         first = []
         for curve, endpoint in (code_endpoints or {}).items():
@@ -135,7 +136,7 @@ class MemberDirectory:
         return (*first, *islice(peers, limit - len(first)))
 
     def live_contacts(self, limit: int) -> tuple[Contact, ...]:
-        """The contacts of at most `limit` peers that are not thought dead."""
+        """The contacts of at most `limit` peers that seem to be alive."""
         return tuple(islice(self._live_peers(), limit))
 
     def _live_peers(self) -> Iterator[Contact]:
@@ -144,7 +145,7 @@ class MemberDirectory:
         yield from self._peers(lambda member: member.is_ephemeral and self._seems_alive(member))
 
     def _peers(self, is_wanted: Callable[[Member], bool]) -> Iterator[Contact]:
-        """The other peers that can be dialled. Of thousands, only as many are examined as the caller takes."""
+        """Lazily yield the other peers that have gossip endpoints. There may be thousands."""
         for key, member in self.members.items():
             if key != self.own and member.role is Role.PEER and member.record.gossip and is_wanted(member):
                 yield Contact(member.certified.curve, member.record.gossip)
@@ -153,21 +154,21 @@ class MemberDirectory:
         return self.is_up(member.key) and member.key[:PREFIX_BYTES] not in self.dead_before_start
 
     def random_peers(self, limit: int, random: Random) -> tuple[NodeKey, ...]:
-        """Random peers that are not thought dead, at most `limit`."""
-        living = [key for key in self.members.rings.peers if key != self.own and key not in self._offline]
-        return tuple(random.sample(living, min(limit, len(living))))
+        """At most `limit` random peers that are not offline."""
+        live = [key for key in self.members.rings.peers if key != self.own and key not in self._offline]
+        return tuple(random.sample(live, min(limit, len(live))))
 
     def ever_joined(self) -> set[NodeKey]:
         """All nodes that are known to have been members."""
         return {certified.node for certified in self._credentials.values()}.union(self.former_members.nodes())
 
     def former_names(self) -> set[str]:
-        """The names and aliases of former, forgotten and hidden members. Their records outlast a restart."""
+        """The names and aliases of former, forgotten and hidden members. Their records survive a restart."""
         records = (record for key, record in self._records.items() if key not in self.members)
         return {name for each in records for name in (each.name, each.profile.alias)} | self.former_members.names()
 
     def outdated(self) -> list[str]:
-        """The names of members that run releases 1 and 2, which drop a member when its certificate ends."""
+        """The names of members that run release 1 or 2, which drop a member when its certificate expires."""
         return [member.record.name for member in self.members.values() if not member.record.presence_report]
 
     def is_time_limited(self, certified: CertifiedNode) -> bool:
@@ -175,14 +176,14 @@ class MemberDirectory:
         return is_time_limited(certified, self.issuers.get(certified.admin))
 
     def is_up(self, node: NodeKey) -> bool:
-        """Whether the daemon of a member answers, as far as is known."""
+        """Whether a member is neither offline nor pruned."""
         return node not in self._offline and node not in self._pruned
 
     def is_pruned(self, node: NodeKey) -> bool:
         return node in self._pruned
 
     def all_members(self) -> dict[NodeKey, Member]:
-        """All members, hidden or not, and the nodes in quarantine."""
+        """Including hidden and quarantined ones."""
         return {**self.with_hidden, **self.quarantined}
 
     def absent(self) -> dict[NodeKey, Member]:
@@ -193,7 +194,7 @@ class MemberDirectory:
     def is_hidden(self, node: NodeKey) -> bool:
         return node in self.with_hidden and node not in self.members
 
-    # The nodes of admins.
+    # Mapping admin keys to nodes.
 
     def certificates_of(self, admin: AdminCertificate) -> frozenset[bytes]:
         """The hashes of all certificates that this admin's key ever had."""
@@ -206,17 +207,16 @@ class MemberDirectory:
         if admin.key in all_members:
             return all_members[admin.key]
         found = [member for member in all_members.values() if is_founder(member.certified, admin)]
-        # Another admin could sign such a certificate for any node. So certificates that this admin signed itself take
-        # precedence.
+        # Any admin could forge a founder's certificate, so prefer one that this admin signed.
         found = [member for member in found if member.certified.admin in self.certificates_of(admin)] or found
         return found[0] if len(found) == 1 else None
 
     def admin_nodes(self) -> list[NodeKey]:
-        """The nodes that are admins. The one that has been an admin for longest comes first."""
+        """The nodes that are admins, the longest-serving first."""
         return list(dict.fromkeys(holder.key for holder in map(self.holder, self.admins) if holder is not None))
 
     def first_admin_up(self) -> NodeKey | None:
-        """The first of `admin_nodes` whose daemon is up. It does the work that only one admin has to do."""
+        """The longest-serving admin that is up. It does the work that only one admin has to do."""
         return next(filter(self.is_up, self.admin_nodes()), None)
 
     def founder(self) -> NodeKey | None:

@@ -1,10 +1,10 @@
-"""Since when members are dead, as this node sees it. `members` shows these times, and `forget --dead-for` uses them.
+"""Records since when each failed member is offline, for `members` and for `forget --dead-for`.
 
-A time is that at which this node pruned the member. It is saved in the mesh's files. After a restart all members count
-as alive until they are pruned again, and those get their saved times back.
+The time is when this node's failure detector pruned the member. It is saved in the mesh's files. After a restart all
+members count as alive. A member that is then pruned without having been seen gets its saved time back.
 
-A death is *witnessed* if this node saw the member alive just before. Only then is the time also that at which the
-member was last seen. Otherwise the member may have died long ago, while this node was off.
+A failure is *observed* (`witnessed_deaths` on disk) if this node saw the member alive just before. Only then is the
+time also the member's "last seen" time. Otherwise the member may have failed long ago, while this node was off.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 STARTUP_GRACE_SECONDS = 600.0
-"""A member that is not pruned again within this time after a start has come back meanwhile."""
+"""A member that is not pruned again within this time after a start has recovered."""
 SAVE_INTERVAL_SECONDS = 1.0
 SAVED_PER_SECOND = 50
-"""Entries that are written a second, on average. So a long list is saved less often."""
+"""The average number of entries written per second. A long list is therefore saved less often."""
 MAX_SAVED = 20_000
 MAX_SAVED_OBSERVED = 5_000
 
@@ -36,7 +36,7 @@ class FailureTimes(Behaviour):
         self._context = context
         self._directory = context.directory
         self._directory.dead_before_start = dict(context.committer.stored.dead_since)
-        self._witnessed = set(context.committer.stored.witnessed_deaths)
+        self._observed = set(context.committer.stored.witnessed_deaths)
         self._pruned: frozenset[NodeKey] = frozenset()
         self._grace_ends_at: float | None = None
         self._save_at: float | None = None
@@ -52,23 +52,24 @@ class FailureTimes(Behaviour):
         with directory.dead_since.mutate() as since:
             for node in self._pruned - message.pruned:
                 del since[node]
-                self._witnessed.discard(node[:PREFIX_BYTES])
+                self._observed.discard(node[:PREFIX_BYTES])
             for node in message.pruned - self._pruned:
-                since[node] = self._time_of_death(node[:PREFIX_BYTES], node not in message.unseen)
+                since[node] = self._record_failure(node[:PREFIX_BYTES], is_observed=node not in message.unseen)
             directory.dead_since = since.finish()
         self._pruned = message.pruned
         self._save_at = max(now, self._no_save_before)
 
-    def _time_of_death(self, prefix: bytes, is_witnessed: bool) -> int:
+    def _record_failure(self, prefix: bytes, is_observed: bool) -> int:
+        """Consume the saved time of the member with this key prefix. Returns its failure time, in Unix seconds."""
         saved = self._directory.dead_before_start.pop(prefix, None)
-        if is_witnessed:
-            self._witnessed.add(prefix)
-        return self._context.wall() if is_witnessed or saved is None else saved
+        if is_observed:
+            self._observed.add(prefix)
+        return self._context.wall() if is_observed or saved is None else saved
 
     def act(self, schedule: Schedule) -> list[Message]:
         directory = self._directory
         if directory.dead_before_start and schedule.is_due(self._grace_ends_at):
-            self._witnessed -= directory.dead_before_start.keys()
+            self._observed -= directory.dead_before_start.keys()
             directory.dead_before_start = {}
             self._save_at = schedule.now
         if not self._context.committer.is_writing_files and schedule.is_due(self._save_at):
@@ -76,7 +77,7 @@ class FailureTimes(Behaviour):
         if directory.dead_since is self._announced:
             return []
         self._announced = directory.dead_since
-        return [m.DeadSinceChanged(self._context.mesh, directory.dead_since, frozenset(self._witnessed))]
+        return [m.DeadSinceChanged(self._context.mesh, directory.dead_since, frozenset(self._observed))]
 
     def _save(self, now: float) -> None:
         directory, committer = self._directory, self._context.committer
@@ -84,6 +85,6 @@ class FailureTimes(Behaviour):
         oldest = tuple(sorted(times.items(), key=lambda entry: entry[::-1])[:MAX_SAVED])
         self._save_at = None
         self._no_save_before = now + max(SAVE_INTERVAL_SECONDS, len(oldest) / SAVED_PER_SECOND)
-        witnessed = tuple(prefix for prefix, _ in oldest if prefix in self._witnessed)[-MAX_SAVED_OBSERVED:]
-        if (oldest, witnessed) != (committer.stored.dead_since, committer.stored.witnessed_deaths):
-            committer.commit(Change(files=replace(committer.stored, dead_since=oldest, witnessed_deaths=witnessed)))
+        observed = tuple(prefix for prefix, _ in oldest if prefix in self._observed)[-MAX_SAVED_OBSERVED:]
+        if (oldest, observed) != (committer.stored.dead_since, committer.stored.witnessed_deaths):
+            committer.commit(Change(files=replace(committer.stored, dead_since=oldest, witnessed_deaths=observed)))

@@ -1,6 +1,6 @@
-"""Leaving a mesh, and the warnings before a member leaves, is evicted or stops being an admin.
+"""Handles `leave-mesh`, and lists what the mesh would lose if a member left, was evicted or stopped being an admin.
 
-A leave is a signed document. The mesh ends on this node shortly after the document was saved and sent.
+A leave is a signed document. The node stops the mesh shortly after that document is saved and sent.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, chunks
 
 LINGER_AFTER_LEAVE = 1.0
-"""Seconds in which the news of a leave can spread before the mesh is taken down."""
+"""Seconds in which gossip can spread the leave before the mesh is stopped."""
 WAIT_FOR_OFFERS = 5.0
-"""Seconds that a leave waits for running members to adopt the rights that this admin has changed."""
+"""Seconds that a leaving admin waits for online members to adopt certificates with changed permissions."""
 EXTRA_RECIPIENTS = 4
-"""How many peers get a leave in addition to the neighbours on the rings. The neighbours may stop at the same moment and
-never pass it on."""
+"""Peers that get the leave in addition to this node's gossip neighbours, which may stop at the same moment and never
+forward it."""
 
 
 class LeaveCommands:
@@ -37,8 +37,9 @@ class LeaveCommands:
         self._waits_until: float | None = None
         self._over_at: float | None = None
 
-    def has_to_wait(self, schedule: Schedule) -> bool:
-        """Whether a leave that is next in line has to wait. The offers of an admin end with its membership."""
+    def poll_must_wait(self, schedule: Schedule) -> bool:
+        """Whether a queued leave has to wait. The first call starts the timeout. Certificates that an admin offers to
+        members are withdrawn when the admin leaves."""
         if self._waits_until is None:
             self._waits_until = schedule.now + WAIT_FOR_OFFERS
         may_adopt = any(
@@ -48,7 +49,7 @@ class LeaveCommands:
 
     @method_handles(LEAVE_MESH)
     def leave(self, arguments: InMesh) -> Change[LeftMesh]:
-        """If the leave succeeds, the Node actor answers the request, once the mesh has stopped."""
+        """On success the Node actor sends the response, once the mesh has stopped."""
         context = self._context
         context.lifecycle.enter(State.LEAVING)
         self._waits_until = None
@@ -67,13 +68,13 @@ class LeaveCommands:
         return Change(documents=documents, on_saved=saved, on_failed=failed)
 
     def is_over(self, schedule: Schedule) -> bool:
-        """Whether this node has left, and the news has had time to spread."""
+        """Whether this node has left, and the leave has had time to spread."""
         return schedule.is_due(self._over_at)
 
     @method_handles(REMOVAL_LOSSES)
     def list_losses(self, arguments: LossesRequest) -> Change[Losses]:
-        """Answer with what the mesh would lose together with a member: its last admin, the root key, or the changes of
-        rights that only this node offers."""
+        """List what the mesh would lose with a member: its last admin, the root key, or permission changes that only
+        this node offers."""
         losses = _losses(self._context.directory, self._context.authority, arguments.get("node"))
         if arguments.get("node") is None and (members := self._renewer.members_with_old_permissions()):
             names = ", ".join(sorted(member.record.name for member in members))
@@ -86,12 +87,12 @@ class LeaveCommands:
 
 
 def _losses(directory: MemberDirectory, authority: Authority, text: str | None) -> list[Problem]:
-    """The warnings for the member that `text` names. Without `text`, for this node."""
+    """The warnings for removing the member that `text` names. Without `text`, for this node."""
     all_members, mesh = directory.all_members(), directory.mesh_name
     try:
         target = find_member(directory, text) if text is not None else all_members.get(directory.own)
         if text is not None:
-            authority.admin()  # Only an admin can remove another member.
+            authority.require_admin()
     except LocalError:
         # The command itself will report what is wrong.
         return []

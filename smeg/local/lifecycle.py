@@ -1,4 +1,4 @@
-"""The states of this node in one mesh, and the transitions between them."""
+"""Defines the life-cycle states of this node in one mesh, and the allowed transitions."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ NEXT: Mapping[State, frozenset[State]] = {
     State.LEAVING: frozenset({State.ACTIVE, State.STOPPED}),
     State.STOPPED: frozenset(),
 }
-"""Only a joiner has to ask another member before it saves. A leave that cannot be saved leads back to `ACTIVE`."""
+"""Only a joining node passes through `JOINING`. A leave that cannot be saved returns to `ACTIVE`."""
 
 
 class Lifecycle:
@@ -41,7 +41,6 @@ class Lifecycle:
 
     @property
     def active(self) -> bool:
-        """Whether this node does everything that a member does."""
         return self.state is State.ACTIVE
 
     def enter(self, state: State) -> None:

@@ -1,4 +1,5 @@
-"""Finds the node or the device that a command names. `smeg/model/membership/name_resolution.py` has the rules."""
+"""Resolves the name, alias or id prefix in a command to a node or device. `smeg/model/membership/name_resolution.py`
+defines the matching."""
 
 from __future__ import annotations
 
@@ -31,24 +32,26 @@ from smeg.model.membership.name_resolution import (
 
 
 class _Rank(IntEnum):
-    """The name of a node that people do not see must not be in the way of one that they see."""
+    """The lowest rank wins an ambiguous name, so that an unlisted node never shadows one that `members` shows."""
 
     SHOWN = 0
     HIDDEN = 1
+    """An offline ephemeral member."""
     FORGOTTEN = 2
+    """Removed by `forget`, until it returns."""
     GONE = 3
 
 
 def matching_nodes(directory: MemberDirectory, text: str) -> list[NodeKey]:
-    """All nodes that a text may mean, also forgotten and former ones. The key of an admin counts like a node's.
-    Raises `LocalError` for the name of a former member that begins another id."""
+    """All nodes and admin keys that a text matches, including forgotten and former nodes. Raises `LocalError` if the
+    text is a former member's name that happens to be a prefix of another node's id."""
     found = Naming(_named_nodes(directory)).meanings(text)
     _check_not_stale(directory, text, found)
     return found
 
 
 def find_node(directory: MemberDirectory, text: str) -> NodeKey:
-    """The only one of `matching_nodes`. Raises `LocalError`."""
+    """The only one of the `matching_nodes`. Raises `LocalError`."""
     found = matching_nodes(directory, text)
     _check_unique(directory, text, found, {})
     return found[0]
@@ -58,9 +61,9 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
     """Like `find_node`, or a device with the peer that has added it. Raises `LocalError`."""
     directory = context.directory
     devices = context.facts.devices
-    everything: list[Named[NodeKey | IPv6Address]] = [*_named_nodes(directory)]
-    everything += named_devices(devices, directory.members)
-    found = Naming(everything).meanings(text)
+    candidates: list[Named[NodeKey | IPv6Address]] = [*_named_nodes(directory)]
+    candidates += named_devices(devices, directory.members)
+    found = Naming(candidates).meanings(text)
     _check_not_stale(directory, text, found)
     _check_unique(directory, text, found, devices)
     if not isinstance(found[0], IPv6Address):
@@ -73,14 +76,14 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
 def identify(context: MeshContext, arguments: IdentifyRequest) -> Change[Identified]:
     directory, text = context.directory, arguments["node"]
     node = find_node_or_device(context, text) if arguments.get("devices") else find_node(directory, text)
-    if isinstance(node, tuple) or node == directory.own or _is_called(directory, node, text):
+    if isinstance(node, tuple) or node == directory.own or _has_name(directory, node, text):
         return Change(response={"by_prefix": None})
     member = directory.all_members().get(node) or directory.forgotten.get(node)
     return Change(response={"by_prefix": {"node": node_id(node), "name": member.record.name if member else ""}})
 
 
 def find_member(directory: MemberDirectory, text: str) -> Member:
-    """The member that a text means, also if it is hidden or in quarantine. Raises `LocalError`."""
+    """The member that a text names, even if it is hidden or quarantined. Raises `LocalError`."""
     return as_member(directory, text, find_node(directory, text))
 
 
@@ -108,7 +111,7 @@ def check_not_self(directory: MemberDirectory, node: NodeKey) -> None:
 
 
 def _named_nodes(directory: MemberDirectory) -> Iterable[Named[NodeKey]]:
-    """Every node is in it once, with its lowest rank."""
+    """Each known node once, with its lowest rank."""
     admin_keys = (Named(admin.key, node_id(admin.key), (), _Rank.FORGOTTEN) for admin in directory.admins)
     in_order = (
         *(Named(key, node_id(key), (), _Rank.GONE) for key in directory.ever_joined()),
@@ -120,16 +123,16 @@ def _named_nodes(directory: MemberDirectory) -> Iterable[Named[NodeKey]]:
     return {each.value: each for each in in_order}.values()
 
 
-def _is_called(directory: MemberDirectory, node: NodeKey, text: str) -> bool:
+def _has_name(directory: MemberDirectory, node: NodeKey, text: str) -> bool:
     member = directory.with_hidden.get(node) or directory.quarantined.get(node) or directory.forgotten.get(node)
     return member is not None and canonical(text) in names_of(member)
 
 
 def _check_not_stale(directory: MemberDirectory, text: str, found: Collection[NodeKey | IPv6Address]) -> None:
-    """A stale name in a script must not mean whoever has an id that begins like it."""
+    """Refuse a former member's name, which may linger in a script, as an id prefix of another node."""
     if not found or not 0 < len(text) < SHORT_ID_LENGTH:
         return
-    is_name = any(isinstance(each, IPv6Address) or _is_called(directory, each, text) for each in found)
+    is_name = any(isinstance(each, IPv6Address) or _has_name(directory, each, text) for each in found)
     if not is_name and canonical(text) in directory.former_names():
         message = f"{canonical(text)!r} was the name of a former member of {directory.mesh_name}"
         raise LocalError("unknown-node", message, "to name a node by the beginning of its id, give more characters")

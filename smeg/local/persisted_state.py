@@ -1,5 +1,5 @@
-"""Reads what is on disk about this node in a mesh: its certificates, its newest record and annexes, and whether it has
-left."""
+"""Loads this node's own state in a mesh from the stored documents: its certificates, newest record and annexes, and
+whether it has left."""
 
 from __future__ import annotations
 
@@ -21,22 +21,21 @@ from smeg.model.storage.stored_mesh import StoredMesh
 class PersistedState(Struct, frozen=True):
     certified: CertifiedNode
     record: Record | None
-    """The newest record of this node. None if there is none yet, or if the database was lost."""
+    """The newest signed record of this node. None if there is none yet, or if the database was lost."""
     annexes: tuple[Annex, ...]
-    """The annexes of this node."""
     left: bool
-    """Whether this node has signed that it leaves, in its latest membership."""
+    """Whether this node has signed a leave during its latest membership."""
 
 
 def documents_mentioning(node: NodeKey, documents: Iterable[bytes]) -> tuple[bytes, ...]:
-    """The documents that contain the key of a node, which include all that it has signed itself. `load_persisted_state`
-    needs no others. They are found without parsing."""
+    """The documents that contain a node's key, which include all that it has signed. A substring search avoids parsing.
+    `load_persisted_state` needs no other documents."""
     name = base64(node).encode()
     return tuple(raw for raw in documents if name in raw)
 
 
 def load_persisted_state(stored: StoredMesh, node: NodeKey, verifier: Verifier) -> PersistedState:
-    """Read what is on disk about `node` in its mesh. Raises `RemoteError` if its admission proves nothing."""
+    """Raises `RemoteError` if the stored certificate chain is invalid."""
     certified = verify_admission(stored.id, stored.admission, verifier)
     own = [
         statement
@@ -50,12 +49,13 @@ def load_persisted_state(stored: StoredMesh, node: NodeKey, verifier: Verifier) 
 
 
 def _has_left(own: Iterable[Record | Remove | Annex], certified: CertifiedNode) -> bool:
-    ends = (end for end in own if isinstance(end, Remove) and end.serial >= certified.serial)
-    return isinstance(next(ends, None), Leave)
+    removals = (removal for removal in own if isinstance(removal, Remove) and removal.serial >= certified.serial)
+    return isinstance(next(removals, None), Leave)
 
 
 def verify_admission(mesh: str, admission: Iterable[bytes], verifier: Verifier) -> CertifiedNode:
-    """The node that an admission certifies. Its last document is the credential. Raises `RemoteError`."""
+    """Verify a certificate chain (`admission`, leaf last), and return the node that it certifies. Raises
+    `RemoteError`."""
     certificates: dict[bytes, Certificate] = {}
     last = b""
     for raw in admission:

@@ -1,12 +1,12 @@
-"""Decides when this node's record and its annexes are signed again, and commits them (`committer`).
+"""Decides when this node's record (its signed name, endpoints and role) and annexes are re-signed, and commits them.
 
-Behaviours set what the documents should contain, in `Publisher.writer` and `Publisher.annexes`. Both kinds go to
-every member, so changes that follow each other closely are published together.
+Background tasks set the wanted contents through `Publisher.writer` and `Publisher.annexes`. Both kinds of document are
+gossiped to every member, so changes in quick succession are batched.
 
-If other members know a newer document of this node than it has written itself, a second daemon may be running with a
-copy of its state folder. The two would outbid each other for ever. So this node waits longer after each such conflict,
-and reports it to its user. That lasts only until one of the two gives way (`identity/duplicate_identity.py`), which
-older releases never do.
+A *conflict* is a newer document of this node that this daemon has not written. A second daemon may then be running with
+a copy of the state folder, and the two would supersede each other's documents for ever. So this node backs off
+exponentially and reports a problem, until one daemon pauses (`identity/duplicate_identity.py`). Older releases never
+do.
 """
 
 from __future__ import annotations
@@ -32,13 +32,13 @@ from smeg.problems.members import SECOND_DAEMON
 from smeg.schedule import Schedule
 
 RECORD_INTERVAL = 1.0
-"""The shortest time between two records, in seconds. A record that names a client's new relay does not wait."""
+"""The minimum seconds between two records. A record that announces a client's new relay is exempt."""
 
 FIRST_PAUSE = 1.0
 """Seconds for which nothing is published after a conflict. The time doubles with each further conflict."""
 LONGEST_PAUSE = 32.0
 ALARM_LASTS = 600.0
-"""Seconds without a conflict after which the alarm ends."""
+"""Seconds without a conflict after which the problem is cleared."""
 STARTUP_GRACE = 60.0
 """Seconds after the start in which a conflict proves nothing: a node whose disk was lost or restored finds its own
 earlier documents."""
@@ -55,7 +55,7 @@ class Publisher:
         self._next_record_at = 0.0
         self.annexes = OwnAnnexes(self._mesh, directory.own, identity)
         self.paused = False
-        """Whether nothing may be published yet, because this node was restored from a backup (`restored`)."""
+        """Set while a node that was restored from a backup catches up (`identity/backup_recovery.py`)."""
 
     @property
     def writer(self) -> OwnRecordWriter:
@@ -80,7 +80,7 @@ class Publisher:
         return overlay_address(self._mesh, self.certified.wireguard, self.record.collision)
 
     def begin(self, writer: OwnRecordWriter, annexes_on_disk: Iterable[Annex], now: float) -> None:
-        """This node has a certificate: from the disk, or because it has just joined."""
+        """Start publishing, once this node has a certificate from the disk or from joining."""
         self._writer = writer
         if writer.record is not None:
             self._name_check.resume(writer.record.name, now)
@@ -103,7 +103,7 @@ class Publisher:
                 if self._writer.merge_members(message.members):
                     self._conflicts.note_conflict(now)
             case m.DuplicatePaused() if self._writer is not None:
-                # Members that have the twin's record dial the twin, so that record may never arrive here.
+                # Members with the duplicate's record connect to the duplicate, so that record may never arrive here.
                 self._writer.raise_counter(message.counter + COUNTER_SKIP)
                 self._writer.supersede(self.record)
                 self._conflicts.end()
@@ -122,7 +122,7 @@ class Publisher:
         earlier_holders = self._name_check.poll(name, members, schedule, is_catching_up, self._directory.absent)
         if earlier_holders is not None:
             writer.set_earlier_holders(earlier_holders)
-        # The annexes come first, because the record's floor voids the annexes that they replace.
+        # The annexes come first, because the next record may invalidate the annexes that they replace.
         has_unsigned_bodies = self.annexes.has_unsigned_bodies
         if schedule.is_due(self._annexes_at()) and (annexes := self.annexes.sign_if_changed(now)):
             self._committer.commit_annexes(annexes, blocks_commands=has_unsigned_bodies)
@@ -135,7 +135,7 @@ class Publisher:
         self._conflicts.act(schedule)
 
     def is_about_to_sign_annexes(self, now: float) -> bool:
-        """Whether behaviours have set annexes that neither a full disk nor a second daemon holds back."""
+        """Whether changed annexes wait to be signed, and neither a failed write nor a conflict delays that."""
         is_held_back = self._committer.has_failed_changes or now < self._conflicts.paused_until
         return not is_held_back and self.annexes.has_unsigned_bodies
 
@@ -158,19 +158,19 @@ class Publisher:
 
 
 class ConflictBackoff:
-    """Detects a second daemon by its conflicts with this one. `name` is the name of the mesh."""
+    """Delays publishing after conflicts, and reports the second daemon. `name` is the name of the mesh."""
 
     def __init__(self, name: str) -> None:
         self._name = name
         self._startup_ends_at: float | None = None
         self._backoff = Backoff(None, FIRST_PAUSE, LONGEST_PAUSE, ALARM_LASTS)
         self._last_conflict_at: float | None = None
-        """When others last knew a document that this daemon had not written; None if the problem is over."""
+        """None while there is no problem."""
         self.paused_until = 0.0
         """Nothing may be published before this time."""
 
     def begin(self, now: float) -> None:
-        """This node publishes its own documents from now on."""
+        """Start the grace period."""
         self._startup_ends_at = now + STARTUP_GRACE
 
     def is_past_startup(self, now: float) -> bool:
@@ -178,12 +178,11 @@ class ConflictBackoff:
         return self._startup_ends_at is not None and now >= self._startup_ends_at
 
     def note_conflict(self, now: float) -> None:
-        """Others know a newer document of this node that it has not written itself."""
         self._last_conflict_at = now
         self.paused_until = now + self._backoff.failed(now)
 
     def end(self) -> None:
-        """The other daemon has given way."""
+        """Clear the conflict, because the other daemon has paused."""
         self._last_conflict_at, self.paused_until = None, 0.0
 
     def act(self, schedule: Schedule) -> None:

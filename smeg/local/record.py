@@ -1,7 +1,7 @@
-"""Writes this node's own record in one mesh. Nothing else writes it, and its counter never goes back.
+"""Signs this node's record in one mesh: the gossiped document with its name, endpoints, role and profile.
 
-Behaviours set the fields that they own. `sign_if_changed` signs the next record if the contents have changed, and
-`publisher` decides when to call it.
+The record with the highest counter (sequence number) wins, so the counter never decreases. Background tasks set the
+fields that they own, and `publisher.py` decides when to call `sign_if_changed`.
 """
 
 from __future__ import annotations
@@ -28,12 +28,11 @@ from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 COUNTER_JUMP = 2**20
-"""After a loss of the database, the counter is raised by a random multiple of this, far above anything published
-before."""
+"""After a loss of the database, the counter jumps by a random multiple of this, far above any value used before."""
 
 
 def contents_of(record: Record) -> OwnRecord:
-    """The contents of a record, as its node has written them."""
+    """The fields of a signed record that its node chooses."""
     return OwnRecord(
         record.name,
         record.gossip,
@@ -56,27 +55,27 @@ def contents_of(record: Record) -> OwnRecord:
 
 
 def sign_with_counter_jump(record: Record, identity: Secret, random: Random) -> Document:
-    """The same record with a counter far above any that its node may have used since. `identity` is the node's secret
+    """Re-sign a record with a counter far above any that its node may have used since. `identity` is the node's secret
     key."""
     counter = record.counter + COUNTER_JUMP * random.randint(1, 1000)
     return seal_record(record.mesh, contents_of(record), counter, record.credential, identity, record.node)
 
 
 class OwnRecordWriter:
-    """`wanted` are the contents that the record should have, `certified` is what this node's certificates prove."""
+    """`wanted` has the contents for the next record. `certified` is this node as its certificate chain describes it."""
 
     def __init__(self, mesh: str, identity: Secret, wanted: OwnRecord, certified: CertifiedNode) -> None:
         self._mesh = mesh
         self._identity = identity
         self._wanted = wanted
         self._written: tuple[OwnRecord, bytes] | None = None
-        """The contents and the credential of the newest record. None if a new one is needed in any case."""
+        """The contents and the certificate hash of the newest record. None forces a new record."""
         self.certified = certified
         self.record: Record | None = None
         """The newest record, on disk or about to be saved."""
         self.counter = 0
         self._last_foreign_hash = b""
-        """The hash of the newest record of this node that others knew and that was not written here."""
+        """The hash of the newest replicated record of this node that this daemon did not write."""
 
     @property
     def wanted(self) -> OwnRecord:
@@ -105,12 +104,12 @@ class OwnRecordWriter:
         self.record = record
 
     def resume_without_record(self, random: Random) -> None:
-        """Continue without a record, although there was one before the database was lost."""
+        """Continue after the previous record was lost with the database."""
         self.counter = COUNTER_JUMP * random.randint(1, 1000)
 
     @property
     def floor(self) -> int:
-        """Annexes of this node with a lower counter are void, at the latest when the next record is published."""
+        """The lowest counter of a valid annex. Other nodes drop older annexes when they get the next record."""
         return self._wanted.floor
 
     def raise_floor(self, floor: int) -> None:
@@ -122,7 +121,7 @@ class OwnRecordWriter:
         return self.counter
 
     def raise_counter(self, counter: int) -> None:
-        """Use only higher counters from now on, because this node has used this one before."""
+        """Use only counters above this one from now on."""
         self.counter = max(self.counter, counter)
 
     def has_news(self) -> bool:
@@ -130,14 +129,15 @@ class OwnRecordWriter:
         return self._written != (self._wanted, self.certified.credential)
 
     def supersede(self, record: Record) -> None:
-        """Sign another record even if nothing has changed, unless there is a newer one than this already."""
+        """Force a new record above this one, unless a newer one exists already."""
         if self.record is None or self.record.counter <= record.counter:
             self.raise_counter(record.counter)
             self._written = None
 
     def has_changed_relay(self) -> bool:
         """Whether the newest record names a relay that this node no longer uses."""
-        return self.record is not None and self.record.via[:1] not in ((), self._wanted.via[:1])
+        published_relay = self.record.via[:1] if self.record is not None else ()
+        return bool(published_relay) and published_relay != self._wanted.via[:1]
 
     def sign_if_changed(self) -> Document | None:
         """The next record, if the contents have changed."""
@@ -152,8 +152,9 @@ class OwnRecordWriter:
         return document
 
     def merge_members(self, members: Members) -> bool:
-        """Adapt to the records that others know: a newer record of this node, or a member with a lower key at the same
-        address. Returns whether there is a newer record that this daemon has neither written nor seen before."""
+        """Adapt to the replicated records: supersede a newer record of this node, and pick the next address if a member
+        with a lower key has the same one. Returns whether a newer record appeared that this daemon has neither written
+        nor seen."""
         own = members.get(self.certified.node)
         if own is None:
             return False
@@ -170,8 +171,7 @@ class OwnRecordWriter:
         return is_unexpected
 
     def _is_newer(self, replicated: Record) -> bool:
-        """Whether the record of this node that other members have takes precedence over the newest one here. It does
-        if the two differ but have the same counter."""
+        """Whether the replicated record of this node has a higher counter, or the same counter with other contents."""
         if self.record is None:
             return replicated.counter > self.counter
         if replicated.counter == self.record.counter:
@@ -200,11 +200,12 @@ class OwnRecordWriter:
         self._wanted = replace(self._wanted, via=via)
 
     def set_earlier_holders(self, earlier_holders: tuple[NodeKey, ...]) -> None:
-        """Set the members that had the name of this node before it did."""
+        """Set the members that had this node's name first, and so win the name conflict."""
         self._wanted = replace(self._wanted, earlier_holders=earlier_holders)
 
     def set_expiry_and_tally(self, ends: int, tally: bytes | None = None) -> None:
-        """Set the end of the record, which never goes back, and the tally unless it is None."""
+        """Set an ephemeral record's expiry, which never decreases, and the signed count of token uses unless it is
+        None."""
         wanted = self._wanted
         self._wanted = replace(wanted, ends=max(wanted.ends, ends), tally=wanted.tally if tally is None else tally)
 
@@ -224,11 +225,11 @@ class OwnRecordWriter:
         self._wanted = wanted
 
     def revert_profile(self, profile: NodeProfile) -> None:
-        """The newest record could not be saved. The next one has this earlier profile again."""
+        """Roll back to this profile, because the newest record could not be saved."""
         self._wanted = replace(self._wanted, profile=profile)
         self._written = None
 
     def leave(self, wall: int) -> Document:
-        """The document by which this node leaves the mesh. `wall` is in seconds since 1970."""
+        """Sign the document by which this node leaves the mesh. `wall` is in Unix seconds."""
         certified = self.certified
         return seal_leave(self._mesh, certified.node, certified.serial, self.next_counter(), self._identity, wall)

@@ -1,7 +1,8 @@
-"""Signs the next version of a setting: a person's change, or a copy of what counts.
+"""Signs the next version of a mesh-wide setting: a user's change, or a copy of the winning version.
 
-A replica has room for two versions of each admin, one with an odd and one with an even number. A number is skipped if
-it would replace a version that is still needed.
+A setting is a multi-value register with version vectors (`smeg/model/settings/merged_state.py`). A *trial* is a
+commit-confirmed change, which lapses unless it is confirmed. A replica has two slots for each admin: one for an odd
+version number and one for an even one. A number is skipped if the version in its slot is still needed.
 """
 
 from __future__ import annotations
@@ -22,6 +23,8 @@ from smeg.model.settings.rules_value import summary
 from smeg.model.settings.setting_versions import Version, highest, seen_in
 from smeg.replacing import replace
 
+_NO_HARM, _RISKS_CHANGE, _LOSES_CHANGE = (0, 0), (2, 0), (3, 0)
+
 
 class SignedVersion(Struct, frozen=True):
     number: int
@@ -29,7 +32,7 @@ class SignedVersion(Struct, frozen=True):
 
 
 class SettingSigner:
-    """The methods that sign raise `LocalError` if this node is no admin. `wall` gives seconds since 1970."""
+    """The methods that sign raise `LocalError` if this node is no admin. `wall` returns Unix seconds."""
 
     def __init__(self, mesh: str, authority: Authority, directory: MemberDirectory, wall: Callable[[], int]) -> None:
         self._mesh = mesh
@@ -37,26 +40,26 @@ class SettingSigner:
         self._directory = directory
         self._wall = wall
         self._last: dict[str, int] = {}
-        """The last number that was signed here, for the settings whose documents may still be on their way."""
+        """By setting, the last number signed here, until the replica has that version."""
 
     def continue_above(self, name: str, number: int) -> None:
         """Sign only higher versions of a setting, also if the database has lost the version with this number."""
         self._last[name] = number
 
     def time(self) -> int:
-        """In seconds since 1970, by the clock that most members have."""
+        """The time in Unix seconds, corrected by this host's offset from the clocks of most members."""
         return max(0, self._wall() - self._directory.facts.settings.clock.ahead)
 
-    def change(
+    def sign_change(
         self,
         state: MergedState,
         value: Callable[[int], bytes],
         confirms: SettingChange | None = None,
         trial_begins: int | None = None,
     ) -> SignedVersion:
-        """Sign a person's change. `value` gets its number. It replaces all versions that are known here, but one that
-        `confirms` a trial replaces only what the trial did. `trial_begins` is a result of `time`."""
-        number = self._next_number(state, lasts=trial_begins is None)
+        """Sign a user's change. `value` maps the version number to the value. The change supersedes all known versions,
+        or, if it `confirms` a trial, only what the trial superseded. `trial_begins` is a result of `time`."""
+        number = self._next_number(state, is_permanent=trial_begins is None)
         if confirms is not None:
             seen = highest([*confirms.seen.items(), confirms.id])
         else:
@@ -65,22 +68,22 @@ class SettingSigner:
         causal_context = CausalContext(seen, disputed=state.disputed, in_future=state.in_future)
         return self._sign(state.name, number, value(number), causal_context, trial_begins)
 
-    def for_token(self, name: str, value: bytes, token: TokenSummary) -> tuple[bytes, ...]:
+    def sign_for_token(self, name: str, value: bytes, token: TokenSummary) -> tuple[bytes, ...]:
         """Sign the only version of a setting about a new token."""
         admin, seed = self._authority.admin()
         signed = seal_setting(self._mesh, name, 1, value, admin.document, seed, self.time(), CausalContext({}), token)
         return tuple(document.raw for document in signed)
 
-    def copy(self, state: MergedState) -> SignedVersion:
-        """Sign the winner again. This ends all trials that do not win."""
+    def sign_copy(self, state: MergedState) -> SignedVersion:
+        """Re-sign the winning version under a higher number. This ends all trials that do not win."""
         winner = state.winner
         original = self._with_admin(winner.change) if winner is not None else None
         causal_context = CausalContext(seen_in(state.versions), True, original, state.disputed, state.in_future)
         value = winner.setting.value if winner is not None else b""
-        return self._sign(state.name, self._next_number(state, repeats=original), value, causal_context)
+        return self._sign(state.name, self._next_number(state, copy_of=original), value, causal_context)
 
-    def merged(self, state: MergedState, value: bytes) -> SignedVersion:
-        """Sign the result of merging the rivals. Only release 3 uses it."""
+    def sign_merge(self, state: MergedState, value: bytes) -> SignedVersion:
+        """Sign the merged value of the concurrent versions. Only release 3 reads it."""
         causal_context = CausalContext(seen_in(state.versions), is_copy=True)
         return self._sign(state.name, self._next_number(state), value, causal_context)
 
@@ -102,34 +105,36 @@ class SettingSigner:
         tops = {name: merged_states[name].highest_number for name in self._last if name in merged_states}
         self._last = {name: number for name, number in self._last.items() if tops.get(name, 0) < number}
 
-    def _next_number(self, state: MergedState, lasts: bool = False, repeats: SettingChange | None = None) -> int:
+    def _next_number(self, state: MergedState, is_permanent: bool = False, copy_of: SettingChange | None = None) -> int:
         signer = node_key(self._authority.admin()[1])
         first = max(state.highest_number, self._last.get(state.name, 0)) + 1
 
-        def loss(number: int) -> tuple[int, int]:
+        def cost(number: int) -> tuple[int, int]:
             key = lasting_key(setting_key(state.name, number, 0), b"", signer)
             replaced = next((each for each in state.versions if each.setting.key == key), None)
-            return _loss(state, replaced, lasts, repeats) if replaced is not None else (0, 0)
+            return _overwrite_cost(state, replaced, is_permanent, copy_of) if replaced is not None else _NO_HARM
 
-        return min(first, first + 1, key=loss)
+        return min(first, first + 1, key=cost)
 
 
-def _loss(state: MergedState, replaced: Version, lasts: bool, repeats: SettingChange | None) -> tuple[int, int]:
-    """A measure of the harm if a new version takes the place of `replaced`. It `lasts` if it is neither a
-    trial nor a copy."""
+def _overwrite_cost(
+    state: MergedState, replaced: Version, is_permanent: bool, copy_of: SettingChange | None
+) -> tuple[int, int]:
+    """The sort key for the harm of overwriting the slot of `replaced`. `is_permanent`: the new version is neither a
+    trial nor a copy. `copy_of`: the change that the new version copies."""
     id_ = replaced.change_id
     if id_ is None:
-        return 0, 0
-    is_rival = any(each.change.id == id_ for each in (*state.concurrent, *state.without_trials().concurrent))
-    is_repeated = repeats is not None and repeats.id == id_
+        return _NO_HARM
+    is_concurrent = any(each.change.id == id_ for each in (*state.concurrent, *state.without_trials().concurrent))
+    is_copied = copy_of is not None and copy_of.id == id_
     if signers := {each.setting.by for each in state.versions if each is not replaced and each.change_id == id_}:
-        # Each admin keeps a version of its own rival, because the other admins may need the room of their copies.
-        gives_up_own = is_rival and replaced.setting.by == id_[0] and id_[0] not in signers
-        return (2, 0) if gives_up_own and not lasts and not is_repeated else (0, 0)
-    if is_repeated:
+        # Each admin keeps its own concurrent change, because other admins may overwrite their copies of it.
+        drops_own_change = is_concurrent and replaced.setting.by == id_[0] and id_[0] not in signers
+        return _RISKS_CHANGE if drops_own_change and not is_permanent and not is_copied else _NO_HARM
+    if is_copied:
         # While the parts of a long copy arrive, neither version is complete.
-        return (2, 0) if len(replaced.setting.value) > PART_BYTES else (0, 0)
-    if is_rival:
-        return 3, 0
-    # An earlier change counts again if the later ones are undone.
-    return (0, 0) if lasts or summary(replaced.setting).until else (1, replaced.number)
+        return _RISKS_CHANGE if len(replaced.setting.value) > PART_BYTES else _NO_HARM
+    if is_concurrent:
+        return _LOSES_CHANGE
+    # A superseded change takes effect again if the later ones are rolled back.
+    return _NO_HARM if is_permanent or summary(replaced.setting).until else (1, replaced.number)

@@ -1,4 +1,4 @@
-"""How this node gets into a mesh, and the secret keys that the daemon hands to each mesh."""
+"""Defines what the daemon passes to a mesh's actors at their start: how the node enters the mesh, and its keys."""
 
 from __future__ import annotations
 
@@ -10,15 +10,13 @@ from smeg.documents.keys import Secret
 
 
 class Origin(Enum):
-    """How this node gets into a mesh at this start."""
-
     FOUNDED = "founded"
     JOINED = "joined"
     RESUMED = "resumed"
 
 
 class Keys(Struct, frozen=True):
-    """The daemon's secret keys that a mesh needs."""
-
     identity: Secret
+    """The Ed25519 key that signs this node's documents."""
     curve: Secret
+    """The X25519 key of the gossip connections (ZeroMQ CURVE)."""

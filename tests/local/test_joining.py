@@ -17,8 +17,9 @@ from smeg.documents.removes import seal_evict
 from smeg.documents.tokens import Contact, read_token, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import Problem
+from smeg.local.contact_attempts import LONGEST_JOIN
 from smeg.local.core import Mesh
-from smeg.local.joining import LONGEST_JOIN, SERIAL_STEPS, JoinHandshake, JoinKeys
+from smeg.local.joining import SERIAL_STEPS, JoinHandshake, JoinKeys
 from smeg.local.startup import Keys, Origin
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from smeg.model.storage.stored_mesh import StoredMesh

@@ -10,7 +10,8 @@ from smeg.documents.keys import x25519_public
 from smeg.documents.tokens import Contact, Token, read_token, write_token
 from smeg.documents.verifier import Verifier
 from smeg.errors import RemoteError
-from smeg.local.joining import JOIN_GIVE_UP_AFTER, JoinHandshake
+from smeg.local.contact_attempts import JOIN_GIVE_UP_AFTER
+from smeg.local.joining import JoinHandshake
 from smeg.membership.address_book import AddressBook
 from smeg.replacing import replace
 from smeg.schedule import Schedule

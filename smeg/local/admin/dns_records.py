@@ -101,7 +101,7 @@ class DnsRecordCommands:
 
     def _key(self, text: str, arguments: Mapping[str, object]) -> str:
         """Raises `LocalError`, also if this node is no admin."""
-        self._context.authority.admin()
+        self._context.authority.require_admin()
         try:
             return key_of(text, (self._directory.mesh_name, self._context.mesh), _zones(arguments)["zone"])
         except ValueError as error:
@@ -139,7 +139,7 @@ class DnsRecordCommands:
 
     def _decide(self, key: str, name: DnsRecord | None, arguments: Mapping[str, object]) -> Change[ChangedName]:
         """A decision that counts already is signed again only to settle a conflict."""
-        signer, merged = self._context.settings, self._directory.facts.settings.merged_names
+        signer, merged = self._context.setting_signer, self._directory.facts.settings.merged_names
         before = merged.decisions.get(key)
         response = ChangedName(
             name=self._full_name(key, arguments),
@@ -166,7 +166,7 @@ class DnsRecordCommands:
                 )
             return packed
 
-        signed = signer.change(self._directory.setting(SETTING), value)
+        signed = signer.sign_change(self._directory.setting(SETTING), value)
         if name is None or name.forwarding == Forwarding():
             return Change(documents=signed.documents, response=response)
         # The details come first, so that members rarely have the domain without them.
@@ -182,7 +182,7 @@ class DnsRecordCommands:
             raise LocalError(
                 "too-many-names", f"the DNS servers would take more than {MAX_VALUE_BYTES} bytes", _MAKE_ROOM
             )
-        return self._context.settings.change(state, lambda _: packed).documents
+        return self._context.setting_signer.sign_change(state, lambda _: packed).documents
 
 
 def _zones(arguments: Mapping[str, object]) -> HostZones:

@@ -79,4 +79,4 @@ def _sign_setting(context: MeshContext, key: bytes, reason: str = "") -> tuple[b
         if client.wireguard == key
     )
     value = setting_value(next(names, ""), reason)
-    return context.settings.change(directory.setting(setting_name(key)), lambda _: value).documents
+    return context.setting_signer.sign_change(directory.setting(setting_name(key)), lambda _: value).documents

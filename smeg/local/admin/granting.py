@@ -78,7 +78,7 @@ def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) 
         return (), sorted(after)
     value = before.next_value(after, member.certified.joined_with)
     state = context.directory.setting(tags.of_member(member.key))
-    return context.settings.change(state, lambda _: value).documents, sorted(after)
+    return context.setting_signer.sign_change(state, lambda _: value).documents, sorted(after)
 
 
 def changed_grant(before: Grant, arguments: GrantRequest) -> Grant:

@@ -63,7 +63,9 @@ def invite(context: MeshContext, arguments: InviteRequest) -> Change[NewToken]:
     facts = TokenSummary.of(invitation)
     documents += exempt_new_token(context, facts)
     if named := tags.checked(arguments.get("tags") or ()):
-        documents += context.settings.for_token(tags.of_invitation(invitation.document.hash), tags.value(named), facts)
+        documents += context.setting_signer.sign_for_token(
+            tags.of_invitation(invitation.document.hash), tags.value(named), facts
+        )
     response = NewToken(token=token.reveal().decode(), id=_token_id(invitation.document.hash), changed=True)
     return Change(documents=documents, response=response)
 
@@ -118,7 +120,7 @@ def cancel_token(context: MeshContext, arguments: CancelTokenRequest) -> Change[
         "changed": True,
     }
     if key in _cancelled(directory) or TokenSummary.of(_invites(directory)[key]) in directory.retired_tokens():
-        context.authority.admin()  # Raises if this node is no admin.
+        context.authority.require_admin()
         return Change(response={**response, "changed": False})
     return Change(documents=_sign_end(context, key, _needed_users(directory, key)), response=response)
 

@@ -24,5 +24,5 @@ def set_ipv4(context: MeshContext, arguments: SetIpv4Request) -> Change[SignedIp
     state = context.directory.setting(SETTING)
     if (current.network, current.for_all) == (network, for_all) and not state.lost:
         return Change(response={"range": value, "changed": False})
-    documents = context.settings.change(state, lambda _: value.encode()).documents
+    documents = context.setting_signer.sign_change(state, lambda _: value.encode()).documents
     return Change(documents=documents, response={"range": value, "changed": True})

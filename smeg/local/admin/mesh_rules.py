@@ -36,7 +36,7 @@ class MeshRules(Behaviour):
         self._mesh = context.mesh
         self._directory = context.directory
         self._authority = context.authority
-        self._signer = context.settings
+        self._signer = context.setting_signer
         self._annexes = context.publisher.annexes
         self._wall = context.wall
 
@@ -54,7 +54,7 @@ class MeshRules(Behaviour):
     def undo(self, arguments: InMesh) -> Change[AppliedRules]:
         state = self._merged_state()
         self._trial(state)
-        signed = self._signer.copy(state.without_trials())
+        signed = self._signer.sign_copy(state.without_trials())
         return Change(documents=signed.documents, response=_applied(signed.number))
 
     @method_handles(RULES_REMOVE)
@@ -105,14 +105,14 @@ class MeshRules(Behaviour):
 
     def _trial(self, state: MergedState) -> ChangeVersion:
         """The rules that are on trial. Raises `LocalError` if there are none, or if this node is no admin."""
-        self._authority.admin()
+        self._authority.require_admin()
         self._directory.facts.settings.check_rules_known(self._directory.mesh_name)
         if state.winner is None or not rules_of(state.setting).until:
             raise LocalError("no-trial", "the rules are not on trial", "see `smeg-cli rules status`")
         return state.winner
 
     def _check_no_trial(self, state: MergedState) -> None:
-        self._authority.admin()  # Raises if this node is no admin.
+        self._authority.require_admin()
         if rules_of(state.setting).until and not self._directory.facts.settings.are_rules_lost:
             hint = "run `smeg-cli rules undo` to roll back now, or `smeg-cli rules confirm`"
             raise LocalError("rules-on-trial", "the current rules are still on trial", hint)
@@ -130,7 +130,7 @@ class MeshRules(Behaviour):
         if rules.equals_but_for_version(rules_of(present)) and is_settled:
             unchanged = _applied(present.version if present is not None else 0)
             return Change(response={**unchanged, "already": True, "changed": False})
-        signed = self._signer.change(state, lambda number: pack(rules.numbered(number)), confirms, trial_begins)
+        signed = self._signer.sign_change(state, lambda number: pack(rules.numbered(number)), confirms, trial_begins)
         response = _applied(signed.number, rules.until)
         if state.lost and confirms is None:
             response["lost_by"] = signers(self._directory, state.lost)

@@ -34,7 +34,7 @@ class SettingCopies(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._directory = context.directory
-        self._signer = context.settings
+        self._signer = context.setting_signer
         self._examined: tuple[SettingsInForce, tuple[AdminCertificate, ...], int] | None = None
         """The values from which `_wanted` was computed."""
         self._wanted: list[Callable[[], SignedVersion]] = []
@@ -85,7 +85,7 @@ class SettingCopies(Behaviour):
             # Admins whose clocks differ must not sign against each other. So only what gets signed may decide.
             decided = state.with_checked_times(checked)
             if not decided.is_legacy_compatible or checked != state.in_future:
-                yield partial(self._signer.copy, decided)
+                yield partial(self._signer.sign_copy, decided)
 
     def _checked_times(self, state: MergedState) -> dict[ChangeId, bool]:
         """For each rival whose time some admin can judge, whether it is in the future."""
@@ -98,7 +98,7 @@ class SettingCopies(Behaviour):
     def _merges(self, merged_states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for merge in filter(None, (kind.merged_for_release_3 for kind in KINDS)):
             for state, value in merge(merged_states, mesh_and_signers(self._directory)):
-                yield partial(self._signer.merged, state, value)
+                yield partial(self._signer.sign_merge, state, value)
 
     def _delay(self, merged_states: Mapping[str, MergedState]) -> float:
         """The admin that began a trial ends it at once."""

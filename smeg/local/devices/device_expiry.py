@@ -50,7 +50,7 @@ class DeviceExpiry(Behaviour):
         if context.committer.is_writing_files or not schedule.is_due(self._check_at):
             return []
         # A clock that is known to be ahead of the other members' clocks ends no device for good.
-        wall = min(context.wall(), context.settings.time())
+        wall = min(context.wall(), context.setting_signer.time())
         evicted = context.facts.evicted_devices
         own = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)
         listed = listed_by_anybody(context.directory.facts.annexes)

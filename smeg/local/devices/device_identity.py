@@ -24,7 +24,7 @@ def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
     address = choose_address(
         context.mesh, context.facts.network, directory.own, directory.members, others, int.from_bytes(details.wireguard)
     )
-    return replace(details, ipv4=str(address), added=context.settings.time())
+    return replace(details, ipv4=str(address), added=context.setting_signer.time())
 
 
 def grant_to_device(
@@ -54,4 +54,4 @@ def change_tags(
     if not checked or (after == before.tags and not before.overruled):
         return (), sorted(after)
     value = before.next_value(after, tags.device_admission_id(client))
-    return context.settings.change(state, lambda _: value).documents, sorted(after)
+    return context.setting_signer.sign_change(state, lambda _: value).documents, sorted(after)

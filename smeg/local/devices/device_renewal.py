@@ -58,7 +58,7 @@ def carry_over(
     documents += change_tags(context, own, old, old_tags, revoke=True)[0]
     if rules is not None:
         state = context.directory.setting(SETTING)
-        documents += context.settings.change(state, lambda number: pack(rules.numbered(number))).documents
+        documents += context.setting_signer.sign_change(state, lambda number: pack(rules.numbered(number))).documents
     return tuple(dict.fromkeys(documents))
 
 

@@ -1,0 +1,161 @@
+"""Schedules a joining node's requests to the bootstrap peers (contacts) of its token: whom to ask, when to retransmit,
+and when to give up. A contact is identified by the public key of its gossip socket (ZeroMQ CURVE)."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from smeg import messages as m
+from smeg.documents.endpoints import Endpoint, is_private
+from smeg.documents.tokens import Contact, Token
+from smeg.errors import Problem
+from smeg.ports import DEFAULT_WIREGUARD_PORT, in_words, peer_ports
+from smeg.schedule import Schedule
+
+ASK_TIMEOUT = 4.0
+"""Seconds that one contact has to respond, or more on a slow link."""
+ROUND_TRIPS = 6
+"""Round trips from connecting to the response: four for the handshake, one for the hello, one for the request."""
+REPEAT_AFTER = 1.0
+"""Seconds until the first retransmission of the request. The interval doubles."""
+JOIN_GIVE_UP_AFTER = 20.0
+"""Seconds until the join fails."""
+LONGEST_JOIN = 50.0
+"""The limit in seconds to which a slow link can extend the join."""
+UNANSWERED = "connected, but the request to join got no answer"
+
+
+class ContactAttempts:
+    """Times are monotonic seconds."""
+
+    def __init__(self, token: Token, now: float) -> None:
+        self._token = token
+        self._contacts = list(token.contacts)
+        self._found: set[bytes] = set()
+        """The CURVE keys of the contacts that were found at the token's bootstrap addresses."""
+        self._index = 0
+        self._ask_at = now
+        self._repeat_interval = REPEAT_AFTER
+        self._next_contact_at = now + ASK_TIMEOUT
+        self._give_up_at = now + JOIN_GIVE_UP_AFTER
+        self._give_up_limit = now + LONGEST_JOIN
+        self._failures: dict[Endpoint, str] = {}
+        self._timed_out_once: set[Endpoint] = set()
+        """Endpoints that timed out once. They are retried with a longer timeout."""
+        self._handshake_timed_out = False
+        """Whether an endpoint accepted TCP, but the gossip handshake timed out."""
+        self.connected: set[bytes] = set()
+        """The CURVE keys of the contacts that were asked over a working connection."""
+        self._skipped: set[bytes] = set()
+        """The CURVE keys of the contacts for which `skip_contact` has given a reason."""
+        self.exhausted = not token.contacts and not token.via
+
+    @property
+    def contact(self) -> Contact:
+        """The contact that is being asked."""
+        return self._contacts[self._index]
+
+    def is_asking(self, curve: bytes) -> bool:
+        return not self.exhausted and bool(self._contacts) and curve == self.contact.curve
+
+    def add_found(self, contact: Contact, now: float) -> None:
+        """Add a peer from a bootstrap address. It is asked at once, or next if another such peer is being asked."""
+        is_next = any(map(self.is_asking, self._found))
+        self._found.add(contact.curve)
+        self._contacts.insert(self._index + is_next, contact)
+        if not is_next:
+            self._ask_at, self._next_contact_at = now, now + ASK_TIMEOUT
+            self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
+
+    def poll_send(self, schedule: Schedule) -> bool:
+        """Advance the timers. Returns whether to send the request to `contact` now."""
+        now = schedule.now
+        if self.exhausted or schedule.is_due(self._give_up_at):
+            self.exhausted = True
+            return False
+        if not self._contacts:
+            return False
+        if schedule.is_due(self._next_contact_at):
+            silent = self.contact
+            for endpoint in silent.dial_endpoints:
+                self._failures.setdefault(endpoint, "no answer")
+            self._advance_contact(now)
+            if silent.curve == self.contact.curve and now + ASK_TIMEOUT > self._give_up_at:
+                self._next_contact_at = self._give_up_at
+        if not schedule.is_due(self._ask_at):
+            return False
+        self._ask_at = now + self._repeat_interval
+        self._repeat_interval = max(self._repeat_interval, min(2 * self._repeat_interval, ASK_TIMEOUT))
+        return True
+
+    def ask_again(self, now: float) -> None:
+        self._ask_at = now
+
+    def skip_contact(self, reason: str, now: float) -> None:
+        self._failures.update(dict.fromkeys(self.contact.dial_endpoints, reason))
+        self._skipped.add(self.contact.curve)
+        self._advance_contact(now)
+
+    def _advance_contact(self, now: float) -> None:
+        self._index = (self._index + 1) % len(self._contacts)
+        self._next_contact_at = now + ASK_TIMEOUT
+        has_failed_before = any(endpoint in self._failures for endpoint in self.contact.dial_endpoints)
+        self._ask_at = now + REPEAT_AFTER if has_failed_before else now
+
+    def link_accepted(self, message: m.LinkAccepted, now: float) -> None:
+        """Adapt the timeouts to the round-trip time of the connection."""
+        self._repeat_interval = max(REPEAT_AFTER, message.line.time_for(2))
+        self._next_contact_at = max(self._next_contact_at, now + message.line.time_for(ROUND_TRIPS))
+        self._give_up_at = min(self._give_up_limit, max(self._give_up_at, self._next_contact_at))
+
+    def link_failed(self, message: m.LinkFailed, now: float) -> None:
+        """Remember the reason. If all endpoints of this contact have failed, go on to the next contact."""
+        self.connected.discard(message.curve)
+        if message.handshake_timed_out:
+            self._handshake_timed_out = True
+        if message.silent and message.endpoint not in self._failures:
+            self._timed_out_once.add(message.endpoint)
+        else:
+            self._timed_out_once.discard(message.endpoint)
+        self._failures[message.endpoint] = message.reason
+        failed_for_good = self._failures.keys() - self._timed_out_once
+        endpoints = (endpoint for contact in self._contacts for endpoint in contact.dial_endpoints)
+        if not self._token.via and all(endpoint in failed_for_good for endpoint in endpoints):
+            self.exhausted = True
+        elif all(endpoint in self._failures for endpoint in self.contact.dial_endpoints):
+            self._advance_contact(now)
+
+    def why_exhausted(self, bootstrap_failures: Mapping[Endpoint, str]) -> Problem:
+        """The error for the user. `bootstrap_failures` has the reason for each failed bootstrap address."""
+        silent = [contact for contact in self._contacts if contact.curve in self.connected - self._skipped]
+        # Which of a contact's endpoints has the connection is not known here.
+        reasons = {" or ".join(map(str, contact.dial_endpoints)): UNANSWERED for contact in silent}
+        silent_endpoints = {endpoint for contact in silent for endpoint in contact.dial_endpoints}
+        reasons |= {
+            str(at): reason
+            for at, reason in {**self._failures, **bootstrap_failures}.items()
+            if at not in silent_endpoints
+        }
+        tried = ", ".join(f"{endpoints} ({reason})" for endpoints, reason in reasons.items())
+        hint = f"check that smeg-node is running there and that its gossip port is open{self._ports_to_open()}"
+        if self._failures and all(is_private(endpoint.host) for endpoint in self._failures):
+            hint = f"{hint}. From another network, join by the code that `smeg-cli up` prints there"
+        if silent:
+            hint = (
+                "that machine may be busy, or no longer in the mesh: try again in a minute, and see what "
+                "`smeg-cli status` says there"
+            )
+        elif self._handshake_timed_out:
+            hint = "it may be busy: try again in a minute, and see what `smeg-cli status` says on that machine"
+        message = f"no member of {self._token.name} answered: {tried or 'the token has no address'}"
+        return Problem("no-answer", message, hint)
+
+    def _ports_to_open(self) -> str:
+        """A clause that lists the ports the first contact has to allow. A short invitation code reveals its WireGuard
+        port."""
+        if not self._contacts or not (contact := self._contacts[0]).endpoints:
+            return ""
+        tunnel = contact.found.port if contact.found else DEFAULT_WIREGUARD_PORT
+        ports = in_words(peer_ports(contact.endpoints[0].port, [tunnel]))
+        unless = "" if contact.found else ", unless its WireGuard uses another port"
+        return f": its firewall and its router have to allow {ports}{unless}"
