@@ -149,7 +149,7 @@ class Publisher:
 
     def _record_at(self) -> float | None:
         """When to sign the next record. None if nothing has changed, or if it has to wait."""
-        if not self.writer.has_news() or self._has_to_wait():
+        if not self.writer.has_changes() or self._has_to_wait():
             return None
         return 0.0 if self.writer.has_changed_relay() else max(self._next_record_at, self._conflicts.paused_until)
 

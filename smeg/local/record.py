@@ -124,7 +124,7 @@ class OwnRecordWriter:
         """Use only counters above this one from now on."""
         self.counter = max(self.counter, counter)
 
-    def has_news(self) -> bool:
+    def has_changes(self) -> bool:
         """Whether the contents have changed since the newest record."""
         return self._written != (self._wanted, self.certified.credential)
 
@@ -141,7 +141,7 @@ class OwnRecordWriter:
 
     def sign_if_changed(self) -> Document | None:
         """The next record, if the contents have changed."""
-        if not self.has_news():
+        if not self.has_changes():
             return None
         credential = self.certified.credential
         self._written = (self._wanted, credential)

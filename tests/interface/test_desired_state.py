@@ -346,8 +346,8 @@ def test_the_higher_key_moves_away_from_a_taken_address_and_the_lower_stays() ->
         known[key] = replace(known[key], record=own.record)
     staying.merge_members(Members.of(known))
     moving.merge_members(Members.of(known))
-    assert not staying.has_news()
-    assert moving.has_news()
+    assert not staying.has_changes()
+    assert moving.has_changes()
     assert moving.wanted.collision == 1
     assert moving.sign_if_changed() is not None
 

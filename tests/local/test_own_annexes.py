@@ -130,11 +130,11 @@ def test_many_withdrawals_raise_the_floor_and_leave_only_the_annexes_with_a_body
     for number in range(MAX_TOMBSTONES):
         author.want({"stays": b"1", f"label {number}": b"1"})
     author.want({"stays": b"1"})
-    assert not author.record.has_news()
+    assert not author.record.has_changes()
     assert len(author.elsewhere.sorted_annexes(NODE.key)) == 1 + MAX_TOMBSTONES
     author.want({"stays": b"1", "last": b"1"})
     author.want({"stays": b"1"})
-    assert author.record.has_news()
+    assert author.record.has_changes()
     author.write_record()
     assert author.records[-1].floor > 0
     assert [annex.label for annex in author.elsewhere.sorted_annexes(NODE.key)] == ["stays"]

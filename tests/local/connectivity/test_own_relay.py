@@ -73,7 +73,7 @@ def test_a_peer_names_nobody() -> None:
 def test_a_client_names_its_relay_and_publishes_another_one_immediately() -> None:
     own = Own(CLIENT)
     assert own.via(0.0) == own.best[:1]
-    assert own.writer.has_news()
+    assert own.writer.has_changes()
     assert not own.writer.has_changed_relay(), "no record has named another"
     own.publish()
     own.dies(own.best[0])
@@ -123,7 +123,7 @@ def test_peers_through_which_routes_lead_are_named_after_the_relay_and_are_not_u
     own.routes(*(peer.key for peer in PEERS), NEIGHBOUR.key, CLIENT.key)
     others = sorted({peer.key for peer in PEERS} - {own.best[0]})
     assert own.via(1.0) == (own.best[0], *others)
-    assert own.writer.has_news()
+    assert own.writer.has_changes()
     assert not own.writer.has_changed_relay()
 
 
@@ -132,7 +132,7 @@ def test_a_restarted_client_keeps_what_its_record_named_until_it_knows_its_route
     on_disk = OwnRecord("x", via=(third, PEERS[0].key if PEERS[0].key != third else PEERS[1].key))
     own = Own(CLIENT, on_disk)
     assert own.via(0.0) == on_disk.via
-    assert not own.writer.has_news()
+    assert not own.writer.has_changes()
     own.routes()
     assert own.via(1.0) == on_disk.via
     own.agrees(on_disk.via[1])
@@ -146,4 +146,4 @@ def test_a_restarted_client_keeps_what_its_record_named_until_it_knows_its_route
 def test_a_node_that_is_a_peer_by_now_names_no_relay_any_more() -> None:
     own = Own(PEERS[0], OwnRecord("x", via=(PEERS[1].key,)))
     assert own.writer.wanted.via == ()
-    assert own.writer.has_news()
+    assert own.writer.has_changes()

@@ -107,4 +107,4 @@ def test_of_two_records_with_one_counter_the_loser_is_written_again(first: bool)
         one.publish(store)
     assert both[0].writer.counter == both[1].writer.counter
     assert sorted(one.writer.merge_members(store.members) for one in both) == [False, True]
-    assert sorted(one.writer.has_news() for one in both) == [False, True]
+    assert sorted(one.writer.has_changes() for one in both) == [False, True]
