@@ -71,7 +71,7 @@ class ProberActor(Actor):
         if self._probe is not None:
             schedule.wake_at(now + POLL_EVERY)
         elif schedule.is_due(self._probe_at):
-            self._probe = TcpProbe(self._targets)
+            self._probe = TcpProbe.start(self._targets)
             self._probe_at = now + PROBE_INTERVAL
             self._timeout_at = now + TIMEOUT
         return out

@@ -76,7 +76,7 @@ def test_of_two_networks_that_without_a_route_is_withdrawn_and_reached_through_o
 
 
 def reaches(*targets: PublicEndpoint) -> bool:
-    attempt = TcpProbe(targets)
+    attempt = TcpProbe.start(targets)
     wait_for("the attempt ends", attempt.poll, TIMEOUT)
     attempt.close()
     return attempt.reached

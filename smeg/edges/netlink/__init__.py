@@ -1,4 +1,4 @@
-"""The kernel's routes, connections and notifications, by netlink. `requests.py` has the socket and the encoding.
+"""Queries the kernel's routes and conntrack table, and subscribes to changes, over netlink (`requests.py`).
 
-Another VPN adds a route. `host_watch.py` hears of the change, and `route_lookup.py` asks which way a packet takes now.
+For example, when another VPN adds a route, `host_watch.py` is notified, and `route_lookup.py` looks up the new path.
 """

@@ -1,4 +1,4 @@
-"""Asks the kernel's connection tracking where a redirected connection was meant to go."""
+"""Looks up the original destination of a redirected (DNAT) flow in conntrack: SO_ORIGINAL_DST, but for UDP too."""
 
 from __future__ import annotations
 
@@ -11,30 +11,30 @@ from smeg.model.host_setup.kernel_routing import Address
 
 # From linux/netlink.h and linux/netfilter/nfnetlink_conntrack.h.
 _NETLINK_NETFILTER = 12
-_GET_CONNECTION = 1 << 8 | 1
-_ACKNOWLEDGED = 4
+_IPCTNL_MSG_CT_GET = 1 << 8 | 1
+_NLM_F_ACK = 4
 _ORIGINAL, _REPLY = 1, 2
 _ADDRESSES, _TRANSPORT = 1, 2
 _SOURCE_AND_DESTINATION = {4: (1, 2), 6: (3, 4)}
 _PROTOCOL, _SOURCE_PORT, _DESTINATION_PORT = 1, 2, 3
 
 
-def original_destination(protocol: int, own: tuple[Address, int], client: tuple[Address, int]) -> Address:
-    """`own` and `client` are the addresses and ports that the server's socket sees. Raises `OSError`."""
-    own, client = _unmapped(*own), _unmapped(*client)
-    source, destination = _SOURCE_AND_DESTINATION[own[0].version]
-    addresses = [attribute(source, own[0].packed), attribute(destination, client[0].packed)]
+def original_destination(protocol: int, local: tuple[Address, int], client: tuple[Address, int]) -> Address:
+    """`local` and `client` are the addresses and ports that the server's socket sees. Raises `OSError`."""
+    local, client = _unmapped(*local), _unmapped(*client)
+    source, destination = _SOURCE_AND_DESTINATION[local[0].version]
+    addresses = [attribute(source, local[0].packed), attribute(destination, client[0].packed)]
     transport = [
         attribute(_PROTOCOL, bytes([protocol])),
-        attribute(_SOURCE_PORT, own[1].to_bytes(2)),
+        attribute(_SOURCE_PORT, local[1].to_bytes(2)),
         attribute(_DESTINATION_PORT, client[1].to_bytes(2)),
     ]
-    header = bytes([family_of(str(own[0])), 0, 0, 0])
-    reply = nested(_REPLY, [nested(_ADDRESSES, addresses), nested(_TRANSPORT, transport)])
+    header = bytes([family_of(str(local[0])), 0, 0, 0])
+    reply_tuple = nested(_REPLY, [nested(_ADDRESSES, addresses), nested(_TRANSPORT, transport)])
     with closing(Netlink(_NETLINK_NETFILTER)) as kernel:
-        # The kernel marks this answer as a part of a list, and only the acknowledgement ends that list.
-        (answer,) = kernel.request(_GET_CONNECTION, GET | _ACKNOWLEDGED, header + reply)
-    value = answer[HEADER_BYTES + len(header) :]
+        # The kernel flags this response as multipart, and only the acknowledgement terminates it.
+        (response,) = kernel.request(_IPCTNL_MSG_CT_GET, GET | _NLM_F_ACK, header + reply_tuple)
+    value = response[HEADER_BYTES + len(header) :]
     for kind in (_ORIGINAL, _ADDRESSES, destination):
         value = dict(attributes(value))[kind]
     return ip_address(bytes(value))

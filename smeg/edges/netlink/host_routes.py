@@ -1,7 +1,7 @@
-"""Reads the kernel's routing table: the default routes, and whether this host reaches the networks that it offers.
+"""Reads this host's own routes: its default routes, and how well they cover the subnets that it advertises.
 
-A route through a mesh does not count: it leads to another member that offers the same network. The functions that read
-routes raise `LocalError`.
+Routes through a mesh are ignored, because they lead to another member that advertises the same subnet. The functions
+that read routes raise `LocalError`.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from smeg.model.routes.shares import MIN_PREFIX_LENGTH
 
 _SIOCGIFFLAGS = 0x8913
 _IFF_RUNNING = 0x40
-"""The flag of an interface that has a link: netdevice(7)."""
-_NOT_FOR_OTHERS = (IPv6Network("fe80::/10"), IPv6Network("ff00::/8"))
+"""Set while the interface has carrier (netdevice(7))."""
+_LINK_LOCAL_AND_MULTICAST = (IPv6Network("fe80::/10"), IPv6Network("ff00::/8"))
 _DEFAULT = IPv6Network("::/0")
 _DEFAULTS = (_DEFAULT, ALL_IPV4)
 
@@ -36,36 +36,42 @@ class Coverage(IntEnum):
 
     NONE = 0
     BY_DEFAULT = 1
-    """Only the default route leads there, or this host merely has an address there. For `::/0` of an exit: this host
-    has routes, but no default route."""
+    """Only the default route matches, or this host merely has an address in the network. For an exit node's `::/0`:
+    this host has routes, but no default route."""
     PARTLY = 2
     WHOLE = 3
 
 
 def read_route_coverage(networks: Iterable[IPv6Network]) -> dict[IPv6Network, tuple[Coverage, Coverage]]:
-    """How much of each network is reached: now, and if all interfaces had a link. Networks without an entry are not
-    reached at all. IPv4 networks are mapped prefixes."""
-    found = frozenset(networks)
-    routes = routes_to([unmapped(network) for network in found])
-    return route_coverage(routes, found, {name: _has_link(name) for name in {route.interface for route in routes}})
+    """The coverage of each network, as a pair: now, and if all interfaces had carrier. A missing entry means `NONE`.
+    IPv4 networks are given as IPv4-mapped prefixes."""
+    wanted = frozenset(networks)
+    routes = routes_to([unmapped(network) for network in wanted])
+    return route_coverage(routes, wanted, {name: _has_carrier(name) for name in {route.interface for route in routes}})
 
 
 def default_routes(family: int) -> list[ListedRoute]:
     """The default routes for IPv4 (4) or IPv6 (6) that do not lead through a mesh, the lowest metric first."""
     routes = routes_to([ip_network(each) for each in ANY_DNS_SERVER if each.version == family])
-    found = (route for route in routes if _counts(route) and not route.prefix.prefixlen and route.interface != "lo")
+    found = (
+        route
+        for route in routes
+        if _is_underlay_route(route) and not route.prefix.prefixlen and route.interface != "lo"
+    )
     return sorted(found, key=lambda route: route.metric)
 
 
 def routed_ipv4(routes: Iterable[ListedRoute] | None = None) -> list[IPv4Network]:
     """The private IPv4 networks to which this host has routes, without the meshes, the default route, and the halves of
     it that VPNs add. `routes` are the routes to `PRIVATE`, if the caller has read them already."""
-    prefixes = (route.prefix for route in (routes_to(PRIVATE) if routes is None else routes) if _counts(route))
+    prefixes = (
+        route.prefix for route in (routes_to(PRIVATE) if routes is None else routes) if _is_underlay_route(route)
+    )
     return [each for each in prefixes if isinstance(each, IPv4Network) and each.prefixlen >= MIN_PREFIX_LENGTH]
 
 
 class RoutedIpv4:
-    """`routed_ipv4` for those who ask often: the routes are read only after a change. `close` has to be called."""
+    """Caches `routed_ipv4` until netlink reports a change. The owner must call `close`."""
 
     def __init__(self) -> None:
         self._watch = Ipv4RouteWatch()
@@ -82,7 +88,7 @@ class RoutedIpv4:
         self._watch.close()
 
 
-def _counts(route: ListedRoute) -> bool:
+def _is_underlay_route(route: ListedRoute) -> bool:
     """For IPv4 only the main table counts. Container networks reserve their addresses there by blackhole routes."""
     if route.interface.startswith(MESH_PREFIX) or route.interface == DEAD_END:
         return False
@@ -94,22 +100,22 @@ def _counts(route: ListedRoute) -> bool:
 def route_coverage(
     routes: Iterable[ListedRoute], networks: frozenset[IPv6Network], links: Mapping[str, bool]
 ) -> dict[IPv6Network, tuple[Coverage, Coverage]]:
-    """The result of `read_route_coverage` for these routes. `links` says which interfaces have a link."""
+    """Compute the result of `read_route_coverage` from `routes`. `links` says which interfaces have carrier."""
     found: dict[IPv6Network, tuple[Coverage, Coverage]] = {}
-    for route in filter(_counts, routes):
+    for route in filter(_is_underlay_route, routes):
         prefix = mapped(route.prefix) if isinstance(route.prefix, IPv4Network) else route.prefix
-        if any(map(prefix.subnet_of, _NOT_FOR_OTHERS)):
+        if any(map(prefix.subnet_of, _LINK_LOCAL_AND_MULTICAST)):
             continue
         for network in networks:
-            reach = _reach(network, prefix, is_own_address=route.kind == "local")
+            coverage = _coverage(network, prefix, is_own_address=route.kind == "local")
             now, if_linked = found.get(network, (Coverage.NONE, Coverage.NONE))
             if links.get(route.interface, True):
-                now = max(now, reach)
-            found[network] = now, max(if_linked, reach)
+                now = max(now, coverage)
+            found[network] = now, max(if_linked, coverage)
     return found
 
 
-def _reach(network: IPv6Network, routed: IPv6Network, is_own_address: bool) -> Coverage:
+def _coverage(network: IPv6Network, routed: IPv6Network, is_own_address: bool) -> Coverage:
     if not network.overlaps(routed) or (routed == _DEFAULT and network.subnet_of(ALL_IPV4)):
         return Coverage.NONE
     if is_own_address or (routed in _DEFAULTS) != (network in _DEFAULTS):
@@ -117,8 +123,8 @@ def _reach(network: IPv6Network, routed: IPv6Network, is_own_address: bool) -> C
     return Coverage.WHOLE if network.subnet_of(routed) else Coverage.PARTLY
 
 
-def _has_link(interface: str) -> bool:
-    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
-        answer = fcntl.ioctl(probe, _SIOCGIFFLAGS, struct.pack("256s", os.fsencode(interface)))
-        return bool(struct.unpack_from("=H", answer, 16)[0] & _IFF_RUNNING)
+def _has_carrier(interface: str) -> bool:
+    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        response = fcntl.ioctl(sock, _SIOCGIFFLAGS, struct.pack("256s", os.fsencode(interface)))
+        return bool(struct.unpack_from("=H", response, 16)[0] & _IFF_RUNNING)
     return True

@@ -1,7 +1,6 @@
-"""Notices changes of this host's network settings, by the kernel's netlink notifications.
+"""Subscribes to netlink notifications about this host's links, addresses, routes, routing rules and nftables rules.
 
-A BPF filter in the kernel drops the notifications that nobody needs, such as those about a router's routes, which may
-change all day.
+Classic BPF filters drop irrelevant notifications in the kernel, such as the constant route churn of a BGP router.
 """
 
 from __future__ import annotations
@@ -48,31 +47,30 @@ _TYPE_OFFSET = 4
 _LENGTH_OFFSET = 17
 _PROTOCOL_OFFSET = 21
 """The positions of the prefix length and of the protocol in a message about a route."""
-_ROUTE_BEGINNING_BYTES = 128
-"""This part of a message has the table and the destination."""
+_ROUTE_HEAD_BYTES = 128
+"""Only this much of a route message is read. It includes the table and the destination."""
 _MAX_ROUTE_CHANGES = 1024
 
 
 class _NetlinkWatch:
-    """If the kernel refuses a socket, its file descriptor is missing from `descriptors`, and its changes are not
-    noticed."""
+    """A socket that cannot be opened is omitted from `descriptors`, and its changes go unnoticed."""
 
     def __init__(self, *sockets: socket.socket | None) -> None:
-        self._sockets = [one for one in sockets if one is not None]
+        self._sockets = [sock for sock in sockets if sock is not None]
 
     @property
     def descriptors(self) -> tuple[int, ...]:
         """The file descriptors that become readable when something has changed."""
-        return tuple(one.fileno() for one in self._sockets)
+        return tuple(sock.fileno() for sock in self._sockets)
 
     def has_changed(self) -> bool:
-        """Whether something has changed since the last call."""
-        changed = [discard_waiting(one) for one in self._sockets]
+        """Drain the notifications, and return whether there were any."""
+        changed = [discard_waiting(sock) for sock in self._sockets]
         return any(changed)
 
     def close(self) -> None:
-        for one in self._sockets:
-            one.close()
+        for sock in self._sockets:
+            sock.close()
         self._sockets.clear()
 
 
@@ -80,96 +78,96 @@ class AddressWatch(_NetlinkWatch):
     """Notices when this host gets or loses an IP address. Needs no privilege."""
 
     def __init__(self) -> None:
-        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ADDRESS_GROUPS, _accepting(_RTM_NEWADDR, _RTM_DELADDR)))
+        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ADDRESS_GROUPS, _bpf_accepting(_RTM_NEWADDR, _RTM_DELADDR)))
 
 
 class HostWatch(_NetlinkWatch):
-    """Notices when another program may have changed a setting that meshes need: an address, a default route or a
-    routing rule was added or removed; an interface or one of smegmesh's routes was removed; or forwarding, `rp_filter`
-    or the rules of nftables have changed."""
+    """Notices changes that may break the meshes' setup: an address, default route or routing rule was added or removed;
+    an interface or one of smegmesh's routes was removed; or forwarding, `rp_filter` or nftables changed."""
 
     def __init__(self) -> None:
-        routes = _accepting(
+        routes = _bpf_accepting(
             _RTM_DELLINK, _RTM_NEWADDR, _RTM_DELADDR, _RTM_NEWRULE, _RTM_DELRULE, _RTM_NEWNETCONF, routes=True
         )
         super().__init__(
             _subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, routes),
-            _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP, _accepting(_NFT_MSG_NEWGEN)),
+            _subscribe(_NETLINK_NETFILTER, _NFTABLES_GROUP, _bpf_accepting(_NFT_MSG_NEWGEN)),
         )
 
 
 class RouteWatch(_NetlinkWatch):
-    """Gets every change of a route."""
+    """Receives every added and removed route."""
 
     def __init__(self) -> None:
-        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, _accepting(_RTM_NEWROUTE, _RTM_DELROUTE)))
+        super().__init__(_subscribe(socket.NETLINK_ROUTE, _ROUTE_GROUPS, _bpf_accepting(_RTM_NEWROUTE, _RTM_DELROUTE)))
 
     def take_changes(self) -> list[memoryview] | None:
-        """The kernel's messages since the last call. None if there were too many."""
+        """The notifications since the last call. None if there were too many, so that some are lost."""
         changes: list[memoryview] = []
-        for one in self._sockets:
+        for sock in self._sockets:
             with suppress(OSError):  # The kernel's queue has overflowed.
                 try:
                     while len(changes) < _MAX_ROUTE_CHANGES:
-                        changes.append(memoryview(one.recv(_ROUTE_BEGINNING_BYTES)))
+                        changes.append(memoryview(sock.recv(_ROUTE_HEAD_BYTES)))
                 except BlockingIOError:
                     continue
-            discard_waiting(one)
+            discard_waiting(sock)
             return None
         return changes
 
 
 class Ipv4RouteWatch(_NetlinkWatch):
-    """Notices everything that can change the IPv4 routes. Some routes go with their link or address, unreported."""
+    """Notices anything that can change IPv4 routes, including link and address changes, which remove routes
+    silently."""
 
     def __init__(self) -> None:
         super().__init__(_subscribe(socket.NETLINK_ROUTE, _IPV4_ROUTE_GROUPS, [(RETURN_LENGTH, 0, 0, 1)]))
 
 
 def nftables_generation() -> int:
-    """The generation number of nftables' rules. 0 if the kernel has no nftables, or does not answer."""
-    with suppress(OSError, struct.error), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER) as one:
-        one.settimeout(1.0)
-        one.sendto(struct.pack("=IHHIIBBH", 20, _NFT_MSG_GETGEN, _NLM_F_REQUEST, 1, 0, 0, 0, 0), (0, 0))
-        answer = one.recv(4096)
-        if struct.unpack_from("=H", answer, _TYPE_OFFSET) == (_NFT_MSG_NEWGEN,):
+    """The generation id of the nftables ruleset; 0 if it cannot be read."""
+    with suppress(OSError, struct.error), socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, _NETLINK_NETFILTER) as sock:
+        sock.settimeout(1.0)
+        sock.sendto(struct.pack("=IHHIIBBH", 20, _NFT_MSG_GETGEN, _NLM_F_REQUEST, 1, 0, 0, 0, 0), (0, 0))
+        response = sock.recv(4096)
+        if struct.unpack_from("=H", response, _TYPE_OFFSET) == (_NFT_MSG_NEWGEN,):
             # The generation comes after the netlink header, the netfilter header and the header of the attribute.
-            return int(struct.unpack_from("!I", answer, 16 + 4 + 4)[0])
+            return int(struct.unpack_from("!I", response, 16 + 4 + 4)[0])
     return 0
 
 
 def _subscribe(protocol: int, groups: int, program: Sequence[Instruction]) -> socket.socket | None:
     with suppress(OSError):
-        one = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, protocol)
+        sock = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_NONBLOCK, protocol)
         try:
-            attach_filter(one, program)
-            one.bind((0, groups))
+            attach_filter(sock, program)
+            sock.bind((0, groups))
         except OSError:
-            one.close()
+            sock.close()
             raise
-        return one
+        return sock
     return None
 
 
-def _accepting(*types: int, routes: bool = False) -> list[Instruction]:
+def _bpf_accepting(*types: int, routes: bool = False) -> list[Instruction]:
     """A BPF program that accepts messages of these types. With `routes` it also accepts those about default routes, and
     about the removal of smegmesh's own routes."""
     accept = (RETURN_LENGTH, 0, 0, 0xFFFFFFFF)
-    refuse = (RETURN_LENGTH, 0, 0, 0)
-    # A comparison says how many instructions to skip if it is true, and how many if it is false.
-    of_routes = [
-        (JUMP_IF_EQUAL, 3, 0, _as_read(_RTM_NEWROUTE)),
-        (JUMP_IF_EQUAL, 0, 4, _as_read(_RTM_DELROUTE)),
+    drop = (RETURN_LENGTH, 0, 0, 0)
+    # A jump is (opcode, instructions to skip if true, instructions to skip if false, operand).
+    route_checks = [
+        (JUMP_IF_EQUAL, 3, 0, _byte_swapped(_RTM_NEWROUTE)),
+        (JUMP_IF_EQUAL, 0, 4, _byte_swapped(_RTM_DELROUTE)),
         (LOAD_BYTE, 0, 0, _PROTOCOL_OFFSET),
         (JUMP_IF_EQUAL, 3, 0, PROTOCOL),
         (LOAD_BYTE, 0, 0, _LENGTH_OFFSET),
         (JUMP_IF_EQUAL, 1, 0, 0),
     ]
-    rest = [*(of_routes if routes else []), refuse]
-    checks = [(JUMP_IF_EQUAL, len(types) - 1 - at + len(rest), 0, _as_read(kind)) for at, kind in enumerate(types)]
+    rest = [*(route_checks if routes else []), drop]
+    checks = [(JUMP_IF_EQUAL, len(types) - 1 - at + len(rest), 0, _byte_swapped(kind)) for at, kind in enumerate(types)]
     return [(LOAD_TWO_BYTES, 0, 0, _TYPE_OFFSET), *checks, *rest, accept]
 
 
-def _as_read(kind: int) -> int:
-    """BPF loads numbers in network byte order, but the kernel writes the type in the byte order of the processor."""
+def _byte_swapped(kind: int) -> int:
+    """A message type as BPF sees it: BPF loads in network byte order, but netlink uses host byte order."""
     return int(struct.unpack("!H", struct.pack("=H", kind))[0])

@@ -1,6 +1,6 @@
-"""Sends requests to the kernel by netlink, on a blocking socket, and encodes and decodes their attributes.
+"""Sends netlink(7) requests on a blocking socket, and encodes and decodes netlink attributes.
 
-Source: netlink(7). pyroute2's own sockets are not used, because they need an event loop of asyncio in each thread.
+pyroute2's own sockets are not used, because they need an asyncio event loop in each thread.
 """
 
 from __future__ import annotations
@@ -15,14 +15,15 @@ from collections.abc import Iterable, Iterator
 from contextlib import closing
 
 CHANGE = 0x005
-"""The flags of a request that sets or removes an object, and is acknowledged."""
+"""NLM_F_REQUEST | NLM_F_ACK."""
 CREATE = CHANGE | 0x600
-"""Creates an object, and fails if it exists."""
+"""Adds NLM_F_CREATE | NLM_F_EXCL."""
 APPEND = CHANGE | 0xC00
+"""Adds NLM_F_CREATE | NLM_F_APPEND."""
 GET = 0x001
-"""Asks for one object."""
+"""NLM_F_REQUEST."""
 DUMP = 0x301
-"""Asks for a list."""
+"""NLM_F_REQUEST | NLM_F_DUMP."""
 
 U16 = struct.Struct("=H")
 U32 = struct.Struct("=I")
@@ -37,11 +38,11 @@ HEADER_BYTES = _HEADER.size
 _ERROR_NUMBER = struct.Struct("=i")
 
 _RECEIVE_BUFFER = 1 << 16
-"""In bytes. The kernel puts at most 32 KiB into one answer."""
+"""In bytes. The kernel puts at most 32 KiB into one datagram."""
 _TIMEOUT = 30.0
-"""Seconds to wait for an answer. The kernel answers at once, but nothing may block for ever."""
-_REREAD_SECONDS = 5.0
-"""For so long a list is read again and again, if it changes each time while it is read."""
+"""In seconds. Only a safeguard: the kernel responds at once."""
+_DUMP_RETRY_SECONDS = 5.0
+"""How long an interrupted dump (NLM_F_DUMP_INTR) is retried."""
 
 # From linux/netlink.h.
 _NLMSG_ERROR = 2
@@ -54,8 +55,7 @@ _NETLINK_GET_STRICT_CHK = 12
 
 
 class Netlink:
-    """A netlink socket in the network namespace of the calling thread. For use from one thread. `close` has to be
-    called."""
+    """A netlink socket in the calling thread's network namespace. Not thread-safe; the owner must call `close`."""
 
     def __init__(self, protocol: int) -> None:
         self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, protocol)
@@ -67,7 +67,8 @@ class Netlink:
         self._socket.close()
 
     def filter_dumps(self) -> None:
-        """Have the kernel filter lists by the fields of the request. Kernels before 4.20 cannot, and list all."""
+        """Enable strict checking, so that the kernel filters dumps by the request's fields. A no-op before Linux
+        4.20."""
         try:
             self._socket.setsockopt(_SOL_NETLINK, _NETLINK_GET_STRICT_CHK, 1)
         except OSError as error:
@@ -75,48 +76,48 @@ class Netlink:
                 raise
 
     def request(self, kind: int, flags: int, body: bytes) -> list[memoryview]:
-        """Send a request. Returns the messages of the answer, with their netlink headers. Raises `OSError` with the
-        kernel's error number, or with `EINTR` if a list keeps changing: entries could be missing."""
-        deadline = time.monotonic() + _REREAD_SECONDS
+        """Returns the response's messages, including their netlink headers. Raises `OSError` with the kernel's errno,
+        or with `EINTR` if a dump keeps being interrupted by changes."""
+        deadline = time.monotonic() + _DUMP_RETRY_SECONDS
         while True:
             self._send(kind, flags, body)
-            found, complete = self._answer()
-            if complete:
-                return found
+            messages, is_consistent = self._read_response()
+            if is_consistent:
+                return messages
             if time.monotonic() > deadline:
                 raise OSError(errno.EINTR, "the list keeps changing")
 
     @classmethod
-    def dump_head(cls, protocol: int, kind: int, body: bytes, most: int) -> list[memoryview]:
-        """The first messages of a list that may be very long. A socket cannot skip the rest, so each call has a socket
-        of its own. Raises `OSError`."""
+    def dump_head(cls, protocol: int, kind: int, body: bytes, limit: int) -> list[memoryview]:
+        """The first `limit` messages of a dump. It uses its own socket, because only closing one aborts a dump. Raises
+        `OSError`."""
         with closing(cls(protocol)) as kernel:
             kernel.filter_dumps()
             kernel._send(kind, DUMP, body)
-            return kernel._answer(most)[0]
+            return kernel._read_response(limit)[0]
 
     def _send(self, kind: int, flags: int, body: bytes) -> None:
         self._sequence += 1
         self._socket.send(_HEADER.pack(_HEADER.size + len(body), kind, flags, self._sequence, 0) + body)
 
-    def _answer(self, most: int | None = None) -> tuple[list[memoryview], bool]:
-        """The messages of an answer, and whether the list did not change while the kernel wrote it."""
-        found: list[memoryview] = []
-        complete = True
-        for kind, flags, message in self._received():
-            complete = complete and not flags & _NLM_F_DUMP_INTR
+    def _read_response(self, limit: int | None = None) -> tuple[list[memoryview], bool]:
+        """The messages of a response, and whether the dump was not interrupted."""
+        messages: list[memoryview] = []
+        is_consistent = True
+        for kind, flags, message in self._receive_messages():
+            is_consistent = is_consistent and not flags & _NLM_F_DUMP_INTR
             if kind in (_NLMSG_ERROR, _NLMSG_DONE):
                 code = _ERROR_NUMBER.unpack_from(message, HEADER_BYTES)[0] if message[HEADER_BYTES:] else 0
                 if code < 0:
                     raise OSError(-code, os.strerror(-code))
                 break
-            found.append(message)
-            if not flags & _NLM_F_MULTI or len(found) == most:
+            messages.append(message)
+            if not flags & _NLM_F_MULTI or len(messages) == limit:
                 break
-        return found, complete
+        return messages, is_consistent
 
-    def _received(self) -> Iterator[tuple[int, int, memoryview]]:
-        """The type, the flags and the bytes of each message that answers the last request."""
+    def _receive_messages(self) -> Iterator[tuple[int, int, memoryview]]:
+        """Yield (type, flags, bytes) for each message with the sequence number of the last request."""
         while True:
             data = memoryview(self._socket.recv(_RECEIVE_BUFFER))
             start = 0
@@ -149,6 +150,6 @@ def text_attribute(kind: int, text: str) -> bytes:
     return attribute(kind, text.encode() + b"\0")
 
 
-def number_in(found: Attributes, kind: int) -> int:
+def number_in(values: Attributes, kind: int) -> int:
     """The value of an unsigned attribute of any size; 0 if it is missing."""
-    return int.from_bytes(found.get(kind, b""), sys.byteorder)
+    return int.from_bytes(values.get(kind, b""), sys.byteorder)

@@ -1,6 +1,6 @@
-"""Decodes the kernel's messages about the routes of all programs. Sources: linux/rtnetlink.h and linux/nexthop.h.
+"""Decodes rtnetlink route messages of any origin (linux/rtnetlink.h, linux/nexthop.h).
 
-A host may have very many routes, so `OverlapFilter` sorts messages out before any object is made of them.
+A host may have a million routes, so `OverlapFilter` discards messages before objects are built from them.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _Hop = tuple[int, Address | None]
 
 
 class OverlapFilter:
-    """Tells whether a message is about a route that overlaps any of these networks."""
+    """A predicate: whether a route message's prefix overlaps any of these networks."""
 
     def __init__(self, networks: Iterable[Network]) -> None:
         networks = list(networks)
@@ -54,8 +54,8 @@ class OverlapFilter:
             return False
         first = next((int.from_bytes(value) for kind, value in _attributes(message) if kind == RTA_DST), 0)
         last = first + (1 << ((32 if family == socket.AF_INET else 128) - length)) - 1
-        before = bisect_right(ranges, last, key=lambda each: each[0])
-        return before > 0 and ranges[before - 1][1] >= first
+        position = bisect_right(ranges, last, key=lambda each: each[0])
+        return position > 0 and ranges[position - 1][1] >= first
 
 
 def is_own_route(message: memoryview) -> bool:
@@ -84,7 +84,7 @@ def interface_at(index: int) -> str:
 
 
 def decode_route(message: memoryview) -> Iterator[ListedRoute]:
-    """Nothing for broadcast and multicast. Raises `OSError`."""
+    """Yield one route per next hop, and none for broadcast and multicast routes. Raises `OSError`."""
     family, length, _, protocol, kind, _ = ROUTE.unpack_from(message, HEADER_BYTES)
     if kind not in KINDS:
         return
@@ -103,21 +103,25 @@ def _hops(fields: Attributes) -> Iterator[_Hop]:
             yield index, address_in(dict(attributes(rest[_HOP.size : length])), RTA_GATEWAY)
             rest = rest[max(length, _HOP.size) :]
     elif RTA_NH_ID in fields and RTA_OIF not in fields:
-        # With `nexthop_compat_mode=0`, a route has only the number of its next hop.
-        yield from _numbered_hops(number_in(fields, RTA_NH_ID))
+        # With `nexthop_compat_mode=0`, a route has only the id of its nexthop object.
+        yield from _read_nexthop_object(number_in(fields, RTA_NH_ID))
     else:
         yield number_in(fields, RTA_OIF), address_in(fields, RTA_GATEWAY)
 
 
-def _numbered_hops(number: int) -> list[_Hop]:
+def _read_nexthop_object(nexthop_id: int) -> list[_Hop]:
     try:
         with closing(Netlink(socket.NETLINK_ROUTE)) as kernel:
-            (answer,) = kernel.request(_RTM_GETNEXTHOP, GET, _NEXTHOP_HEADER + attribute(_NHA_ID, U32.pack(number)))
+            (response,) = kernel.request(
+                _RTM_GETNEXTHOP, GET, _NEXTHOP_HEADER + attribute(_NHA_ID, U32.pack(nexthop_id))
+            )
     except OSError as error:
         if error.errno == errno.ENOENT:
             return []  # The next hop has just been removed, and its routes with it.
         raise
-    fields = dict(attributes(answer[HEADER_BYTES + len(_NEXTHOP_HEADER) :]))
+    fields = dict(attributes(response[HEADER_BYTES + len(_NEXTHOP_HEADER) :]))
     if _NHA_GROUP in fields:
-        return [hop for (member,) in _GROUP_ENTRY.iter_unpack(fields[_NHA_GROUP]) for hop in _numbered_hops(member)]
+        return [
+            hop for (member,) in _GROUP_ENTRY.iter_unpack(fields[_NHA_GROUP]) for hop in _read_nexthop_object(member)
+        ]
     return [(number_in(fields, _NHA_OIF), address_in(fields, _NHA_GATEWAY))]

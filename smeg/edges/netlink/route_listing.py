@@ -1,8 +1,8 @@
-"""Lists the kernel's routes to some networks, at a cost that stays low on a router with a million routes.
+"""Lists the kernel's routes to given networks, at bounded cost even on a router with a million routes.
 
-The kernel cannot list routes by prefix. So a small routing table is read completely. Of a large table, only the routes
-that no routing daemon has added are read, and the kernel is asked about addresses all over each network. A narrow route
-of a routing daemon that lies between two of these addresses is then missed.
+The kernel cannot filter a dump by prefix. So a small routing table is dumped completely. From a large one, only routes
+that no routing daemon added are dumped, and evenly spaced addresses in each network are looked up. A routing daemon's
+route that falls between two samples is missed.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from smeg.model.tunnels.interface import DIRECT_MARK
 from smeg.problems.interfaces import DEVICE_FAILED
 
 MAX_LISTED = 4096
-"""The most routes that are read in one list."""
+"""Routes per dump."""
 MAX_LOOKUPS = 2048
 MAX_LOOKUPS_OF_NETWORK = 256
 _LOCAL_PROTOCOLS = (2, 3, 4, 9, 16, PROTOCOL)
@@ -37,20 +37,21 @@ def routes_to(networks: Collection[Network]) -> list[ListedRoute]:
 
 
 def _messages(family: int, networks: Collection[Network]) -> Iterator[memoryview]:
-    yield from (listed := _listed(family))
+    listed = _dump(family)
+    yield from listed
     if len(listed) == MAX_LISTED:
         for protocol in _LOCAL_PROTOCOLS:
-            yield from _listed(family, protocol)
-        yield from matching_routes(_samples([each for each in networks if each.version == family]))
+            yield from _dump(family, protocol)
+        yield from matching_routes(_sample_packets([each for each in networks if each.version == family]))
 
 
-def _listed(family: int, protocol: int = 0) -> list[memoryview]:
+def _dump(family: int, protocol: int = 0) -> list[memoryview]:
     query = ROUTE.pack(FAMILIES[family], 0, 0, protocol, 0, 0)
     return Netlink.dump_head(socket.NETLINK_ROUTE, RTM_GETROUTE, query, MAX_LISTED)
 
 
-def _samples(networks: Collection[Network]) -> Iterator[Packet]:
-    """With their mark, these packets take the host's own routes."""
+def _sample_packets(networks: Collection[Network]) -> Iterator[Packet]:
+    """Packets to evenly spaced addresses. Their fwmark makes them bypass the meshes' routes."""
     count = min(MAX_LOOKUPS_OF_NETWORK, max(1, MAX_LOOKUPS // len(networks)))
     for network in networks:
         size = network.num_addresses

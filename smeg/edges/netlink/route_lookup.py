@@ -1,6 +1,6 @@
-"""Asks the kernel which way a packet with a firewall mark would take, as `ip route get ADDRESS mark MARK` does.
+"""Looks up the route that a packet would take, like `ip route get ADDRESS mark MARK`.
 
-The routing rules of all programs apply. Nothing is sent, and no privilege is needed.
+All policy routing rules apply, including foreign ones. Nothing is sent, and no privilege is needed.
 """
 
 from __future__ import annotations
@@ -58,19 +58,19 @@ class Egress(Struct, frozen=True):
 
 
 def egress_for(address: IPv4Address | IPv6Address, mark: int) -> Egress | None:
-    """None if the packet would not be sent. Raises `OSError` if the kernel cannot be asked."""
+    """The outgoing interface and gateway; None if the packet would be dropped. Raises `OSError` on a netlink error."""
     routed = look_up(Packet(address, 0, mark))
     return Egress(routed.interface, routed.gateway) if routed.interface else None
 
 
 def look_up(packet: Packet) -> RouteLookup:
-    """Raises `OSError` if the kernel cannot be asked."""
+    """Raises `OSError` on a netlink error."""
     with closing(Netlink(socket.NETLINK_ROUTE)) as kernel:
-        answer = _ask(kernel, packet, _RTM_F_LOOKUP_TABLE)
-    if isinstance(answer, str):
-        return RouteLookup(answer)
-    *_, kind, _ = ROUTE.unpack_from(answer, HEADER_BYTES)
-    fields = fields_of(answer)
+        response = _get_route(kernel, packet, _RTM_F_LOOKUP_TABLE)
+    if isinstance(response, str):
+        return RouteLookup(response)
+    *_, kind, _ = ROUTE.unpack_from(response, HEADER_BYTES)
+    fields = fields_of(response)
     return RouteLookup(
         "local" if KINDS.get(kind) == "local" else "unicast",
         interface_at(number_in(fields, RTA_OIF)),
@@ -81,13 +81,13 @@ def look_up(packet: Packet) -> RouteLookup:
 
 
 def matching_routes(packets: Iterable[Packet]) -> Iterator[memoryview]:
-    """The messages with the routes that these packets take. Raises `OSError`."""
+    """The raw messages of the FIB entries that these packets match. Raises `OSError`."""
     with closing(Netlink(socket.NETLINK_ROUTE)) as kernel:
-        answers = (_ask(kernel, packet, _RTM_F_LOOKUP_TABLE | _RTM_F_FIB_MATCH) for packet in packets)
-        yield from (answer for answer in answers if not isinstance(answer, str))
+        responses = (_get_route(kernel, packet, _RTM_F_LOOKUP_TABLE | _RTM_F_FIB_MATCH) for packet in packets)
+        yield from (response for response in responses if not isinstance(response, str))
 
 
-def _ask(kernel: Netlink, packet: Packet, flags: int) -> memoryview | Refusal:
+def _get_route(kernel: Netlink, packet: Packet, flags: int) -> memoryview | Refusal:
     to, source = packet.destination, packet.source
     body = ROUTE.pack(FAMILIES[to.version], to.max_prefixlen, source.max_prefixlen if source else 0, 0, 0, flags)
     body += attribute(RTA_DST, to.packed) + attribute(RTA_MARK, U32.pack(packet.mark))

@@ -1,6 +1,6 @@
-"""Keeps ports open on the router in front of this host, by PCP, NAT-PMP or UPnP, and has them forwarded to this host.
+"""Creates and renews port mappings on this host's NAT router, trying PCP, NAT-PMP and UPnP in turn.
 
-These functions block until the router answers, so no actor calls them directly.
+The methods block until the router responds, so actors must not call them on their own thread.
 """
 
 from __future__ import annotations
@@ -23,55 +23,55 @@ CHECK_INTERVAL = 30.0
 """Seconds between two checks that the router still has the mappings. A short lifetime shortens the interval."""
 MIN_CHECK_INTERVAL = 4.0
 MAX_SILENCE = 120.0
-"""Seconds for which the mappings of a router that does not answer are assumed to be still there."""
+"""Seconds for which an unresponsive router is assumed to still have the mappings."""
 
 
 class PortMappings:
-    """For use from one thread only."""
+    """Not thread-safe."""
 
     def __init__(self, nonce: bytes, lease: int = LEASE) -> None:
-        """`nonce`: 12 secret bytes. After a restart, the same nonce gets the same ports back. `lease`: the lifetime in
-        seconds that is requested. The router may grant less."""
+        """`nonce`: 12 secret bytes for PCP. After a restart, the same nonce reclaims the same ports. `lease`: the
+        lifetime to request, in seconds. The router may grant less."""
         self._nonce = nonce
-        self._lease = lease
+        self._lifetime = lease
         self._network: tuple[str, str] | None = None
         """The addresses of the router and of this host in its network."""
-        self._openers: list[MappingClient] = []
-        """The clients for each protocol. The one that worked last is the first."""
+        self._clients: list[MappingClient] = []
+        """One per protocol. The one that worked last comes first."""
         self._requested: set[InternalPort] = set()
-        self._opened: dict[InternalPort, Lease] = {}
+        self._leases: dict[InternalPort, Lease] = {}
         self._renew_at = 0.0
-        self._answered_at = 0.0
+        self._responded_at = 0.0
 
     def keep_open(
         self, wanted: Collection[InternalPort], optional: Collection[InternalPort] = ()
     ) -> dict[InternalPort, Endpoint]:
-        """Have the router forward exactly these ports to this host. Returns the external endpoint of each.
+        """Map exactly these ports, and return the external endpoint of each. Raises `LocalError`.
 
-        The `optional` ports may be missing from the result. Each gets the same external number as the wanted port with
-        the same internal number, if possible. As long as nothing has changed, the router is asked for one port only.
-        Raises `LocalError`."""
-        self._find_router()
-        if not self._are_open(wanted, optional):
+        `optional` ports may be missing from the result. Each requests the same external port as the `wanted` port with
+        its number. While nothing changes, a call costs only one request.
+        """
+        self._follow_router()
+        if not self._verify_mappings(wanted, optional):
             try:
-                self._open(wanted, optional)
+                self._map_all(wanted, optional)
             except LocalError:
-                self._opened.clear()
+                self._leases.clear()
                 raise
-        return {port: opened.endpoint for port, opened in self._opened.items()}
+        return {port: lease.endpoint for port, lease in self._leases.items()}
 
     def seconds_until_check(self) -> float:
         """In how many seconds to call `keep_open` again."""
         return max(MIN_CHECK_INTERVAL, min(CHECK_INTERVAL, self._renew_at - clock()))
 
     def close(self) -> None:
-        """End all mappings. Stops if the router does not answer."""
-        for port in list(self._opened):
-            if not self._openers[0].close(port, self._opened.pop(port).endpoint.port):
+        """Delete all mappings. Gives up if the router does not respond."""
+        for port in list(self._leases):
+            if not self._clients[0].close(port, self._leases.pop(port).endpoint.port):
                 break
 
-    def _find_router(self) -> None:
-        """Start over if this host is behind another router, or has another address in its network."""
+    def _follow_router(self) -> None:
+        """Start over if the default router, or this host's address in its network, has changed."""
         router = default_router()
         if router is None:
             raise NO_PORT_MAPPING.error(
@@ -83,80 +83,80 @@ class PortMappings:
             raise NO_PORT_MAPPING.error(f"this host cannot reach its router {router}: {error.strerror}") from error
         if network != self._network:
             self._network = network
-            self._openers = [PortControl(router, self._nonce), NatPmp(router), Upnp(router)]
-            self._opened.clear()
+            self._clients = [PortControl(router, self._nonce), NatPmp(router), Upnp(router)]
+            self._leases.clear()
 
-    def _are_open(self, wanted: Collection[InternalPort], optional: Collection[InternalPort]) -> bool:
-        """Whether the router still has all mappings, and they do not expire soon. One of them is requested again,
-        because the answer shows whether the router has restarted or has another address."""
-        if not self._opened or self._requested != {*wanted, *optional}:
+    def _verify_mappings(self, wanted: Collection[InternalPort], optional: Collection[InternalPort]) -> bool:
+        """Renew one mapping, whose response reveals a router restart or a new external address. Returns whether all
+        mappings are still valid and not yet due for renewal."""
+        if not self._leases or self._requested != {*wanted, *optional}:
             return False
         port = next(iter(wanted))
-        before = self._opened[port].endpoint
+        endpoint = self._leases[port].endpoint
         try:
-            again = self._request(self._openers[0], port, before.port)
+            renewed = self._request(self._clients[0], port, endpoint.port)
         except RemoteError:
             return False
-        if again is None:
-            return clock() < self._answered_at + MAX_SILENCE
-        self._answered_at = clock()
-        lost = self._openers[0].take_lost_flag()
-        return again.endpoint == before and not lost and clock() < self._renew_at
+        if renewed is None:
+            return clock() < self._responded_at + MAX_SILENCE
+        self._responded_at = clock()
+        lost = self._clients[0].take_lost_flag()
+        return renewed.endpoint == endpoint and not lost and clock() < self._renew_at
 
-    def _open(self, wanted: Collection[InternalPort], optional: Collection[InternalPort]) -> None:
+    def _map_all(self, wanted: Collection[InternalPort], optional: Collection[InternalPort]) -> None:
         """Request all mappings by the first protocol that the router supports."""
         refusal: RemoteError | None = None
-        for opener in list(self._openers):
+        for client in list(self._clients):
             try:
-                mappings = self._opened_by(opener, wanted, optional)
+                leases = self._map_with(client, wanted, optional)
             except RemoteError as error:
                 refusal = refusal or error
                 continue
-            if mappings is None:
+            if leases is None:
                 continue
-            for port in self._opened.keys() - mappings.keys():
-                opener.close(port, self._opened[port].endpoint.port)
-            self._openers.remove(opener)
-            self._openers.insert(0, opener)
+            for port in self._leases.keys() - leases.keys():
+                client.close(port, self._leases[port].endpoint.port)
+            self._clients.remove(client)
+            self._clients.insert(0, client)
             self._requested = {*wanted, *optional}
-            self._opened = mappings
-            now = self._answered_at = clock()
-            self._renew_at = now + min((each.seconds or self._lease) for each in mappings.values()) / 2
-            # All mappings are new, so an earlier loss does not count any more.
-            opener.take_lost_flag()
+            self._leases = leases
+            now = self._responded_at = clock()
+            self._renew_at = now + min((each.seconds or self._lifetime) for each in leases.values()) / 2
+            # Clear the flag: all mappings are new, so an earlier loss no longer matters.
+            client.take_lost_flag()
             return
         if refusal is not None:
             raise NO_PORT_MAPPING.error(refusal.problem.message)
         raise NO_PORT_MAPPING.error("the router does not answer PCP, NAT-PMP or UPnP")
 
-    def _opened_by(
-        self, opener: MappingClient, wanted: Collection[InternalPort], optional: Collection[InternalPort]
+    def _map_with(
+        self, client: MappingClient, wanted: Collection[InternalPort], optional: Collection[InternalPort]
     ) -> dict[InternalPort, Lease] | None:
         """Request all mappings by one protocol. Returns None if the router does not support it. Raises `RemoteError` if
         the router refuses, and `LocalError` if it has no public address."""
-        mappings: dict[InternalPort, Lease] = {}
+        leases: dict[InternalPort, Lease] = {}
         for port in wanted:
-            opened = self._request(opener, port, port[1])
-            if opened is None:
+            lease = self._request(client, port, port[1])
+            if lease is None:
                 return None
-            if not is_public(opened.endpoint.host):
-                opener.close(port, opened.endpoint.port)
-                message = f"the router's external address {opened.endpoint.host} is not public"
+            if not is_public(lease.endpoint.host):
+                client.close(port, lease.endpoint.port)
+                message = f"the router's external address {lease.endpoint.host} is not public"
                 raise NO_PORT_MAPPING.error(message, "useless")
-            mappings[port] = opened
-        external = {number: opened.endpoint.port for (_, number), opened in mappings.items()}
-        for port in set(optional) - mappings.keys():
+            leases[port] = lease
+        external = {number: lease.endpoint.port for (_, number), lease in leases.items()}
+        for port in set(optional) - leases.keys():
             with suppress(RemoteError):
-                opened = self._request(opener, port, external.get(port[1], port[1]))
-                if opened is not None:
-                    mappings[port] = opened
-        return mappings
+                lease = self._request(client, port, external.get(port[1], port[1]))
+                if lease is not None:
+                    leases[port] = lease
+        return leases
 
-    def _request(self, opener: MappingClient, port: InternalPort, external: int) -> Lease | None:
-        """See `MappingClient.open`. Every mapping passes this check, whatever its protocol."""
-        known = self._opened.get(port)
-        opened = opener.open(port, known.endpoint.port if known is not None else external, self._lease)
-        if opened is not None and opened.endpoint.port == 0:
+    def _request(self, client: MappingClient, port: InternalPort, external: int) -> Lease | None:
+        """Create or renew one mapping (see `MappingClient.open`), keeping its external port. Rejects port 0."""
+        known = self._leases.get(port)
+        lease = client.open(port, known.endpoint.port if known is not None else external, self._lifetime)
+        if lease is not None and lease.endpoint.port == 0:
             message = f"the router answers that it forwards port 0 to {port[0]} port {port[1]}, but there is no port 0"
             raise RemoteError("port-refused", message)
-        return opened
+        return lease

@@ -1,7 +1,7 @@
-"""The common part of the clients for PCP (RFC 6887) and NAT-PMP (RFC 6886), which ask a router to open ports.
+"""Defines the interface of port mapping clients, and the UDP exchange shared by PCP (RFC 6887) and NAT-PMP (RFC 6886).
 
-In both protocols a request and its answer are one packet each. The answer also says for how long the router has kept
-its mappings. From that a client can tell whether the router has restarted and lost them.
+In both protocols a request and its response are one packet each. The response has the router's *epoch*, the age of its
+mapping state, from which a client can detect that the router has restarted and lost its mappings.
 """
 
 from __future__ import annotations
@@ -30,51 +30,49 @@ _MAX_PACKET = 1100
 
 
 class Lease(Struct, frozen=True):
-    """A port of the router that is forwarded to this host."""
+    """A port mapping that the router has granted."""
 
     endpoint: Endpoint
     """The external address and port."""
     seconds: int
-    """Seconds for which the router keeps the mapping; 0 if it does not expire."""
+    """The lifetime; 0 if it does not expire."""
 
 
 class MappingClient(Protocol):
     """A client for one router and one protocol."""
 
     def open(self, port: InternalPort, external: int, seconds: int) -> Lease | None:
-        """Have the router forward its external port `external` to `port` of this host. The router may choose another
-        external port. The same request again renews the mapping.
+        """Create or renew a mapping from the router's port `external` to `port`. The router may choose another port.
 
-        Returns None if the router does not support the protocol or does not answer. Raises `RemoteError` if it
-        refuses."""
+        Returns None if the router does not respond or support the protocol. Raises `RemoteError` if it refuses.
+        """
 
     def close(self, port: InternalPort, external: int) -> bool:
-        """End the mapping. Returns whether the router has answered, even with a refusal."""
+        """Delete the mapping. Returns whether the router responded, even with a refusal."""
 
     def take_lost_flag(self) -> bool:
-        """Whether the answers since the last call show that the router has lost its mappings."""
+        """Whether a response since the last call showed that the router has lost its mappings."""
 
 
 class Epoch:
-    """Compares the epoch time in a router's answers with a clock of this host, to detect a restart (RFC 6887, section
-    8.5)."""
+    """Detects a router restart by comparing its epoch with the local clock (RFC 6887, section 8.5)."""
 
     def __init__(self) -> None:
         self._last: tuple[float, int] | None = None
         self._restarted = False
 
-    def observe(self, age: int, now: float) -> None:
-        """An answer with the epoch time `age` in seconds has arrived. `now` is from `clock`."""
+    def observe(self, epoch: int, now: float) -> None:
+        """Record the epoch of a response, in seconds. `now` is from `clock`."""
         if self._last is not None:
-            last_at, last_age = self._last
+            last_at, last_epoch = self._last
             own_elapsed = now - last_at
-            router_elapsed = age - last_age
+            router_elapsed = epoch - last_epoch
             # The clocks may differ by two seconds and a sixteenth.
             router_is_ahead = own_elapsed + 2 < router_elapsed * 15 / 16
             router_is_behind = router_elapsed + 2 < own_elapsed * 15 / 16
             if router_elapsed < -1 or router_is_ahead or router_is_behind:
                 self._restarted = True
-        self._last = now, age
+        self._last = now, epoch
 
     def take_restart_flag(self) -> bool:
         """Whether the router has restarted since the last call."""
@@ -82,12 +80,12 @@ class Epoch:
         return restarted
 
 
-def exchange(router: str, packet: Callable[[bytes], bytes]) -> bytes:
-    """Send a request to a router, and return its answer, which is empty if there is none. `packet` makes the request
-    from the address of this host, which is given as an IPv4-mapped IPv6 address."""
+def exchange(router: str, build_request: Callable[[bytes], bytes]) -> bytes:
+    """Send a request with retransmissions, and return the response, or empty bytes. `build_request` is given this
+    host's address as a packed IPv4-mapped address."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp, suppress(OSError):
         udp.connect((router, REQUEST_PORT))
-        request = packet(IPv6Address(f"::ffff:{udp.getsockname()[0]}").packed)
+        request = build_request(IPv6Address(f"::ffff:{udp.getsockname()[0]}").packed)
         for seconds in TIMEOUTS:
             udp.send(request)
             udp.settimeout(seconds)
@@ -97,9 +95,8 @@ def exchange(router: str, packet: Callable[[bytes], bytes]) -> bytes:
 
 
 def listen_for_announcements() -> socket.socket | None:
-    """A socket that becomes readable when a router announces something. None if this host cannot listen for that.
-
-    Anybody can send such packets, so they are only a reason to ask the router."""
+    """A socket that receives routers' multicast announcements, or None if it cannot be bound. Announcements are
+    unauthenticated, so they should only trigger a check."""
     udp = socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     try:
         # Other programs of this host may use the same port.
@@ -117,7 +114,7 @@ def clock() -> float:
 
 
 def default_router() -> str | None:
-    """The IPv4 address of the router through which this host sends to the outside."""
+    """The IPv4 default gateway."""
     return next((str(route.gateway) for route in default_routes(4) if route.gateway), None)
 
 

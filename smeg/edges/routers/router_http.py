@@ -1,7 +1,6 @@
-"""HTTP connections that end at a deadline.
+"""Provides an HTTP connection with an overall deadline, for UPnP.
 
-The timeout of `http.client` applies to each read. So a router that sends one byte now and then could keep a connection
-open for ever.
+The timeout of `http.client` applies to each read, so a router that trickles bytes could hold a connection forever.
 """
 
 from __future__ import annotations
@@ -26,13 +25,13 @@ class _Socket(socket.socket):
         self._deadline = deadline
 
     def recv_into(self, *arguments: Any, **keywords: Any) -> int:
-        """The file of `makefile` reads with this method."""
+        """`http.client` does all its reads through this method."""
         self.settimeout(seconds_until(self._deadline))
         return super().recv_into(*arguments, **keywords)
 
 
 class ConnectionWithDeadline(HTTPConnection):
-    """A connection by IPv4, which raises `TimeoutError` from the monotonic time `deadline` on."""
+    """An IPv4 connection that raises `TimeoutError` after the monotonic time `deadline`."""
 
     def __init__(self, host: str, port: int, deadline: float) -> None:
         super().__init__(host, port)

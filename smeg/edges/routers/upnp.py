@@ -1,8 +1,7 @@
-"""Opens ports by UPnP (Internet Gateway Device, versions 1 and 2), which most home routers support.
+"""Implements a port mapping client for UPnP IGD, versions 1 and 2 (UPnP Device Architecture 1.1).
 
-A search (SSDP) finds the router, which describes its services in XML and answers requests in XML (SOAP), as in UPnP
-Device Architecture 1.1. Only answers from the default router of this host are accepted, and no request goes to any
-other address that it names.
+SSDP discovers the router, an XML description lists its services, and SOAP calls manage the mappings. Only responses
+from this host's default router are accepted, and no request goes to any other address that it names.
 """
 
 from __future__ import annotations
@@ -28,14 +27,14 @@ from smeg.errors import RemoteError
 from smeg.text_decoding import short_line
 
 MAX_PORTS_TRIED = 16
-"""The most external ports that are tried one after another. Other hosts behind the router may use the first ones."""
+"""Consecutive external ports to try, because other hosts behind the router may hold the first ones."""
 _NOT_ALLOWED = "606"
 _NO_SUCH_ENTRY = "714"
 SEARCHES = 2
 SEARCH_TIMEOUT = 1.0
-"""Seconds to wait for an answer to each search."""
+"""Seconds to wait for a response to each SSDP search."""
 HTTP_TIMEOUT = 5.0
-"""Seconds for one request by HTTP, with its whole answer."""
+"""Seconds for one HTTP request, including the whole response."""
 OPEN_TIMEOUT = 30.0
 """Seconds for all requests that find the router and open one port."""
 SSDP_PORT = 1900
@@ -51,9 +50,9 @@ _REQUEST = (
     '<u:{action} xmlns:u="{service}">{arguments}</u:{action}></s:Body></s:Envelope>\r\n'
 )
 _MAX_BYTES = 256 * 1024
-"""The most bytes that are read of an answer."""
-_MAX_ANSWERS = 64
-"""The most answers that are read for one search. Other devices may answer, too."""
+"""The size limit of a response."""
+_MAX_SSDP_RESPONSES = 64
+"""Per search. Other devices may respond too."""
 _MAX_SERVICES = 8
 """The most services of a router that are tried."""
 _MAX_LEASE = 2**32 - 1
@@ -62,31 +61,30 @@ _MAX_ERROR_CHARACTERS = 100
 
 
 class Upnp:
-    """A client for one router."""
+    """A `MappingClient` for one router."""
 
     def __init__(self, router: str) -> None:
         self._router = router
         self._service: Service | None = None
-        self._opened: set[tuple[str, int]] = set()
+        self._mapped: set[tuple[str, int]] = set()
         """The protocols and external ports that the router forwards to this host, as far as is known."""
         self._lost_mappings = False
         self._deadline = 0.0
         """The monotonic time at which the current call of `open` or `close` has to end."""
 
     def open(self, port: InternalPort, external: int, seconds: int) -> Lease | None:
-        """See `MappingClient.open`."""
         self._deadline = time.monotonic() + OPEN_TIMEOUT
-        connected = self._connected()
+        connected = self._find_connected_service()
         if connected is None:
             return None
-        service, outside = connected
+        service, external_address = connected
         problem = "other hosts have them"
         with suppress(OSError):
             alternatives = range(port[1], min(port[1] + MAX_PORTS_TRIED, 65536))
             for each in dict.fromkeys((external, *alternatives)):
                 try:
                     if self._is_free(service, port, each):
-                        return Lease(Endpoint(outside, each), self._add(service, port, each, seconds))
+                        return Lease(Endpoint(external_address, each), self._add(service, port, each, seconds))
                 except ServiceError as error:
                     problem = str(error)
                     if error.code == _NOT_ALLOWED:
@@ -95,13 +93,13 @@ class Upnp:
         return None
 
     def close(self, port: InternalPort, external: int) -> bool:
-        self._opened.discard((port[0], external))
+        self._mapped.discard((port[0], external))
         if self._service is None:
             return False
         self._deadline = time.monotonic() + HTTP_TIMEOUT
         with suppress(OSError):
             with suppress(ServiceError):
-                self._service.call("DeletePortMapping", self._deadline, **_entry(port[0], external))
+                self._service.call("DeletePortMapping", self._deadline, **_mapping_key(port[0], external))
             return True
         return False
 
@@ -109,8 +107,8 @@ class Upnp:
         lost, self._lost_mappings = self._lost_mappings, False
         return lost
 
-    def _connected(self) -> tuple[Service, str] | None:
-        """The service of the router that has an external address, and that address. None if there is none."""
+    def _find_connected_service(self) -> tuple[Service, str] | None:
+        """Find and cache the service that has an external address. Returns it with that address, or None."""
         cached = [self._service] if self._service is not None else []
         self._service = None
         for service in chain(cached, islice(find_services(self._router, self._deadline), _MAX_SERVICES)):
@@ -123,13 +121,14 @@ class Upnp:
         return None
 
     def _is_free(self, service: Service, port: InternalPort, external: int) -> bool:
-        """Whether an external port is unused, or is already forwarded to `port` of this host."""
+        """Whether an external port is unused or already mapped to `port`. Also sets the lost flag if the router no
+        longer has a mapping that this client created."""
         try:
-            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_entry(port[0], external))
+            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_mapping_key(port[0], external))
         except ServiceError as error:
-            if error.code == _NO_SUCH_ENTRY and (port[0], external) in self._opened:
+            if error.code == _NO_SUCH_ENTRY and (port[0], external) in self._mapped:
                 self._lost_mappings = True
-            # Some routers do not support this query. They refuse later to add a port that another host uses.
+            # Some routers lack this query. They refuse `AddPortMapping` instead if the port is taken.
             return True
         own = own_address(self._router), str(port[1])
         return (entry.get("NewInternalClient"), entry.get("NewInternalPort")) == own
@@ -137,7 +136,7 @@ class Upnp:
     def _add(self, service: Service, port: InternalPort, external: int, seconds: int) -> int:
         """Add a mapping. Returns its lifetime in seconds; 0 if it does not expire."""
         mapping: dict[str, object] = {
-            **_entry(port[0], external),
+            **_mapping_key(port[0], external),
             "NewInternalPort": port[1],
             "NewInternalClient": own_address(self._router),
             "NewEnabled": 1,
@@ -146,19 +145,18 @@ class Upnp:
         try:
             service.call("AddPortMapping", self._deadline, **mapping, NewLeaseDuration=seconds)
         except ServiceError:
-            # Some routers support only mappings that do not expire, and not all of them return the specific error for
-            # that.
+            # Some routers support only permanent mappings, and not all of them return the specific error code.
             service.call("AddPortMapping", self._deadline, **mapping, NewLeaseDuration=0)
             seconds = 0
-        self._opened.add((port[0], external))
+        self._mapped.add((port[0], external))
         with suppress(ServiceError, ValueError):
-            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_entry(port[0], external))
+            entry = service.call("GetSpecificPortMappingEntry", self._deadline, **_mapping_key(port[0], external))
             if 0 <= (granted := int(entry.get("NewLeaseDuration", seconds))) <= _MAX_LEASE:
                 return granted
         return seconds
 
 
-def _entry(protocol: str, external: int) -> dict[str, object]:
+def _mapping_key(protocol: str, external: int) -> dict[str, object]:
     """The arguments that identify a mapping, in the order that routers expect."""
     return {"NewRemoteHost": "", "NewExternalPort": external, "NewProtocol": protocol}
 
@@ -178,20 +176,20 @@ class Service(Struct, frozen=True):
     url: str
 
     def call(self, action: str, deadline: float, **arguments: object) -> dict[str, str]:
-        """Call an action. Returns the values in the answer by name. Raises `ServiceError`, and `OSError` if there is no
-        valid answer by the monotonic time `deadline`."""
-        inside = "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in arguments.items())
-        body = _REQUEST.format(action=action, service=self.kind, arguments=inside)
+        """Make a SOAP call, and return the response's values by name. Raises `ServiceError`, or `OSError` if there is
+        no valid response by the monotonic time `deadline`."""
+        argument_xml = "".join(f"<{name}>{escape(str(value))}</{name}>" for name, value in arguments.items())
+        body = _REQUEST.format(action=action, service=self.kind, arguments=argument_xml)
         headers = {"Content-Type": 'text/xml; charset="utf-8"', "SOAPAction": f'"{self.kind}#{action}"'}
-        status, answer = _request(self.router, "POST", self.url, deadline, body, headers)
-        values = {_name(each): (each.text or "").strip() for each in answer.iter()}
+        status, response = _request(self.router, "POST", self.url, deadline, body, headers)
+        values = {_name(each): (each.text or "").strip() for each in response.iter()}
         if status != 200:
             raise ServiceError(values.get("errorCode", str(status)), values.get("errorDescription", ""))
         return values
 
 
 def find_services(router: str, deadline: float) -> Iterator[Service]:
-    """The services of the router that open ports. A router may have several, of which only one is connected."""
+    """The router's WAN connection services. There may be several, of which only one is connected."""
     # A malformed URL raises `ValueError`.
     with suppress(OSError, ValueError):
         for location in _locations(router):
@@ -204,20 +202,19 @@ def find_services(router: str, deadline: float) -> Iterator[Service]:
 
 
 def _locations(router: str) -> list[str]:
-    """The URLs of the router's description."""
+    """Discover the URLs of the router's description by SSDP."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
         udp.bind((own_address(router), 0))
         for _ in range(SEARCHES):
-            # Search by unicast and by multicast. Many firewalls let in only answers to unicast, and some routers answer
-            # only to multicast.
+            # Many host firewalls allow only responses to unicast, and some routers respond only to multicast.
             for address in (router, _SSDP_GROUP):
                 udp.sendto(_SEARCH.encode(), (address, SSDP_PORT))
             deadline = time.monotonic() + SEARCH_TIMEOUT
             with suppress(TimeoutError):
-                for _ in range(_MAX_ANSWERS):
+                for _ in range(_MAX_SSDP_RESPONSES):
                     udp.settimeout(seconds_until(deadline))
-                    answer, sender = udp.recvfrom(_MAX_BYTES)
-                    lines = (line.partition(":") for line in answer.decode("latin-1").splitlines())
+                    response, sender = udp.recvfrom(_MAX_BYTES)
+                    lines = (line.partition(":") for line in response.decode("latin-1").splitlines())
                     found = [value.strip() for name, _, value in lines if name.strip().lower() == "location"]
                     if found and sender[0] == router:
                         return found
@@ -232,7 +229,7 @@ def _request(
     body: str | None = None,
     headers: Mapping[str, str] | None = None,
 ) -> tuple[int, ElementTree.Element]:
-    """The HTTP status and the XML of an answer. Raises `OSError`, also if the answer is malformed."""
+    """Returns the HTTP status and the parsed XML. Raises `OSError`, also for a malformed response."""
     try:
         parts = urlsplit(url)
         if parts.scheme != "http" or parts.hostname != router:
@@ -240,16 +237,16 @@ def _request(
         connection = ConnectionWithDeadline(router, parts.port or 80, min(deadline, time.monotonic() + HTTP_TIMEOUT))
         try:
             connection.request(method, parts._replace(scheme="", netloc="").geturl() or "/", body, dict(headers or {}))
-            with connection.getresponse() as answer:
-                data = answer.read(_MAX_BYTES)
+            with connection.getresponse() as response:
+                data = response.read(_MAX_BYTES)
         finally:
             connection.close()
         # The encoding that the XML declares is ignored, because routers name encodings that do not exist.
         text = data.decode(detect_encoding(data), "replace")
         if "<!DOCTYPE" in text:
-            # A document type could define entities that expand until memory is full. No router needs one.
+            # A DTD could define exponentially expanding entities ("billion laughs"). No router needs one.
             raise ConnectionError("the router's answer has a document type")
-        return answer.status, ElementTree.fromstring(text)
+        return response.status, ElementTree.fromstring(text)
     except (HTTPException, ElementTree.ParseError, ValueError, OverflowError) as error:
         raise ConnectionError(f"the router's answer is malformed: {error}") from error
 

@@ -1,5 +1,6 @@
-"""The network beneath the meshes: this host's addresses in it, and probes of other hosts.
+"""Inspects and probes the underlay, the IP network that carries the tunnels.
 
-A peer publishes a host name. `resolver.py` resolves the name in the background, and `addresses.py` finds out to which
-of the addresses this host has a route.
+`addresses.py` finds this host's addresses and routes, `resolver.py` resolves members' host names in the background, and
+`nat64.py` lets IPv6-only hosts reach IPv4 endpoints. The other modules probe by ICMP, TCP, UDP and DNS, or sample
+traffic.
 """

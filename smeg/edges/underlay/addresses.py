@@ -1,7 +1,6 @@
-"""The underlay, the network beneath the meshes: this host's addresses in it, name resolution, and route lookups.
+"""Queries this host's underlay (the network outside the meshes): local addresses, routes and blocking DNS lookups.
 
-`connect` opens connections. Everything else only asks the kernel, the system's resolver, and for NAT64 the routers on
-the link. Addresses of mesh interfaces are never published, because a mesh cannot be reached through itself.
+Addresses of mesh interfaces are never published as endpoints, because a mesh cannot be reached through itself.
 """
 
 from __future__ import annotations
@@ -37,13 +36,12 @@ __all__ = ["MESH_PREFIX"]
 
 RESOLVE_SECONDS = 5.0
 MAX_RESOLVING = 8
-"""The most lookups at the same time. If the resolver hangs, each lookup keeps its thread until the resolver gives
-up."""
+"""Concurrent lookups. If the resolver hangs, each lookup keeps its thread until getaddrinfo returns."""
 
 _IPV6_ADDR_PREFERENCES = 72
 _IPV6_PREFER_SRC_PUBLIC = 2
 """From linux/in6.h: prefer a permanent source address to a temporary one."""
-_OUTSIDE = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
+_ANY_INTERNET_HOST = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 """Documentation addresses (RFC 5737, RFC 3849), which stand for any host on the internet. Nothing is sent to them."""
 _ANY_PORT = 9
 
@@ -67,31 +65,30 @@ def _publishable(
     listed: Sequence[HostAddress[Address]], source: IPv4Address | IPv6Address | None
 ) -> list[IPv4Address | IPv6Address]:
     """`source` is the source address of packets to the internet."""
-    possible = [each for each in listed if each.is_routable and not each.in_mesh]
-    useful = [each for each in possible if not is_internal(each.interface)]
-    found: list[IPv4Address | IPv6Address] = [each.address for each in useful]
+    routable = [each for each in listed if each.is_routable and not each.in_mesh]
+    external = [each for each in routable if not is_internal(each.interface)]
+    preferred: list[IPv4Address | IPv6Address] = [each.address for each in external]
     if source is not None:
-        # A source that is not listed at all is fine, because `ipv4_addresses` has only one address per interface.
-        unsuitable = {each.address for each in listed} - set(found)
+        # An unlisted source is fine, because `ipv4_addresses` has only one address per interface.
+        is_suitable = source in preferred or all(each.address != source for each in listed)
         # Some hosts have IPv6 only through a tunnel. Then its address is the only public one, and is used.
-        only_public = is_public(source) and not any(map(is_public, found))
-        if source not in unsuitable or (only_public and source in {each.address for each in possible}):
+        is_only_public = is_public(source) and not any(map(is_public, preferred))
+        if is_suitable or (is_only_public and any(each.address == source for each in routable)):
             return [source]
-    permanent: list[IPv4Address | IPv6Address] = [each.address for each in useful if not each.temporary]
-    return list(dict.fromkeys(permanent or found or [each.address for each in possible]))
+    permanent: list[IPv4Address | IPv6Address] = [each.address for each in external if not each.temporary]
+    return list(dict.fromkeys(permanent or preferred or [each.address for each in routable]))
 
 
 class NoAnswerError(LocalError):
-    """No DNS server has said whether a name exists."""
+    """A DNS lookup timed out, so it is unknown whether the name exists."""
 
 
-def resolve_member(host: str, is_doubted: bool = False) -> tuple[str, ...]:
-    """The addresses of a name that a member has published; empty if there are none. `is_doubted`: the member does not
-    respond at the addresses that are known.
+def resolve_member(host: str, is_unresponsive: bool = False) -> tuple[str, ...]:
+    """Resolve a member's published host name; empty on failure. `is_unresponsive`: its known addresses do not work.
 
-    The queries of a host that uses an exit take the exit, which may be the member that has moved. So if they get no
-    answer, other servers are asked directly. While the exit is gone, an answer can only come from a cache, and does
-    not count either if it has no address, or if the name is doubted.
+    A host that uses an exit node sends its DNS queries through it, and the exit node may be the very member that has
+    moved. So after a timeout, other servers are queried directly. The same is done while the exit route is blocked, if
+    the result is empty or the member is unresponsive, because the result can only have come from a cache.
     """
     found: tuple[str, ...] = ()
     is_answered = True
@@ -99,29 +96,29 @@ def resolve_member(host: str, is_doubted: bool = False) -> tuple[str, ...]:
         found = tuple(endpoint.host for endpoint in resolve(host, _ANY_PORT))
     except LocalError as error:
         is_answered = not isinstance(error, NoAnswerError)
-    if found and not is_doubted:
+    if found and not is_unresponsive:
         return found
-    ways = _ways_to_exit()
-    if not ways or (is_answered and any(ways)):
+    egresses = _exit_egresses()
+    if not egresses or (is_answered and any(egresses)):
         return found
-    return tuple(dict.fromkeys((*_ask_directly(host, bypass_cache=True), *found)))
+    return tuple(dict.fromkeys((*_resolve_directly(host, bypass_cache=True), *found)))
 
 
-def _ask_directly(host: str, bypass_cache: bool) -> tuple[str, ...]:
-    """The addresses of a name from servers outside all meshes; empty if there is no answer."""
+def _resolve_directly(host: str, bypass_cache: bool) -> tuple[str, ...]:
+    """Resolve a name at DNS servers outside all meshes; empty on failure."""
     try:
         from smeg.edges.dns.direct_lookups import resolve_bypassing_cache, resolve_bypassing_exit
     except ImportError:
-        # A daemon that uses an exit has loaded this module already. Any other has no exit to bypass.
+        # A daemon that uses an exit node has already loaded this module. Any other has nothing to bypass.
         return ()
     return resolve_bypassing_cache(host) if bypass_cache else resolve_bypassing_exit(host)
 
 
-def _ways_to_exit() -> list[Egress | None]:
-    """The way of internet traffic in each family in which it may not leave directly. None if it is blocked."""
+def _exit_egresses() -> list[Egress | None]:
+    """The egress of internet traffic for each IP version that is diverted to an exit node; None if it is blocked."""
     with suppress(OSError):
-        ways = [(egress_for(address, EXIT_MARK), egress_for(address, DIRECT_MARK)) for address in ANY_DNS_SERVER]
-        return [way for way, direct in ways if way != direct]
+        egresses = [(egress_for(address, EXIT_MARK), egress_for(address, DIRECT_MARK)) for address in ANY_DNS_SERVER]
+        return [egress for egress, direct in egresses if egress != direct]
     return []
 
 
@@ -134,18 +131,18 @@ def resolve(host: str, port: int, timeout: float = RESOLVE_SECONDS) -> tuple[End
     if not 0 < port < 0x10000:
         raise LocalError("bad-endpoint", f"{port} is not a UDP port, for {host!r}", "ports go from 1 to 65535")
     with suppress(ValueError):
-        return (Endpoint(_literal(host.removeprefix("[").removesuffix("]")), port),)
+        return (Endpoint(_canonical(host.removeprefix("[").removesuffix("]")), port),)
     if not _resolving.acquire(blocking=False):
         raise _unresolvable(host, f"{MAX_RESOLVING} other names are already being looked up", NoAnswerError)
-    answers: SimpleQueue[tuple[str, ...] | LocalError] = SimpleQueue()
-    Thread(target=_look_up, args=(host, answers), name=f"resolve {host}", daemon=True).start()
+    results: SimpleQueue[tuple[str, ...] | LocalError] = SimpleQueue()
+    Thread(target=_look_up, args=(host, results), name=f"resolve {host}", daemon=True).start()
     try:
-        answer = answers.get(timeout=timeout)
+        result = results.get(timeout=timeout)
     except Empty:
         raise _unresolvable(host, f"no answer within {timeout:g} s", NoAnswerError) from None
-    if isinstance(answer, LocalError):
-        raise answer
-    return tuple(Endpoint(address, port) for address in answer)
+    if isinstance(result, LocalError):
+        raise result
+    return tuple(Endpoint(address, port) for address in result)
 
 
 def reachable(endpoint: Endpoint) -> bool:
@@ -156,7 +153,7 @@ def reachable(endpoint: Endpoint) -> bool:
 def connect(endpoint: Endpoint, seconds: float) -> socket.socket:
     """Open a TCP connection. A host that has only IPv6 reaches IPv4 addresses through a NAT64. Raises `OSError`."""
     try:
-        return _connection(endpoint, seconds)
+        return _connect_bypassing_mesh(endpoint, seconds)
     except OSError as error:
         if error.errno != errno.ENETUNREACH:
             raise
@@ -164,23 +161,23 @@ def connect(endpoint: Endpoint, seconds: float) -> socket.socket:
         with suppress(LocalError):
             for literal in resolve(endpoint.host, endpoint.port):
                 for host in nat64.synthesise(literal.host, prefixes):
-                    return _connection(Endpoint(host, endpoint.port), seconds)
+                    return _connect_bypassing_mesh(Endpoint(host, endpoint.port), seconds)
         raise
 
 
-def _connection(endpoint: Endpoint, seconds: float) -> socket.socket:
+def _connect_bypassing_mesh(endpoint: Endpoint, seconds: float) -> socket.socket:
     """A TCP connection that does not go through a mesh. Raises `OSError`."""
     failure = OSError(errno.EHOSTUNREACH, os.strerror(errno.EHOSTUNREACH))
     for family, kind, _, _, address in socket.getaddrinfo(endpoint.host, endpoint.port, type=socket.SOCK_STREAM):
-        one = underlay_socket(family, kind)
+        sock = underlay_socket(family, kind)
         try:
-            one.settimeout(seconds)
-            one.connect(address)
+            sock.settimeout(seconds)
+            sock.connect(address)
         except OSError as error:
-            one.close()
+            sock.close()
             failure = error
         else:
-            return one
+            return sock
     raise failure
 
 
@@ -197,8 +194,7 @@ def nat64_addresses() -> tuple[str, ...]:
 
 
 def is_behind_nat(endpoint: Endpoint) -> bool:
-    """Whether there must be a NAT on the way to `endpoint`, because the source address is private and `endpoint` is
-    public."""
+    """Whether the path to `endpoint` must cross a NAT: the source address is private, and `endpoint` is public."""
     source = source_address(endpoint)
     return source is not None and not is_public(source) and is_public(endpoint.host)
 
@@ -210,15 +206,14 @@ def leads_into_mesh(host: str) -> bool:
 
 
 def may_be_overlay(host: str) -> bool:
-    """Whether WireGuard's packets to an address leave by a mesh, or by a tun or tap that has no default route. The
-    program behind such an interface may send them through a mesh. False for a name, and true if the kernel cannot be
-    asked."""
+    """Whether WireGuard's packets to an address leave through a mesh, or through a TUN/TAP device without a default
+    route, whose process may forward them into a mesh. False for a host name, and True if the route lookup fails."""
     try:
-        way = egress_for(ip_address(host), DIRECT_MARK)
-        if way is None or way.in_mesh or not is_tun_or_tap(way.interface):
-            return way is not None and way.in_mesh
-        defaults = (egress_for(ip_address(outside), DIRECT_MARK) for outside in _OUTSIDE.values())
-        return all(default is None or default.interface != way.interface for default in defaults)
+        egress = egress_for(ip_address(host), DIRECT_MARK)
+        if egress is None or egress.in_mesh or not is_tun_or_tap(egress.interface):
+            return egress is not None and egress.in_mesh
+        defaults = (egress_for(ip_address(remote), DIRECT_MARK) for remote in _ANY_INTERNET_HOST.values())
+        return all(default is None or default.interface != egress.interface for default in defaults)
     except ValueError:
         return False
     except OSError:
@@ -226,7 +221,7 @@ def may_be_overlay(host: str) -> bool:
 
 
 def _internet_source(family: socket.AddressFamily) -> IPv4Address | IPv6Address | None:
-    return source_address(Endpoint(_OUTSIDE[family], _ANY_PORT))
+    return source_address(Endpoint(_ANY_INTERNET_HOST[family], _ANY_PORT))
 
 
 def source_address(endpoint: Endpoint, local: str = "") -> IPv4Address | IPv6Address | None:
@@ -245,7 +240,7 @@ def source_address(endpoint: Endpoint, local: str = "") -> IPv4Address | IPv6Add
         return None
 
 
-def _literal(text: str) -> str:
+def _canonical(text: str) -> str:
     """The canonical form of a literal address. An IPv4-mapped IPv6 address becomes an IPv4 address. Raises
     `ValueError`."""
     address = ip_address(text)
@@ -254,17 +249,18 @@ def _literal(text: str) -> str:
     return str(address)
 
 
-def _look_up(host: str, answers: SimpleQueue[tuple[str, ...] | LocalError]) -> None:
+def _look_up(host: str, results: SimpleQueue[tuple[str, ...] | LocalError]) -> None:
     try:
         found = socket.getaddrinfo(host, None, type=socket.SOCK_DGRAM)
-        answers.put(tuple(dict.fromkeys(_literals(found))) or _unresolvable(host, "no usable address"))
+        results.put(tuple(dict.fromkeys(_literals(found))) or _unresolvable(host, "no usable address"))
     except socket.gaierror as error:
-        # EAI_AGAIN: no server has answered, perhaps because the queries take an exit that is gone.
-        is_silent = error.errno == socket.EAI_AGAIN
-        failure = _unresolvable(host, error.strerror or "not a host name", NoAnswerError if is_silent else LocalError)
-        answers.put((_ask_directly(host, bypass_cache=False) if is_silent else ()) or failure)
+        # No server has responded, perhaps because queries are routed to an exit node that is down.
+        is_timeout = error.errno == socket.EAI_AGAIN
+        failure = _unresolvable(host, error.strerror or "not a host name", NoAnswerError if is_timeout else LocalError)
+        direct = _resolve_directly(host, bypass_cache=False) if is_timeout else ()
+        results.put(direct or failure)
     except (OSError, UnicodeError) as error:
-        answers.put(_unresolvable(host, getattr(error, "strerror", None) or "not a host name"))
+        results.put(_unresolvable(host, getattr(error, "strerror", None) or "not a host name"))
     finally:
         _resolving.release()
 
@@ -273,7 +269,7 @@ def _literals(found: Sequence[tuple[object, ...]]) -> Iterator[str]:
     for *_, address in found:
         if isinstance(address, tuple):
             with suppress(ValueError):
-                yield _literal(str(address[0]))
+                yield _canonical(str(address[0]))
 
 
 def _unresolvable(host: str, why: str, kind: type[LocalError] = LocalError) -> LocalError:

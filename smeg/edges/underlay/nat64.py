@@ -1,9 +1,7 @@
-"""NAT64: how a host that has only IPv6 reaches IPv4 addresses.
+"""Discovers NAT64 prefixes and synthesises addresses (RFC 6052), so that an IPv6-only host can reach IPv4 endpoints.
 
-The network has a translator with an IPv6 prefix. A packet to an address that consists of this prefix and an IPv4
-address is forwarded to the IPv4 address (RFC 6052). To find the prefix, the host looks up a name that has only two
-well-known IPv4 addresses. If the resolver also returns IPv6 addresses for it, these begin with the prefix (RFC 7050).
-Otherwise the routers are asked for it (RFC 8781).
+The prefix is derived from DNS64's AAAA records for `ipv4only.arpa` (RFC 7050), or else taken from the PREF64 option of
+router advertisements (RFC 8781).
 """
 
 from __future__ import annotations
@@ -21,7 +19,7 @@ from smeg.edges.system.sockets import accept_only_icmp6_type
 
 DISCOVERY_NAME = "ipv4only.arpa"
 DISCOVERY_ADDRESS = "192.0.0.170"
-_ADDRESSES_OF_NAME = IPv4Address(DISCOVERY_ADDRESS), IPv4Address("192.0.0.171")
+_DISCOVERY_ADDRESSES = IPv4Address(DISCOVERY_ADDRESS), IPv4Address("192.0.0.171")
 _LENGTHS = 96, 64, 56, 48, 40, 32
 """The possible lengths of a prefix, in the order of their codes in a router advertisement."""
 _WELL_KNOWN = IPv6Network("64:ff9b::/96")
@@ -32,7 +30,7 @@ _SOLICITATION = 133
 _ADVERTISEMENT = 134
 _OPTIONS_FROM = 16
 """The offset of the options in an advertisement."""
-_PREFIX_OPTION = 38
+_PREF64_OPTION = 38
 _MAX_ADVERTISEMENTS = 64
 
 
@@ -44,7 +42,7 @@ def prefixes(addresses: Iterable[str]) -> tuple[IPv6Network, ...]:
             address = IPv6Address(text)
             for length in _LENGTHS:
                 prefix = IPv6Network((address, length), strict=False)
-                if any(translated(each, prefix) == address for each in _ADDRESSES_OF_NAME):
+                if any(translated(each, prefix) == address for each in _DISCOVERY_ADDRESSES):
                     found[prefix] = None
     return tuple(found)
 
@@ -71,17 +69,17 @@ def synthesise(host: str, translators: Iterable[IPv6Network]) -> Iterator[str]:
 def advertised_prefixes() -> tuple[IPv6Network, ...]:
     """The NAT64 prefixes from the first router that advertises any. Only routers with a default route of this host are
     asked. Empty if this process may not open a raw socket."""
-    with suppress(OSError), socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as one:
-        accept_only_icmp6_type(one, _ADVERTISEMENT)
+    with suppress(OSError), socket.socket(socket.AF_INET6, socket.SOCK_RAW, socket.IPPROTO_ICMPV6) as sock:
+        accept_only_icmp6_type(sock, _ADVERTISEMENT)
         # Routers ignore solicitations with another hop limit, because they may come from another network.
-        one.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
+        sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 255)
         links = {socket.if_nametoindex(route.interface) for route in default_routes(6)}
         for link in links:
-            one.sendto(bytes([_SOLICITATION]) + bytes(7), (_ALL_ROUTERS, 0, 0, link))
-        until = time.monotonic() + ADVERTISEMENT_TIMEOUT_SECONDS
+            sock.sendto(bytes([_SOLICITATION]) + bytes(7), (_ALL_ROUTERS, 0, 0, link))
+        deadline = time.monotonic() + ADVERTISEMENT_TIMEOUT_SECONDS
         for _ in range(_MAX_ADVERTISEMENTS if links else 0):
-            one.settimeout(max(0.001, until - time.monotonic()))
-            advertisement, (_, _, _, link) = one.recvfrom(2048)
+            sock.settimeout(max(0.001, deadline - time.monotonic()))
+            advertisement, (_, _, _, link) = sock.recvfrom(2048)
             found = tuple(read_prefixes(advertisement)) if link in links else ()
             if found:
                 return found
@@ -93,7 +91,7 @@ def read_prefixes(advertisement: bytes) -> Iterator[IPv6Network]:
     options = advertisement[_OPTIONS_FROM:]
     while len(options) >= 2 and options[1]:
         kind, size = options[0], options[1] * 8
-        if kind == _PREFIX_OPTION and size == 16 and len(options) >= size:
+        if kind == _PREF64_OPTION and size == 16 and len(options) >= size:
             # 13 bits for the lifetime, in units of 8 seconds, and 3 bits for the prefix length.
             (field,) = struct.unpack_from(">H", options, 2)
             lifetime, length_code = divmod(field, 8)

@@ -1,9 +1,9 @@
 """Sends ICMPv6 echo requests (RFC 4443, section 4), like ping(8), which may not be installed.
 
-- `Echo` tests whether one address answers. It needs no privilege, so `smeg-cli` can use it.
-- `Pings` measures the round-trip times and packet sizes of the paths to members.
+- `Echo` tests whether one address responds. It can use an unprivileged ping socket, so `smeg-cli` can use it.
+- `Pings` measures the RTT and path MTU to members.
 
-The rules of a mesh let both kinds pass.
+A mesh's access rules always allow both kinds.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ _IPV6_HEADER = 40
 _IPV6_MTU_DISCOVER = 23
 _IPV6_PMTUDISC_PROBE = 3
 """From linux/in6.h: send packets up to the interface's MTU, and ignore the known path MTU."""
-_STAMP = struct.Struct("@ll")
-"""Seconds and nanoseconds. For the option below they are longs, which have 32 bits on a 32-bit system."""
+_TIMESPEC = struct.Struct("@ll")
+"""struct timespec for SO_TIMESTAMPNS: two longs, which have 32 bits on a 32-bit system."""
 _SO_TIMESTAMPNS = 35
 """From asm-generic/socket.h: the kernel adds the time of arrival to each reply."""
 _MAX_PACKET = 9000
@@ -38,11 +38,10 @@ _MAX_REPLIES = 256
 
 
 class Echo:
-    """An echo request to one address. It may be sent several times. Without permission to open a socket for it, no
-    reply ever comes."""
+    """A socket for one echo request, which may be resent. If the socket cannot be opened, `send` returns False."""
 
     def __init__(self, address: str, source: str = "::", mark: bytes = SELF_TEST) -> None:
-        """`source` is the address of this host from which the request is sent. Its data begins with `mark`."""
+        """`source` is the local address. The payload starts with `mark`, by which packet filters recognise it."""
         self._to = (address, 0)
         self._data = mark + os.urandom(12)
         self.socket: socket.socket | None = None
@@ -60,14 +59,14 @@ class Echo:
         return False
 
     def answered(self) -> bool:
-        """Whether the reply has arrived. Never blocks."""
+        """Read waiting packets without blocking. Returns whether the reply was among them."""
         while self.socket is not None:
             try:
-                answer = self.socket.recv(_MAX_PACKET, socket.MSG_DONTWAIT)
+                reply = self.socket.recv(_MAX_PACKET, socket.MSG_DONTWAIT)
             except OSError:
                 return False
-            # A raw socket also receives the replies to other programs.
-            if answer[0] == _REPLY and answer[_HEADER.size :] == self._data:
+            # A raw socket also receives the replies to other processes.
+            if reply[0] == _REPLY and reply[_HEADER.size :] == self._data:
                 return True
         return False
 
@@ -77,7 +76,7 @@ class Echo:
 
 
 def echoes(address: str, seconds: float, source: str = "::") -> float | None:
-    """The round-trip time in seconds. None if no reply came in time, or if this user may not send echo requests."""
+    """Ping once, and return the RTT in seconds. None after a timeout, or if this user may not send echo requests."""
     echo = Echo(address, source)
     started = time.monotonic()
     try:
@@ -112,15 +111,16 @@ class Pings:
         body = _BODY.pack(number, time.time()).ljust(size - _IPV6_HEADER - _HEADER.size, b"\0")
         # An echo request that cannot be sent counts as lost.
         with suppress(OSError):
-            self._open().sendto(_HEADER.pack(_REQUEST, 0, 0, IDENTIFIER, number & 0xFFFF) + body, (str(to), 0))
+            self._ensure_open().sendto(_HEADER.pack(_REQUEST, 0, 0, IDENTIFIER, number & 0xFFFF) + body, (str(to), 0))
 
     def take_replies(self) -> list[tuple[IPv6Address, int, float]]:
-        """The replies that have arrived since the last call: the sender, the number of the request, and the round-trip
-        time in seconds."""
-        found: list[tuple[IPv6Address, int, float]] = []
+        """Read the waiting replies, as (sender, request number, RTT in seconds)."""
+        replies: list[tuple[IPv6Address, int, float]] = []
         for _ in range(_MAX_REPLIES if self._socket is not None else 0):
             try:
-                packet, ancillary, _, address = self._open().recvmsg(_MAX_PACKET, socket.CMSG_SPACE(_STAMP.size))
+                packet, ancillary, _, address = self._ensure_open().recvmsg(
+                    _MAX_PACKET, socket.CMSG_SPACE(_TIMESPEC.size)
+                )
             except BlockingIOError:
                 break
             except OSError:
@@ -131,33 +131,33 @@ class Pings:
             number, sent_at = _BODY.unpack_from(packet, _HEADER.size)
             # If the clock was set back meanwhile, the difference is negative.
             round_trip = max(0.0, _arrived_at(ancillary) - sent_at)
-            found.append((IPv6Address(address[0].partition("%")[0]), number, round_trip))
-        return found
+            replies.append((IPv6Address(address[0].partition("%")[0]), number, round_trip))
+        return replies
 
     def close(self) -> None:
         if self._socket is not None:
             self._socket.close()
         self._socket = None
 
-    def _open(self) -> socket.socket:
+    def _ensure_open(self) -> socket.socket:
         if self._socket is None:
-            made = socket.socket(socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMPV6)
+            sock = socket.socket(socket.AF_INET6, socket.SOCK_RAW | socket.SOCK_NONBLOCK, socket.IPPROTO_ICMPV6)
             try:
-                made.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._interface.encode())
-                made.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
-                made.setsockopt(socket.IPPROTO_IPV6, _IPV6_MTU_DISCOVER, _IPV6_PMTUDISC_PROBE)
-                accept_only_icmp6_type(made, _REPLY)
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, self._interface.encode())
+                sock.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
+                sock.setsockopt(socket.IPPROTO_IPV6, _IPV6_MTU_DISCOVER, _IPV6_PMTUDISC_PROBE)
+                accept_only_icmp6_type(sock, _REPLY)
             except OSError:
-                made.close()
+                sock.close()
                 raise
-            self._socket = made
+            self._socket = sock
         return self._socket
 
 
 def _arrived_at(ancillary: list[tuple[int, int, bytes]]) -> float:
     """When the reply arrived, in seconds since 1970."""
     for level, kind, data in ancillary:
-        if (level, kind) == (socket.SOL_SOCKET, _SO_TIMESTAMPNS) and len(data) >= _STAMP.size:
-            seconds, nanoseconds = _STAMP.unpack_from(data)
+        if (level, kind) == (socket.SOL_SOCKET, _SO_TIMESTAMPNS) and len(data) >= _TIMESPEC.size:
+            seconds, nanoseconds = _TIMESPEC.unpack_from(data)
             return float(seconds + nanoseconds / 1e9)
     return time.time()

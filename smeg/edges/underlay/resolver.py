@@ -1,8 +1,7 @@
-"""Resolves host names of the underlay in the background, and notifies its owner when there are new addresses.
+"""Resolves members' host names in the background, with a cache, and ranks the resulting endpoints.
 
-No caller ever waits: each gets the addresses that are known now. So a name that does not resolve only affects the
-member that published it. Answers are kept for a while and then looked up again. The last good answer is used until
-there is a better one.
+Calls never block: they return the addresses known so far. So a name that does not resolve affects only the member that
+published it. Expired entries are refreshed on use, and served stale until a lookup succeeds.
 """
 
 from __future__ import annotations
@@ -21,18 +20,17 @@ from smeg.edges.underlay import nat64
 from smeg.edges.underlay.addresses import is_behind_nat, nat64_addresses, reachable, resolve_member
 
 CACHE_TIME = 300.0
-"""Seconds for which an answer is valid."""
+"""The TTL of a successful lookup, in seconds."""
 RETRY_AFTER = 30.0
-"""Seconds until a name without an answer is looked up again."""
+"""The TTL of a name without addresses."""
 MIN_REFRESH_INTERVAL = 5.0
 """Seconds between two lookups of a name whose address does not respond."""
 ROUTE_CACHE_TIME = 30.0
 """Seconds for which the result of a route lookup is kept, and the list of this host's own links."""
 MAX_CACHED = 4096
-"""The most names, and the most routes, that are remembered."""
-_IPV4_OUTSIDE = Endpoint("192.0.2.1", 9)
-"""A documentation address, to which nothing is sent. The kernel has a route there if this host has a default route for
-IPv4."""
+"""Entries in each of the name and route caches."""
+_ANY_IPV4_HOST = Endpoint("192.0.2.1", 9)
+"""A documentation address (RFC 5737), used only to look up whether there is an IPv4 default route."""
 
 
 class Resolver:
@@ -41,9 +39,10 @@ class Resolver:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._names: OrderedDict[str, tuple[float, tuple[str, ...]]] = OrderedDict()
+        """The lookup time and the addresses, by host name."""
         self._pending: set[str] = set()
-        self._doubted: set[str] = set()
-        """The names that are looked up because a member does not respond."""
+        self._unresponsive: set[str] = set()
+        """The names that are being re-resolved because their member does not respond."""
         self._routes: OrderedDict[Endpoint, tuple[float, bool]] = OrderedDict()
         self._notify: Callable[[], None] = lambda: None
         self._links = LocalNetworks(frozenset(), ())
@@ -95,35 +94,35 @@ class Resolver:
             self._cached_addresses(host, now)
 
     def resolve_again(self, endpoints: tuple[Endpoint, ...], now: float) -> None:
-        """Look these names up again, because a member does not respond at their addresses. They may have new ones."""
+        """Re-resolve these names early, because their member does not respond and may have moved."""
         with self._lock:
             for host in {nat64.DISCOVERY_NAME, *(endpoint.host for endpoint in endpoints)} & self._names.keys():
                 resolved_at, addresses = self._names[host]
                 if now - resolved_at >= MIN_REFRESH_INTERVAL:
                     self._names[host] = (min(resolved_at, now - CACHE_TIME), addresses)
-                    self._doubted.add(host)
+                    self._unresponsive.add(host)
         self.endpoints(endpoints, now)
 
     def endpoints(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
-        """The endpoints with literal addresses, as far as they are known by now. Other names are looked up in the
-        background."""
+        """Replace host names by their cached addresses, and start lookups for missing or expired ones. On a host
+        without an IPv4 route, IPv4 addresses are translated for NAT64."""
         found: list[Endpoint] = []
         for endpoint in endpoints:
             if _is_literal(endpoint.host):
                 found.append(endpoint)
             else:
                 found += [Endpoint(address, endpoint.port) for address in self._cached_addresses(endpoint.host, now)]
-        if self._has_route(_IPV4_OUTSIDE, now) or all(":" in each.host or self._has_route(each, now) for each in found):
+        if self._has_route(_ANY_IPV4_HOST, now) or all(
+            ":" in each.host or self._has_route(each, now) for each in found
+        ):
             return tuple(found)
         return self._through_nat64(found, now)
 
     def _through_nat64(self, known: list[Endpoint], now: float) -> tuple[Endpoint, ...]:
-        """For a host that has only IPv6: replaces each IPv4 address by the addresses at which a NAT64 forwards to
-        it."""
+        """Replace each unroutable IPv4 endpoint by its NAT64 addresses, if there are any."""
         translators = nat64.prefixes(self._cached_addresses(nat64.DISCOVERY_NAME, now))
         if nat64.DISCOVERY_NAME not in self._names and not any(self._has_route(each, now) for each in known):
-            # The first lookup of the translator is still running. A connection to one of these addresses would fail
-            # now.
+            # NAT64 discovery is still running. Connecting to these addresses now would only fail.
             return ()
         found: list[Endpoint] = []
         for each in known:
@@ -132,23 +131,24 @@ class Resolver:
         return tuple(dict.fromkeys(found))
 
     def in_order(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
-        """Like `endpoints`, but those to which the kernel has a route come first, because a connection to the others
-        would fail without an error.
+        """Like `endpoints`, but routable endpoints come first, because connecting to the others fails silently.
 
-        If there are both IPv4 and IPv6 addresses, those without a NAT on the way come first. Then the other end sees an
-        address that this host publishes, and can tell whether it can connect to it.
+        If there are both IPv4 and IPv6 endpoints, those without a NAT on the path come next. The remote node then sees
+        an address that this host publishes, and can test whether it is reachable.
         """
         known = self.endpoints(endpoints, now)
         if len(known) < 2:
             return known
-        both = len({":" in each.host for each in known}) > 1
-        return tuple(sorted(known, key=lambda each: (not self._has_route(each, now), both and is_behind_nat(each))))
+        is_dual_stack = len({":" in each.host for each in known}) > 1
+        return tuple(
+            sorted(known, key=lambda each: (not self._has_route(each, now), is_dual_stack and is_behind_nat(each)))
+        )
 
     def unresolved(self, endpoints: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
         """The endpoints whose names were looked up and have no address."""
         with self._lock:
-            nameless = {host for host, (_, addresses) in self._names.items() if not addresses} - self._pending
-        return tuple(endpoint for endpoint in endpoints if endpoint.host in nameless)
+            failed = {host for host, (_, addresses) in self._names.items() if not addresses} - self._pending
+        return tuple(endpoint for endpoint in endpoints if endpoint.host in failed)
 
     def close(self) -> None:
         self._closed = True
@@ -167,16 +167,18 @@ class Resolver:
         return addresses
 
     def _look_up(self, host: str) -> None:
-        addresses = nat64_addresses() if host == nat64.DISCOVERY_NAME else resolve_member(host, host in self._doubted)
+        addresses = (
+            nat64_addresses() if host == nat64.DISCOVERY_NAME else resolve_member(host, host in self._unresponsive)
+        )
         with self._lock:
-            self._doubted.discard(host)
-            _, before = self._names.pop(host, (0.0, None))
-            self._names[host] = (time.monotonic(), addresses or before or ())
+            self._unresponsive.discard(host)
+            _, previous = self._names.pop(host, (0.0, None))
+            self._names[host] = (time.monotonic(), addresses or previous or ())
             self._pending.discard(host)
             while len(self._names) > MAX_CACHED:
-                self._doubted.discard(self._names.popitem(last=False)[0])
-        is_first_result = before is None
-        has_new_addresses = bool(addresses) and addresses != before
+                self._unresponsive.discard(self._names.popitem(last=False)[0])
+        is_first_result = previous is None
+        has_new_addresses = bool(addresses) and addresses != previous
         if (is_first_result or has_new_addresses) and not self._closed:
             self._notify()
 
@@ -191,8 +193,7 @@ class Resolver:
 
 
 def _is_literal(host: str) -> bool:
-    """Whether `host` is an address in canonical form, as in a record. `inet_pton` is fast enough for thousands of
-    endpoints."""
+    """Whether `host` is an IP address. `inet_pton` is fast enough for thousands of endpoints, unlike `ipaddress`."""
     with suppress(OSError):
         return bool(inet_pton(AF_INET6 if ":" in host else AF_INET, host))
     return False

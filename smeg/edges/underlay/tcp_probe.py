@@ -1,4 +1,4 @@
-"""Tries to connect to any of several addresses by TCP, without blocking."""
+"""Tests whether any of several IPv6 endpoints accepts a TCP connection, using non-blocking connects in parallel."""
 
 from __future__ import annotations
 
@@ -14,38 +14,43 @@ from smeg.edges.system.sockets import underlay_socket
 class TcpProbe:
     """The connections bypass this host's own tunnels."""
 
-    def __init__(self, targets: Iterable[PublicEndpoint]) -> None:
+    def __init__(self) -> None:
         self._sockets: list[socket.socket] = []
         self.reached = False
         """Whether a connection has been established."""
+
+    @classmethod
+    def start(cls, targets: Iterable[PublicEndpoint]) -> TcpProbe:
+        probe = cls()
         for target in targets:
-            self._dial(target)
+            probe._dial(target)
+        return probe
 
     def poll(self) -> bool:
-        """Check the connections. Returns whether the attempt is over: one has been established, or all have failed."""
+        """Check the connects. Returns whether the probe is over: one has succeeded, or all have failed."""
         if self._sockets and not self.reached:
             poller = select.poll()
-            for one in self._sockets:
-                poller.register(one, select.POLLOUT)
-            ended = {descriptor for descriptor, _ in poller.poll(0)}
-            for one in [one for one in self._sockets if one.fileno() in ended]:
-                self._end(one, one.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
+            for sock in self._sockets:
+                poller.register(sock, select.POLLOUT)
+            finished = {descriptor for descriptor, _ in poller.poll(0)}
+            for sock in [sock for sock in self._sockets if sock.fileno() in finished]:
+                self._finish(sock, sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
         return self.reached or not self._sockets
 
     def close(self) -> None:
-        for one in self._sockets:
-            one.close()
+        for sock in self._sockets:
+            sock.close()
         self._sockets.clear()
 
     def _dial(self, target: PublicEndpoint) -> None:
-        one = underlay_socket(socket.AF_INET6, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
-        self._sockets.append(one)
-        error = one.connect_ex((target.host, target.port or 0))
+        sock = underlay_socket(socket.AF_INET6, socket.SOCK_STREAM | socket.SOCK_NONBLOCK)
+        self._sockets.append(sock)
+        error = sock.connect_ex((target.host, target.port or 0))
         if error != errno.EINPROGRESS:
-            self._end(one, error)
+            self._finish(sock, error)
 
-    def _end(self, one: socket.socket, error: int) -> None:
+    def _finish(self, sock: socket.socket, error: int) -> None:
         if not error:
             self.reached = True
-        self._sockets.remove(one)
-        one.close()
+        self._sockets.remove(sock)
+        sock.close()

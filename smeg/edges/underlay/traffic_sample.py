@@ -1,5 +1,4 @@
-"""Finds out with which addresses this host communicates through an interface, by looking at a small sample of
-packets."""
+"""Samples packet headers on an interface with an AF_PACKET socket, to learn which addresses are in active use."""
 
 from __future__ import annotations
 
@@ -41,15 +40,14 @@ _FILTER = (
     (RETURN_LENGTH, 0, 0, _HEADER),
     (RETURN_LENGTH, 0, 0, 0),
 )
-"""A BPF program that keeps the header of every packet, except for the echo requests and replies with which daemons
-measure paths and test tunnels."""
+"""A classic BPF filter that keeps each packet's IP header, but drops the daemons' own test pings and replies."""
 _BUFFER = 32 * 1024
-"""Bytes of the socket's buffer. Packets that do not fit are ignored."""
+"""The receive buffer in bytes. Packets that do not fit are dropped, which makes the capture a sample."""
 _MAX_PACKETS = 256
 
 
 class TrafficSample:
-    """Captures headers from the first call of `addresses` on. Without CAP_NET_RAW it finds no addresses."""
+    """Captures from the first call of `take_addresses` on. Without CAP_NET_RAW it captures nothing."""
 
     def __init__(self, interface: str) -> None:
         self._interface = interface
@@ -60,14 +58,13 @@ class TrafficSample:
         """The file descriptor that becomes readable when a packet has passed."""
         return self._socket.fileno() if self._socket is not None else None
 
-    def addresses(self) -> frozenset[IPv6Address]:
-        """The source and destination addresses of packets that passed since the last call. Those of IPv4 are
-        mapped."""
+    def take_addresses(self) -> frozenset[IPv6Address]:
+        """The source and destination addresses captured since the last call. IPv4 addresses are IPv4-mapped."""
         found: set[IPv6Address] = set()
         try:
-            listening = self._socket = self._socket or self._open()
+            capture = self._socket = self._socket or self._open()
             for _ in range(_MAX_PACKETS):
-                header = listening.recv(_HEADER)
+                header = capture.recv(_HEADER)
                 if len(header) == _HEADER and header[0] >> 4 == 6:
                     found |= {IPv6Address(header[8:24]), IPv6Address(header[24:40])}
                 elif len(header) >= _IPV4_HEADER and header[0] >> 4 == 4:
@@ -85,12 +82,12 @@ class TrafficSample:
         self._socket = None
 
     def _open(self) -> socket.socket:
-        made = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, 0)
+        sock = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK, 0)
         try:
-            attach_filter(made, _FILTER)
-            made.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER)
-            made.bind((self._interface, _ETH_P_ALL))
+            attach_filter(sock, _FILTER)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER)
+            sock.bind((self._interface, _ETH_P_ALL))
         except OSError:
-            made.close()
+            sock.close()
             raise
-        return made
+        return sock

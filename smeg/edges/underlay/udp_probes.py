@@ -1,4 +1,4 @@
-"""Sends UDP packets to find out whether a port answers, and collects the answers later."""
+"""Sends UDP probes from ephemeral ports, bypassing the tunnels, and collects the replies without blocking."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from smeg.documents.endpoints import Endpoint
 from smeg.edges.system.sockets import family_of, underlay_socket
 
 _MAX_PACKET = 2048
-_MAX_ANSWERS = 64
-"""The most answers that are read at a time from each socket."""
+_MAX_REPLIES = 64
+"""Per socket and call of `take_replies`."""
 
 
 class UdpProbes:
-    """Sends from ports that the kernel chooses."""
+    """Opens one socket per address family, on first use."""
 
     def __init__(self) -> None:
         self._sockets: dict[socket.AddressFamily, socket.socket] = {}
@@ -23,21 +23,21 @@ class UdpProbes:
     def send(self, packet: bytes, endpoints: Iterable[Endpoint]) -> None:
         for endpoint in endpoints:
             with suppress(OSError):
-                self._open(family_of(endpoint.host)).sendto(packet, (endpoint.host, endpoint.port))
+                self._socket_for(family_of(endpoint.host)).sendto(packet, (endpoint.host, endpoint.port))
 
     def take_replies(self) -> list[tuple[Endpoint, bytes]]:
-        """The answers that have arrived since the last call, each with its source."""
-        found: list[tuple[Endpoint, bytes]] = []
+        """Read the waiting replies, each with its source."""
+        replies: list[tuple[Endpoint, bytes]] = []
         for each in self._sockets.values():
-            for _ in range(_MAX_ANSWERS):
+            for _ in range(_MAX_REPLIES):
                 try:
                     packet, address = each.recvfrom(_MAX_PACKET)
                 except OSError:
                     break
-                found.append((Endpoint(address[0].partition("%")[0], address[1]), packet))
-        return found
+                replies.append((Endpoint(address[0].partition("%")[0], address[1]), packet))
+        return replies
 
-    def _open(self, family: socket.AddressFamily) -> socket.socket:
+    def _socket_for(self, family: socket.AddressFamily) -> socket.socket:
         if family not in self._sockets:
             self._sockets[family] = underlay_socket(family, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         return self._sockets[family]

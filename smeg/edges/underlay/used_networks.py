@@ -1,7 +1,7 @@
-"""The IPv4 networks that the network of a new mesh must not hide from this host.
+"""Lists the IPv4 networks that this host uses, so that a new mesh's address range does not shadow them.
 
 Routes do not show all of them. Other parts of a company's 10.0.0.0/8 are often reached by the default route, and the
-person who makes the mesh may be logged in from there.
+user who creates the mesh may be logged in from there.
 """
 
 from __future__ import annotations
@@ -28,7 +28,8 @@ def used_ipv4() -> set[IPv4Network]:
 
 
 def _remote_addresses(table: str) -> Iterator[IPv4Address]:
-    """`table` lists TCP sockets. An address in it is made of 32-bit words in the order of the host's bytes."""
+    """The remote IPv4 addresses of established connections in /proc/net/tcp or tcp6, which print 32-bit words in host
+    byte order."""
     for line in table.splitlines()[1:]:
         _, _, remote, state, *_ = line.split()
         words = (remote[start : start + 8] for start in range(0, remote.index(":"), 8))

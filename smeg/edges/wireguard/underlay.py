@@ -29,7 +29,7 @@ class Underlay(Resolver):
     def recent_addresses(self, interface: str) -> frozenset[IPv6Address]:
         if self._traffic is None:
             self._traffic = TrafficSample(interface)
-        return self._traffic.addresses()
+        return self._traffic.take_addresses()
 
     def traffic_descriptor(self) -> int | None:
         return self._traffic.descriptor if self._traffic is not None else None

@@ -33,7 +33,7 @@ def test_the_test_of_an_exit_keeps_its_pace_whatever_comes_back(
     server = resolver(lambda query, tcp: [answer])
     monkeypatch.setattr(exit_probe, "_PORT", server.server[1])
     target = exit_probe._Target(ip_address(server.server[0]))
-    assert exit_probe.ExitProbe([4], [])._ask(target, query_for_exit(), 2 * exit_probe.REPEAT_EVERY) is None
+    assert exit_probe.ExitProbe([4], [])._query(target, query_for_exit(), 2 * exit_probe.REPEAT_EVERY) is None
     assert len(server.asked) <= 2
 
 

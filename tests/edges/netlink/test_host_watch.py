@@ -10,7 +10,7 @@ from tests.helpers.nodes import make_world
 
 WATCHING = '''
 import select, subprocess, sys
-from smeg.edges.netlink.host_watch import HostWatch, filter_generation
+from smeg.edges.netlink.host_watch import HostWatch, nftables_generation
 
 def run(command):
     return subprocess.run(["sh", "-ec", command], check=True, capture_output=True, text=True).stdout
@@ -38,9 +38,9 @@ for protocol, expect in (("bird", is_not_reported), ("83", is_reported)):
 is_reported("ip -6 rule add from 2001:db8::1 lookup 5 priority 5")
 is_reported("ip -6 rule del priority 5")
 if subprocess.run(["nft", "list", "tables"]).returncode == 0:
-    before = filter_generation()
+    before = nftables_generation()
     is_reported("nft add table inet f")
-    assert filter_generation() > before
+    assert nftables_generation() > before
 watch.close()
 assert watch.descriptors == () and not watch.has_changed()
 print("told")

@@ -46,10 +46,10 @@ PINGS: dict[str, Callable[[], object]] = {
 def print_counted() -> None:
     counted = []
     with closing(TrafficSample("lo")) as sample:
-        sample.addresses()
+        sample.take_addresses()
         for name, send in PINGS.items():
             send()
-            counted += [name] if sample.addresses() else []
+            counted += [name] if sample.take_addresses() else []
     print(json.dumps(counted))
 
 
