@@ -159,7 +159,7 @@ def _accept_domain(task: CommandContext, arguments: names.AcceptDomainRequest) -
 
 @handles(names.DECLINE_DOMAIN)
 def _decline_domain(task: CommandContext, arguments: names.DomainArguments) -> list[Message]:
-    return task.reloading.accept(task.request.ticket, checked_domain(arguments["domain"]), None, task.now)
+    return task.reloading.decline(task.request.ticket, checked_domain(arguments["domain"]), task.now)
 
 
 @handles(RELOAD)

@@ -22,7 +22,7 @@ from smeg.argument_limits import LONGEST_PAUSE
 from smeg.commands.catalogue import find
 from smeg.commands.names import ChangedDomain
 from smeg.commands.node import Reloaded
-from smeg.config.accepted_domains import after_accepting
+from smeg.config.accepted_domains import after_accepting, after_declining
 from smeg.config.configuration import Config
 from smeg.config.reloading import Change, compare
 from smeg.core import Message
@@ -86,17 +86,32 @@ class ReloadHandler:
             self._supervisor.replace(_HOST_ACTOR, now)
         return self._apply(change, environment, now)
 
-    def accept(self, ticket: int, domain: str, mesh: str | None, now: float) -> list[Message]:
-        """Accept a domain for a mesh, or with None for no mesh. Raises `LocalError`."""
+    def accept(self, ticket: int, domain: str, mesh: str, now: float) -> list[Message]:
+        """Let a mesh serve DNS records in an external domain. Raises `LocalError`."""
+        self._check_not_simulated()
+        names = self._meshes.names()
+        wanted, is_unsaved = after_accepting(self._factory.config, names, domain, mesh, self._saved_domains)
+        if is_unsaved:
+            save_accepted_domains(wanted, f"accept {names[mesh]} {domain}")
+        return self._apply_domains(ticket, domain, wanted, now)
+
+    def decline(self, ticket: int, domain: str, now: float) -> list[Message]:
+        """Undo `accept`. Raises `LocalError`."""
+        self._check_not_simulated()
+        wanted, is_unsaved = after_declining(self._factory.config, self._meshes.names(), domain, self._saved_domains)
+        if is_unsaved:
+            save_accepted_domains(wanted, f"decline {domain}")
+        return self._apply_domains(ticket, domain, wanted, now)
+
+    def _check_not_simulated(self) -> None:
         if self._factory.environment.for_config is None:
             raise LocalError("no-configuration", "a simulated host accepts no domains")
-        config, names = self._factory.config, self._meshes.names()
-        wanted, is_unsaved = after_accepting(
-            config, names, domain, mesh, lambda: read_accepted_domains(config.state_dir)
-        )
-        if is_unsaved:
-            save_accepted_domains(wanted, f"decline {domain}" if mesh is None else f"accept {names[mesh]} {domain}")
-        change = compare(config, wanted)
+
+    def _saved_domains(self) -> dict[str, str]:
+        return read_accepted_domains(self._factory.config.state_dir)
+
+    def _apply_domains(self, ticket: int, domain: str, wanted: Config, now: float) -> list[Message]:
+        change = compare(self._factory.config, wanted)
         out = self._apply(change, self._environment_for(change), now)
         answer = ChangedDomain(domain=domain, changed=bool(change.at_once))
         return [*out, *self.accepted_names(), m.Reply(ticket, answer)]

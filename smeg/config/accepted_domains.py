@@ -1,4 +1,8 @@
-"""Decides which outside domains this host accepts from its meshes after `name accept` or `name decline`."""
+"""Applies `smeg-cli name accept` and `name decline` to the set of accepted domains.
+
+An accepted domain, such as `office.lan`, lies outside the meshes' own DNS zones. This host lets the admins of one mesh
+define DNS records in it. Throughout, `meshes` maps the ids of this node's meshes to their names.
+"""
 
 from __future__ import annotations
 
@@ -9,9 +13,14 @@ from smeg.domains import MAX_DOMAINS, closest, external_domain
 from smeg.errors import LocalError, set_in_configuration_error
 from smeg.replacing import replace
 
+Reader = Callable[[], dict[str, str]]
+"""Reads the accepted domains from disk, each with the id of its mesh."""
+Outcome = tuple[Config, bool]
+"""The new configuration, and whether its domains have to be saved."""
+
 
 def checked_domain(text: str) -> str:
-    """Raises `LocalError`."""
+    """Validate and normalise a domain. Raises `LocalError`."""
     try:
         return external_domain(text)
     except ValueError as error:
@@ -19,34 +28,43 @@ def checked_domain(text: str) -> str:
 
 
 def mesh_zones(config: Config, meshes: Mapping[str, str]) -> list[str]:
-    """The zones of these meshes on this host, by id and by name."""
-    return [f"{label}.{config.dns_zone}" for mesh in meshes.items() for label in mesh]
+    """The DNS zones of these meshes on this host. Each mesh has one by its id and one by its name."""
+    return [f"{label}.{config.dns_zone}" for mesh_id, name in meshes.items() for label in (mesh_id, name)]
 
 
-def with_domain(accepted: Mapping[str, str], domain: str, mesh: str | None) -> dict[str, str]:
-    """The domains after one is accepted for a mesh, or with None for no mesh. Raises `LocalError`."""
-    others = {each: its_mesh for each, its_mesh in accepted.items() if each != domain}
-    if mesh is not None and len(others) >= MAX_DOMAINS:
+def without_domain(accepted: Mapping[str, str], domain: str) -> dict[str, str]:
+    return {each: mesh for each, mesh in accepted.items() if each != domain}
+
+
+def with_domain(accepted: Mapping[str, str], domain: str, mesh: str) -> dict[str, str]:
+    """Raises `LocalError` if there would be too many domains."""
+    others = without_domain(accepted, domain)
+    if len(others) >= MAX_DOMAINS:
         hint = "remove one with `smeg-cli name decline DOMAIN`"
         raise LocalError("too-many-names", f"a host can accept at most {MAX_DOMAINS} domains", hint)
-    return others if mesh is None else {**others, domain: mesh}
+    return {**others, domain: mesh}
 
 
-def after_accepting(
-    config: Config, meshes: Mapping[str, str], domain: str, mesh: str | None, read_saved: Callable[[], dict[str, str]]
-) -> tuple[Config, bool]:
-    """The configuration after a domain is accepted for a mesh, or with None for no mesh, and whether its domains differ
-    from the saved domains. `meshes` has the names of this node's meshes by id. Raises `LocalError`."""
-    if mesh is not None and (domain == config.dns_zone or closest(domain, mesh_zones(config, meshes))):
+def after_accepting(config: Config, meshes: Mapping[str, str], domain: str, mesh: str, read_saved: Reader) -> Outcome:
+    """Raises `LocalError`."""
+    if domain == config.dns_zone or closest(domain, mesh_zones(config, meshes)):
         raise LocalError("bad-argument", f"{domain} is reserved for the zones of meshes", "use another domain")
-    by_key = config.domains_by_key(meshes)
-    if by_key.get(domain, mesh) != mesh:
-        raise set_in_configuration_error("acceptNames", f"the mesh that may use {domain}")
-    if domain in by_key:
+    if configured_mesh := config.domains_by_key(meshes).get(domain):
+        if configured_mesh != mesh:
+            raise set_in_configuration_error("acceptNames", f"the mesh that may use {domain}")
         return config, False
     saved = read_saved()
     wanted = with_domain(saved, domain, mesh)
-    if mesh is None and domain not in {**saved, **config.accepted} and (wider := closest(domain, by_key | wanted)):
-        hint = f"run `smeg-cli name decline {wider}`, and accept narrower domains"
-        raise LocalError("bad-argument", f"{domain} is accepted as a part of {wider}", hint)
     return replace(config, accepted=wanted), wanted != saved
+
+
+def after_declining(config: Config, meshes: Mapping[str, str], domain: str, read_saved: Reader) -> Outcome:
+    """Raises `LocalError`."""
+    configured = config.domains_by_key(meshes)
+    if domain in configured:
+        raise set_in_configuration_error("acceptNames", f"the mesh that may use {domain}")
+    saved = read_saved()
+    if domain not in {*saved, *config.accepted} and (parent := closest(domain, configured | saved)):
+        hint = f"run `smeg-cli name decline {parent}`, and accept narrower domains"
+        raise LocalError("bad-argument", f"{domain} is accepted as a part of {parent}", hint)
+    return replace(config, accepted=without_domain(saved, domain)), domain in saved

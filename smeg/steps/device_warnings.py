@@ -102,20 +102,20 @@ def _port_note(plan: FilePlan) -> str:
 
 def _routing_notes(plan: FilePlan) -> Iterator[str]:
     unmapped = parse_networks((*plan.peer["shared_here"], *plan.peer["without_range"], *plan.options.networks))
-    if shadowing := [each for each in unmapped if each.version == 4 and is_within(each, plan.extra_networks)]:
+    if clashing := [each for each in unmapped if each.version == 4 and is_within(each, plan.extra_networks)]:
         yield (
-            f"the file routes {_comma_list(shadowing)}: on another LAN with the same addresses, local machines are "
+            f"the file routes {_joined(clashing)}: on another LAN with the same addresses, local machines are "
             "unreachable and wg-quick may not start; `--networks ranges` avoids that"
         )
     missing = [each for each in plan.requested_networks if not is_within(each, plan.allowed_ips)]
     excess = apart_from(missing, plan.endpoint_addresses)
     if looping := [each for each in missing if each not in excess]:
         yield (
-            f"the file leaves out {_comma_list(looping)}, because an endpoint of the device is there; `smeg-cli shares` "
+            f"the file leaves out {_joined(looping)}, because an endpoint of the device is there; `smeg-cli shares` "
             "shows whether it has a mapped subnet"
         )
     if excess:
-        yield f"a file holds {MAX_NETWORKS} networks, so it leaves out {_comma_list(excess)}; --exit routes all"
+        yield f"a file holds {MAX_NETWORKS} networks, so it leaves out {_joined(excess)}; --exit routes all"
 
 
 def _dns_notes(plan: FilePlan) -> Iterator[str]:
@@ -161,5 +161,5 @@ def _outage_notes(plan: FilePlan) -> Iterator[str]:
         )
 
 
-def _comma_list(networks: Iterable[Network]) -> str:
+def _joined(networks: Iterable[Network]) -> str:
     return ", ".join(map(str, dict.fromkeys(networks)))

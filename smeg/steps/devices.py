@@ -134,7 +134,7 @@ def new_device(
     spare = options.get("spare") and without_zone(options["spare"] or "", _zones(template))
     device = ask(PREPARE_DEVICE({"mesh": mesh, "name": options["name"], "renew": renew, "spare": spare}))
     plan = plan_files(options, device, template, ask(DEVICE_HOST({"mesh": mesh})), _resolve)
-    seed = _seed_in_shard_of_peer(template)
+    seed = _seed_in_bucket_of_peer(template)
     key = device_key(seed)
     wireguard = wireguard_text(x25519_public(key)) if public_key is None else _checked_key(public_key)
     arguments = _request(options, plan, wireguard)
@@ -193,9 +193,9 @@ def _request(options: DeviceOptions, plan: FilePlan, wireguard: str) -> AddDevic
     }
 
 
-def _seed_in_shard_of_peer(template: FileTemplate) -> Secret:
-    """Draw key seeds until the device's address is in the same load-balancing shard as the peer's (1 in 32 is). Other
-    meshes choose a bridge by that shard, and the peer accepts packets only from the bridge for its own shard."""
+def _seed_in_bucket_of_peer(template: FileTemplate) -> Secret:
+    """Draw key seeds until the device's address is in the peer's load-balancing bucket (1 in 32 is). Other meshes
+    choose a bridge by that bucket, and the peer accepts packets only from the bridge for its own bucket."""
     wanted = part_of(IPv6Address(template["address"]))
     while True:
         seed = new_secret(os.urandom)

@@ -28,7 +28,7 @@ from smeg.commands.names import (
     NameList,
     NameRow,
 )
-from smeg.config.accepted_domains import with_domain
+from smeg.config.accepted_domains import with_domain, without_domain
 from smeg.default_paths import default_config_file
 from smeg.domains import external_domain, is_within
 from smeg.edges.disk.accepted_names import FILE, read_accepted, write_accepted
@@ -170,7 +170,7 @@ def accept(settings: CliSettings, mesh: str, domain: str, config_file: Path | No
     The exit status is 3 if the setting is saved, but this host's resolver does not use it yet.
     """
     domain, known = domain.removeprefix("*."), settings.ask(LIST_NAMES({"mesh": mesh}))["mesh"]
-    result = _change(settings, ACCEPT_DOMAIN({"mesh": known["id"], "domain": domain}), known["id"], config_file)
+    result = _change(settings, ACCEPT_DOMAIN({"mesh": known["id"], "domain": domain}), config_file)
     for _ in poll_for(settings.timeout_or(_APPLY_SECONDS)):
         if (listed := settings.ask(LIST_NAMES({"mesh": known["id"]})))["applied"]:
             listed = await_record_checks(settings, known["id"])
@@ -211,11 +211,11 @@ def _has_names_in(row: NameRow, domain: str) -> bool:
 @with_settings
 def decline(settings: CliSettings, domain: str, config_file: Path | None) -> None:
     """Undo `name accept` for DOMAIN."""
-    result = _change(settings, DECLINE_DOMAIN({"domain": domain.removeprefix("*.")}), None, config_file)
+    result = _change(settings, DECLINE_DOMAIN({"domain": domain.removeprefix("*.")}), config_file)
     show_done(settings, result, f"{result['domain']} is not among the accepted domains of this host")
 
 
-def _change(settings: CliSettings, call: Call[ChangedDomain], mesh: str | None, config: Path | None) -> ChangedDomain:
+def _change(settings: CliSettings, call: Call[ChangedDomain], config: Path | None) -> ChangedDomain:
     """If the daemon cannot save the change, root saves it here. Neither the path nor the domain is the daemon's."""
     try:
         return settings.ask(call)
@@ -225,8 +225,11 @@ def _change(settings: CliSettings, call: Call[ChangedDomain], mesh: str | None, 
     folder = (config or default_config_file(True, {})).parent
     with store_errors(f"create the folder {folder}"):
         folder.mkdir(0o755, exist_ok=True)
-    before = read_accepted(folder)
-    write_accepted(folder, with_domain(before, external_domain(str(call.arguments["domain"])), mesh), PUBLIC)
+    before, domain = read_accepted(folder), external_domain(str(call.arguments["domain"]))
+    if call.name == ACCEPT_DOMAIN.name:
+        write_accepted(folder, with_domain(before, domain, str(call.arguments["mesh"])), PUBLIC)
+    else:
+        write_accepted(folder, without_domain(before, domain), PUBLIC)
     try:
         return settings.ask(call)
     except SmegError as error:
