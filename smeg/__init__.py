@@ -1,7 +1,7 @@
-"""smegmesh: a WireGuard mesh that needs no server.
+"""smegmesh: a WireGuard mesh VPN that needs no server.
 
-This package has the logic and, in `edges`, the code that touches the outside world. The package `actors` runs both.
-`docs/architecture.md` follows one message through all of it, and shows the folders as layers.
+This package has the logic and, in `edges`, the I/O code. The package `actors` runs both. `docs/architecture.md` follows
+one message through all of it, and shows the folders as layers.
 """
 
 from smeg.compat import import_hook

@@ -1,4 +1,4 @@
-"""The limits of arguments that the logic needs, too. They are here because `smeg/commands/` may import no logic."""
+"""Defines the limits that command arguments share with the logic, which `smeg/commands/` may not import."""
 
 _DAY_SECONDS = 24 * 3600
 
@@ -7,6 +7,6 @@ MAX_USES = 100_000
 LIFETIME = 10 * 365 * _DAY_SECONDS
 """Seconds for which a mesh's first admin certificate is valid, and the longest time for memberships under it."""
 MAX_OVERLAP = 30 * _DAY_SECONDS
-"""Seconds for which a former key may stay valid."""
+"""Seconds for which the old WireGuard key may stay valid after a key rotation."""
 LONGEST_PAUSE = _DAY_SECONDS
-"""Seconds for which `exit off --for` can let traffic leave directly."""
+"""Seconds for which `exit off --for` can let traffic bypass the exit node."""

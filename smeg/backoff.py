@@ -1,4 +1,4 @@
-"""How long to wait after a failure before the next attempt: twice as long after each one, up to a limit."""
+"""Computes exponential backoff between retries, with optional jitter."""
 
 from __future__ import annotations
 
@@ -11,11 +11,8 @@ RESET_AFTER = 60.0
 
 
 class Backoff:
-    """All times in seconds. `first` and `longest` are the limits of the wait. After `calm` seconds without a failure it
-    begins with `first` again.
-
-    With `random`, up to half of each wait is left out, so that not all nodes try again at the same moment.
-    """
+    """The wait doubles from `first` to `longest`, and is reset after `calm` seconds without a failure. With `random`,
+    jitter shortens each wait by up to half, so that nodes do not retry in step. All times are in seconds."""
 
     def __init__(
         self,
@@ -31,7 +28,7 @@ class Backoff:
         self._wait = 0.0
         self._last = -inf
         self.total = 0
-        """All failures so far."""
+        """The number of failures so far."""
 
     def failed(self, now: float) -> float:
         """Count a failure. Returns how long to wait before the next attempt."""
@@ -43,5 +40,5 @@ class Backoff:
         return self._wait * (self._random.uniform(0.5, 1.0) if self._random is not None else 1.0)
 
     def succeeded(self) -> None:
-        """Begin with the shortest wait again."""
+        """Reset the wait to `first`."""
         self._wait = 0.0

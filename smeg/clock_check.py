@@ -1,4 +1,4 @@
-"""Checks whether this host's clock can be right, and says how to set it if it is not."""
+"""Checks whether this host's wall clock is plausible, and words the advice for correcting it."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from smeg.errors import LocalError
 from smeg.problems.daemon import CLOCK_DIFFERS
 
 EARLIEST = 1_704_067_200
-"""In seconds since 1970: the beginning of 2024. smegmesh did not exist yet."""
+"""The beginning of 2024 as Unix time. smegmesh did not exist yet."""
 TOLERATED_SKEW = 60
-"""Seconds by which a clock may be wrong before anybody is told."""
+"""Seconds of clock skew that are not reported."""
 NTP_ADVICE = "a service such as chrony or systemd-timesyncd keeps it synchronised"
 
 
@@ -29,12 +29,12 @@ def check_clock(wall: int) -> None:
 
 
 def plausible_time(wall: int, earliest: int, latest: int) -> int:
-    """The time of a clock, or the earliest possible time if the clock cannot be right."""
+    """`wall` if it lies within the bounds, and otherwise `earliest`."""
     return wall if earliest <= wall <= latest else earliest
 
 
 def skew_text(ahead: int) -> str:
-    """The error of a clock that is `ahead` seconds ahead, in words such as `3 days behind`."""
+    """Describe a skew of `ahead` seconds, such as `3 days behind`."""
     size, unit = next(((size, unit) for size, unit in _UNITS if abs(ahead) >= 2 * size), _UNITS[-1])
     return f"{round(abs(ahead) / size)} {unit} {'ahead' if ahead > 0 else 'behind'}"
 

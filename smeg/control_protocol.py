@@ -1,8 +1,8 @@
-"""The control protocol as bytes: requests of the command line and the REST service, and the daemon's answers.
+"""Encodes and decodes the JSON protocol that `smeg-cli` and `smeg-api` speak on the daemon's control socket.
 
-A request is `{"version": 1, "command": str, "arguments": {…}}`. An answer is `{"version": 1, "ok": true, "result":
-{…}}` or `{"version": 1, "ok": false, "error": {"code", "message", "hint"}}`. Other fields are ignored. The commands and
-their arguments are in `smeg/commands/`. A request may contain a token, so no error here ever contains its bytes.
+A request is `{"version": 1, "command": str, "arguments": {…}}`. A reply is `{"version": 1, "ok": true, "result": {…}}`
+or `{"version": 1, "ok": false, "error": {"code", "message", "hint"}}`. Other fields are ignored. The commands and their
+arguments are in `smeg/commands/`. A request may contain a secret token, so errors never quote it.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from smeg.untrusted_json import parse_json
 
 VERSION = 1
 MAX_REQUEST = 1024 * 1024
-"""The most bytes of a request."""
+"""In bytes."""
 MAX_REPLY = 16 * 1024 * 1024
-"""The most bytes of an answer."""
+"""In bytes."""
 _COMMAND = re.compile(r"[a-z][a-z0-9-]{0,63}")
 _CODE = re.compile(r"[a-z0-9][a-z0-9-]{0,63}")
 

@@ -1,8 +1,7 @@
-"""The interface of a core: the pure logic of an actor. The actor passes it messages, and sends the messages that it
-returns.
+"""Defines the interface of a core: the sans-I/O state machine that holds the logic of an actor.
 
-A core does no I/O, reads no clock and has no random source of its own. All of these are passed in, so every run can be
-repeated exactly.
+The actor feeds messages to its core, and sends the messages that the core returns. Time and random numbers are passed
+in as well, so every run can be reproduced exactly.
 """
 
 from __future__ import annotations
@@ -21,10 +20,10 @@ class Core(Protocol):
         """Called once, before all other methods."""
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        """Take in one message. Returns the messages to send. `now` is in monotonic seconds."""
+        """Process one message. Returns the messages to send. `now` is in monotonic seconds."""
 
     def settle(self, now: float) -> Iterable[Message]:
-        """Called when the inbox is empty. Does once what many messages have made necessary."""
+        """Do deferred work, batched over all messages since the last call. Called when the inbox is empty."""
 
     def next_deadline(self) -> float | None:
         """When the core needs a `Tick`, in monotonic seconds; None for never."""

@@ -1,7 +1,4 @@
-"""The default paths of a node's folders and files.
-
-Source: XDG Base Directory Specification 0.8.
-"""
+"""Computes the default paths of a node's folders and files, by the XDG Base Directory Specification 0.8."""
 
 from __future__ import annotations
 
@@ -36,7 +33,7 @@ def default_config_file(root: bool, environ: Mapping[str, str]) -> Path:
 
 
 def config_files(root: bool, environ: Mapping[str, str]) -> tuple[Path, ...]:
-    """The configuration files to read if none is given. The first one that exists counts.
+    """The configuration files to try if none is given. The first one that exists is used.
 
     For root, the second one is in the state folder. It is for systems with a read-only `/etc`, such as some containers
     and image-based systems.
@@ -51,7 +48,7 @@ def control_socket(runtime_dir: Path) -> Path:
 
 
 def _xdg(environ: Mapping[str, str], variable: str, below_home: str) -> Path | None:
-    named, home = environ.get(variable, ""), environ.get("HOME", "")
-    if named.startswith("/"):
-        return Path(named)
+    explicit, home = environ.get(variable, ""), environ.get("HOME", "")
+    if explicit.startswith("/"):
+        return Path(explicit)
     return Path(home) / below_home if home.startswith("/") else None

@@ -1,7 +1,7 @@
-"""The names of nodes and meshes: DNS labels, which people can write and read in any script.
+"""Validates and converts the names of nodes and meshes, which are DNS labels in any script.
 
-A name with letters beyond ASCII is kept as IDNA 2008 encodes it (RFC 5891): `Zürich` is `xn--zrich-kva` in records, in
-JSON and in DNS. Resolvers encode names in the same way, so `ping zürich.home.smeg` works.
+Non-ASCII names are stored as IDNA 2008 A-labels (RFC 5891): `Zürich` is `xn--zrich-kva` in records, in JSON and in DNS.
+Resolvers encode names in the same way, so `ping zürich.home.smeg` works.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ LABEL_RULE = "1 to 63 letters, digits and -, no - at either end"
 _LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 _ENCODED = re.compile(r"\bxn--[a-z0-9-]+")
 _PUNYCODE = lookup("punycode")
-_ALIKE = {"HIRAGANA": "CJK", "KATAKANA": "CJK", "KATAKANA-HIRAGANA": "CJK", "HANGUL": "CJK", "BOPOMOFO": "CJK"}
-"""Scripts that are written together."""
+_SCRIPT_GROUPS = {"HIRAGANA": "CJK", "KATAKANA": "CJK", "KATAKANA-HIRAGANA": "CJK", "HANGUL": "CJK", "BOPOMOFO": "CJK"}
+"""Scripts that may be mixed in one label."""
 
 
 def label(text: str) -> str:
-    """The DNS label for a name. Upper and lower case mean the same. Raises `ValueError`, which says what is wrong."""
+    """Convert a name to a lower-case DNS label. Raises `ValueError`, which says what is wrong."""
     lowered = single_spaced(text).lower()
     found = lowered if lowered.isascii() else _encoded(lowered)
     if not _LABEL.fullmatch(found):
@@ -31,9 +31,9 @@ def label(text: str) -> str:
 
 
 def did_you_mean(text: str) -> str:
-    """The valid name that was probably meant by one that is not valid: ` (did you mean my-home?)`."""
-    near = re.sub(r"[\W_]+", "-", text.lower()).strip("-")
-    return f" (did you mean {near}?)" if near != text and is_label(near) else ""
+    """A suffix for an error message, such as ` (did you mean my-home?)`. Empty if no valid label is close."""
+    suggestion = re.sub(r"[\W_]+", "-", text.lower()).strip("-")
+    return f" (did you mean {suggestion}?)" if suggestion != text and is_label(suggestion) else ""
 
 
 def is_label(text: str) -> bool:
@@ -41,7 +41,7 @@ def is_label(text: str) -> bool:
 
 
 def label_or_text(text: str) -> str:
-    """The label for a name that somebody searches for. A text that cannot be a label stays as it is."""
+    """Like `label`, but returns invalid input unchanged. For search terms."""
     try:
         return label(text)
     except ValueError:
@@ -49,23 +49,22 @@ def label_or_text(text: str) -> str:
 
 
 def readable(text: str) -> str:
-    """`text` with encoded names as people write them. Names that mix scripts stay encoded, because they may imitate
-    others."""
+    """Decode the A-labels in `text` for display. Mixed-script labels stay encoded, against homograph attacks."""
     return _ENCODED.sub(lambda found: _decoded(found[0]), text) if "xn--" in text else text
 
 
 def _encoded(text: str) -> str:
-    """Empty if IDNA does not allow the label. It only allows letters, marks, digits and hyphens."""
-    usual = normalize("NFKC", text).lower()
+    """The A-label, or an empty string if IDNA forbids the label. It allows letters, marks, digits and hyphens."""
+    normalized = normalize("NFKC", text).lower()
     if not all(
-        character == "-" or category(character)[0] in "LM" or category(character) == "Nd" for character in usual
+        character == "-" or category(character)[0] in "LM" or category(character) == "Nd" for character in normalized
     ):
         return ""
-    if usual.isascii():
-        return usual
-    if category(usual[0])[0] == "M" or usual[0] == "-" or usual[-1] == "-":
+    if normalized.isascii():
+        return normalized
+    if category(normalized[0])[0] == "M" or normalized[0] == "-" or normalized[-1] == "-":
         return ""
-    return f"xn--{_PUNYCODE.encode(usual)[0].decode('ascii')}"
+    return f"xn--{_PUNYCODE.encode(normalized)[0].decode('ascii')}"
 
 
 @lru_cache(maxsize=1024)
@@ -75,5 +74,5 @@ def _decoded(encoded: str) -> str:
     except UnicodeError:
         return encoded
     all_scripts = {name(character, "?").split()[0] for character in text if character.isalpha()}
-    scripts = {_ALIKE.get(script, script) for script in all_scripts}
+    scripts = {_SCRIPT_GROUPS.get(script, script) for script in all_scripts}
     return text if len(scripts) == 1 and text.isprintable() and _encoded(text) == encoded else encoded

@@ -1,4 +1,4 @@
-"""DNS names of several labels, as text in lower case without a dot at the end: `nas.office.lan`."""
+"""Parses and compares domain names. The canonical form is lower case without a trailing dot: `nas.office.lan`."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from smeg.notation import short_repr, single_spaced
 
 MAX_LENGTH = 253
 MAX_DOMAINS = 100
-"""Outside domains that a mesh may use, and that a host may accept. systemd-resolved takes about 250 for a link."""
+"""The split DNS domains that a mesh may use, or a host accept. systemd-resolved takes about 250 for a link."""
 USUAL_ZONE = "smeg"
 
 
 def domain(text: str) -> str:
-    """A name that somebody has typed. Raises `ValueError`, which says what is wrong."""
+    """Convert user input to the canonical form. Raises `ValueError`, which says what is wrong."""
     plain = single_spaced(text).removesuffix(".")
     if not plain:
         raise ValueError("is the root, which contains every name")
@@ -28,7 +28,7 @@ def domain(text: str) -> str:
 
 
 def external_domain(text: str) -> str:
-    """A domain that a mesh may use beside its own zone. Raises `ValueError`, which says what is wrong."""
+    """Like `domain`, for a split DNS domain outside the mesh zone. Rejects special-use names."""
     found = domain(text)
     last = found.rpartition(".")[2]
     if last.isdigit():
@@ -52,14 +52,14 @@ def without_zone(text: str, zones: Iterable[str]) -> str:
 
 
 def with_parents(name: str) -> Iterator[str]:
-    """`nas.office.lan`, `office.lan`, and `lan`."""
+    """Yield the name and its ancestors: `nas.office.lan`, `office.lan`, and `lan`."""
     while name:
         yield name
         name = name.partition(".")[2]
 
 
 def closest(name: str, domains: Container[str]) -> str | None:
-    """The longest of the domains that contain the name."""
+    """The longest of `domains` that contains `name` (longest-suffix match)."""
     return next((each for each in with_parents(name) if each in domains), None)
 
 

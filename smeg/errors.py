@@ -1,8 +1,7 @@
-"""The two families of errors.
+"""Defines the two families of errors, and the `Problem` value that both carry.
 
-`LocalError` is about this machine, or about a request of its user. `RemoteError` is about bytes that somebody else has
-sent. Nothing that arrives from the network can raise anything else. Both have a `Problem`, which is a value: it can be
-sent to other actors and over the control socket.
+`LocalError` is about this machine, or about a request of its user. `RemoteError` is about untrusted input: data from
+the network may raise no other exception. A `Problem` can be sent to other actors and over the control socket.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """A problem, with words for people and a code for programs."""
+    """A fault, with a stable code for scripts and a text for users."""
 
     code: str
     """Lower case, with dashes, such as `token-expired`. It stays the same in all releases."""
@@ -26,10 +25,8 @@ class Problem:
 
 
 class SmegError(Exception):
-    """The base class of both families."""
-
     def __init__(self, code: str, message: str, hint: str = "") -> None:
-        # All arguments are passed on, because an error is made again from them in another process.
+        # `args` must be complete, because another process rebuilds the error from them.
         super().__init__(code, message, hint)
         self.problem = Problem(code, message, hint)
 
@@ -38,14 +35,14 @@ class SmegError(Exception):
 
 
 class LocalError(SmegError):
-    """An error of this program, or something that the user of this machine can fix."""
+    """A failure on this machine, or invalid input from its user."""
 
 
 def set_in_configuration_error(key: str, what: str, otherwise: str = "") -> LocalError:
-    """The refusal of a command that would change what a key of the configuration has set."""
+    """The error for a command that conflicts with a key in the configuration file."""
     hint = f"change {key} there, and run `smeg-cli reload`" + (f"; or {otherwise}" if otherwise else "")
     return LocalError("set-in-configuration", f"{what} is set by {key} in the configuration of smeg-node", hint)
 
 
 class RemoteError(SmegError):
-    """An error of somebody else: the data is malformed, unauthorised or not acceptable now."""
+    """Received data is malformed, unauthorised or not acceptable now."""

@@ -1,22 +1,22 @@
-"""The versions of the gossip protocol: what each can do, and which code exists only for members with an older one.
+"""Lists the versions of the gossip protocol, the features of each, and the code that keeps older members working.
 
-Each node names its version in its record, as `protocol`. A record without that field is of version 1. After a
-downgrade, a record may still name the newer version. Code asks `member.record.protocol < Since.CALM`, and never
-compares with a bare number. `docs/guides/upgrade.md` says what users notice of older members.
+Each node publishes its version in its member record, as `protocol` (1 if absent). After a downgrade, a record may
+still have the newer version. Code tests `member.record.protocol < Since.TCP`, and never compares with a bare number.
+`docs/guides/upgrade.md` says what users notice of older members.
 
-Some code serves older members without asking for their version:
+Some code serves older members without testing their version:
 
 | For | What is done | Where |
 |---|---|---|
 | release 1 | An eviction is signed a second time, in the form that release 1 reads. | `smeg/local/admin/evicting.py` |
-| release 1 | New documents of admins have the format of a removal. | `smeg/documents/removes.py` |
+| release 1 | New documents of admins use the document type REMOVE. | `smeg/documents/removes.py` |
 | releases 1, 2 | A record may lack a report of presence. | `smeg/membership/presence.py` |
-| release 2 | A dial-back that has given up too early does not count. | `smeg/local/connectivity/dial_backs.py` |
-| release 3 | The setting that counts is signed again with the highest number. | `smeg/local/admin/setting_copies.py` |
+| release 2 | A reachability test that timed out too early is ignored. | `smeg/local/connectivity/dial_backs.py` |
+| release 3 | The winning setting is re-signed with the highest version. | `smeg/local/admin/setting_copies.py` |
 | release 3 | Merged tags are signed again. | `smeg/model/settings/tags.py` |
-| release 3 | It is inferred which settings an admin had seen. | `smeg/model/settings/setting_versions.py` |
-| release 3 | An exit answers DNS queries to any address. | `smeg/host/packet_path.py` |
-| release 3 | The test of an exit accepts answers from the exit's DNS server. | `smeg/edges/underlay/exit_probe.py` |
+| release 3 | The version vector of a setting is inferred. | `smeg/model/settings/setting_versions.py` |
+| release 3 | An exit node answers DNS queries to any address. | `smeg/host/packet_path.py` |
+| release 3 | An exit node's probe accepts answers from its DNS server. | `smeg/edges/underlay/exit_probe.py` |
 | release 4 | The eviction of a device is also published in an annex. | `smeg/local/admin/evicting_devices.py` |
 """
 
@@ -25,9 +25,9 @@ from __future__ import annotations
 from typing import Final
 
 VERSION = 9
-"""The version that this program speaks. It grows with every new kind of payload on which others may rely.
+"""The version that this release speaks. It is raised for every new payload kind on which others may rely.
 
-Nodes drop kinds that they do not know. So a member is sent no message that its version would have to understand.
+Nodes drop unknown kinds, so a sender must not depend on a kind that the receiver's version lacks.
 """
 MAX_VERSION = 65_535
 PROGRAM_VERSIONS = {1: "0.1.0", 5: "1.1.0", 6: "1.2.0"}
@@ -35,7 +35,7 @@ PROGRAM_VERSIONS = {1: "0.1.0", 5: "1.1.0", 6: "1.2.0"}
 
 
 class Since:
-    """The first version of gossip with each ability, and what is done for members with a lower version."""
+    """The first protocol version with each feature, and the fallback for members with a lower version."""
 
     # Release 1 speaks version 1. Versions 2 to 4 were spoken between releases.
 
@@ -45,10 +45,11 @@ class Since:
     """Older members get no renewed or changed certificate: `smeg/local/admin/certificate_renewal.py`,
     `smeg/local/admin/granting.py`."""
     DIAL_BACKS: Final = 2
-    """Older members are not asked to dial this node: `smeg/local/connectivity/reachability.py`."""
+    """Older members are not asked to test this node's reachability: `smeg/local/connectivity/reachability.py`."""
     ROLES_AND_OBSERVERS: Final = 2
-    """While a member is older, the roles in the certificates count for everybody (`smeg/model/membership/members.py`),
-    and all observers of a member get and judge its heartbeats (`has_release_1_member` in `smeg/liveness/`)."""
+    """While a member is older, the roles in the certificates (peer or client) apply to everybody
+    (`smeg/model/membership/members.py`), and all observers of a member get its heartbeats (`has_release_1_member` in
+    `smeg/liveness/`)."""
     TCP: Final = 3
     """Older members are sent no packets of WireGuard over TCP: `smeg/paths/agreements/tcp_fallback.py`."""
     EVICTION_ANSWERS: Final = 4
@@ -57,8 +58,8 @@ class Since:
     # Release 2 speaks version 5.
 
     IDLE_EPOCHS: Final = 5
-    """While a member is older, there is an epoch in every interval (`smeg/liveness/leader.py`), and no link counts as
-    metered (`smeg/model/membership/members.py`)."""
+    """While a member is older, the leader starts a liveness round even when idle (`smeg/liveness/leader.py`), and no
+    link counts as metered (`smeg/model/membership/members.py`)."""
     PRESHARED_KEYS: Final = 5
     """Tunnels with older members have no preshared key: `smeg/paths/agreements/preshared_keys.py`."""
     NEW_KEYS: Final = 5
@@ -74,7 +75,7 @@ class Since:
     RULES: Final = 6
     """Older members are listed as not enforcing the rules: `smeg/answers/access/rules.py`."""
     IPV4: Final = 6
-    """Older members have no IPv4 address, so they have no say in who keeps one:
+    """Older members have no IPv4 address, so they take no part in resolving address conflicts:
     `smeg/model/addressing/seniority.py`."""
     PINGS: Final = 6
     """A dial-back to an older member includes no ping through the mesh: `smeg/local/connectivity/dial_backs.py`."""
@@ -82,10 +83,10 @@ class Since:
     # Release 4 speaks version 7.
 
     STATE_PARTS: Final = 7
-    """Older members get the first documents as `FULL_STATE`, without `STATE_PART` and `TAKEN_HOST_NUMBERS`:
+    """Older members get the initial state as `FULL_STATE`, without `STATE_PART` and `TAKEN_HOST_NUMBERS`:
     `smeg/membership/state_transfer.py`."""
     SENIORITY: Final = 7
-    """While a member with IPv4 is older, the lower key keeps an address that two members have published:
+    """While a member with IPv4 is older, the lower key keeps a contested address, instead of the earlier holder:
     `smeg/model/addressing/seniority.py`, `smeg/routing/claims.py`."""
     FORGETTING: Final = 7
     """Older members keep the members that an admin has forgotten. `smeg/local/admin/forgetting.py` says so, and the
@@ -94,9 +95,9 @@ class Since:
     """Older members know neither the IPv4 addresses nor the tags of devices. A device's peer translates its packets to
     them: all of `smeg/routing/legacy_destinations.py`, and `smeg/host/meshes.py`, `smeg/host/packet_path.py`."""
     EXIT_DNS: Final = 7
-    """Older exits pass DNS queries on without their daemon, and need no stand-in: `smeg/routing/faulty_exits.py`."""
+    """Older exit nodes forward DNS in the kernel, so their daemon may be down: `smeg/routing/faulty_exits.py`."""
     BACKUP_PEERS: Final = 7
-    """Older members cannot be the spare peer of a device, and know only its first peer:
+    """Older members cannot be the backup peer of a device, and know only its first peer:
     `smeg/local/devices/backup_peers.py`."""
     DEVICE_STATUS: Final = 7
     """Older peers do not publish whether their devices are connected: `smeg/answers/members/rows.py`."""
@@ -111,22 +112,21 @@ class Since:
     """While a member is older, admins retire no tokens, and nobody drops the documents of retired ones, because that
     member would send them back: `smeg/local/admin/retiring_tokens.py`, `smeg/membership/document_store.py`."""
     TUNNEL_TESTS: Final = 8
-    """Older members are not asked why their tunnel is silent, and cannot be asked to forget a peer whose clock went
-    back: `smeg/interface/diagnoser.py`. They are not told that their requests have old numbers, either:
+    """Older members are not asked why their tunnel is silent, and cannot be asked to reset a peer whose clock went
+    back: `smeg/interface/diagnoser.py`. They are not told that their sequence numbers are stale, either:
     `smeg/paths/agreements/core.py`."""
     UNDIALLABLE_PEERS: Final = 8
-    """Older peers do not mend their tunnels when they are asked to, so they count as diallable:
+    """Older peers do not repair their tunnels when they are asked to, so they count as diallable:
     `smeg/documents/records.py`."""
     TWINS: Final = 8
-    """Older members are not asked to pass greetings between two daemons with one key:
-    `smeg/local/identity/reflectors.py`. An older daemon answers no greeting, so only its documents show that it is a
-    twin: `smeg/local/publisher.py`."""
+    """Older members are not asked to forward the hellos that detect a duplicate identity:
+    `smeg/local/identity/reflectors.py`. An older duplicate is detected only by its documents:
+    `smeg/local/publisher.py`."""
     DNS_RECORDS: Final = 8
-    """Older members pass on the names that admins give, but do not use them. `smeg/answers/names/dns_records.py` says
-    so."""
+    """Older members replicate the admins' DNS records, but do not serve them: `smeg/answers/names/dns_records.py`."""
 
     # Release 6 speaks version 9.
 
     SPLIT_DNS_SERVERS: Final = 9
-    """Older members ask only the first server of a forwarded domain, at port 53, and ignore the site of a server that
+    """Older members ask only the first server of a split DNS domain, at port 53, and ignore the site of a server that
     is a member. `smeg/names/record_warnings.py` says so."""

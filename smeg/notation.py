@@ -1,8 +1,8 @@
-"""Durations, sizes, numbers and truth values as people write them. The notation is the same in the configuration, on
-the command line, in scripts and in the API.
+"""Parses and formats durations, sizes, numbers and booleans, in the notation that the configuration, the command line,
+scenario scripts and the API share.
 
-Each function takes a text and raises `ValueError`. The error says what is wrong and, if possible, what was probably
-meant. Keys, lines and options are added by the caller.
+The parsers raise `ValueError`, which says what is wrong and, if possible, what was probably meant. The caller adds the
+key, line or option.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ import re
 from collections.abc import Iterable, Mapping
 
 SECONDS: Mapping[str, float] = {"w": 604800.0, "d": 86400.0, "h": 3600.0, "m": 60.0, "s": 1.0, "ms": 0.001}
-"""By unit, the largest first."""
-_NAMES: Mapping[str, tuple[str, ...]] = {
+"""The seconds in each unit, the largest unit first."""
+_UNIT_SPELLINGS: Mapping[str, tuple[str, ...]] = {
     "w": ("weeks", "week", "w"),
     "d": ("days", "day", "d"),
     "h": ("hours", "hour", "hrs", "hr", "h"),
@@ -21,11 +21,13 @@ _NAMES: Mapping[str, tuple[str, ...]] = {
     "ms": ("milliseconds", "millisecond", "msecs", "msec", "ms"),
 }
 _AMOUNT = r"[0-9]{1,9}(?:\.[0-9]{1,6})?"
-DURATION_PATTERN = "(?=[0-9])" + " *".join(f"(?:{_AMOUNT} *(?:{'|'.join(names)}))?" for names in _NAMES.values())
+DURATION_PATTERN = "(?=[0-9])" + " *".join(
+    f"(?:{_AMOUNT} *(?:{'|'.join(names)}))?" for names in _UNIT_SPELLINGS.values()
+)
 """A duration with units, for `re` and for JSON schemas."""
 DURATION_RULE = "a duration like 10s, 10m or 1h30m"
 _PARTS = re.compile(f"({_AMOUNT}) *([a-z]+)")
-_UNIT_OF = {name: unit for unit, names in _NAMES.items() for name in names}
+_UNIT_OF = {name: unit for unit, names in _UNIT_SPELLINGS.items() for name in names}
 
 BYTES: Mapping[str, int] = {
     "b": 1,
@@ -33,7 +35,7 @@ BYTES: Mapping[str, int] = {
     "m": 2**20, "mib": 2**20, "mb": 10**6,
     "g": 2**30, "gib": 2**30, "gb": 10**9,
 }  # fmt: skip
-"""By unit in lower case. K, M and G alone are powers of 1024, as in GNU's tools and systemd."""
+"""The bytes in each unit. K, M and G alone are powers of 1024, as in GNU's tools and systemd."""
 SIZE_PATTERN = r"[0-9]{1,15}(?:\.[0-9]{1,6})? *(?:[KkMmGg](?:i?[Bb])?|[Bb])?"
 SIZE_RULE = "a size like 1420, 100 MiB or 2 GB"
 _SIZE = re.compile(r"([0-9.]+) *([A-Za-z]*)")
@@ -42,11 +44,13 @@ _DECIMAL = re.compile(r"[-+]?[0-9][0-9_]*(?:\.0)?")
 _OTHER_BASE = re.compile(r"[-+]?0(?:x[0-9a-f_]+|b[01_]+)", re.IGNORECASE)
 _NUMBER = re.compile(r"[-+]?(?:[0-9][0-9_]*(?:\.[0-9_]*)?|\.[0-9][0-9_]*)(?:e[-+]?[0-9]{1,3})?", re.IGNORECASE)
 _GROUPED = re.compile(r"[0-9]{1,3}(?:[., '\u2019][0-9]{3})+")
-_LONGEST = 400
-"""Characters of a number. Python refuses numbers with thousands of digits."""
-_TRUTH = {"true": True, "yes": True, "y": True, "on": True, "false": False, "no": False, "n": False, "off": False}
-BOOLEAN_PATTERN = "|".join(sorted({form(word) for word in _TRUTH for form in (str.lower, str.upper, str.capitalize)}))
-_ALMOST_TRUTH = {"1": "true", "enabled": "true", "enable": "true", "0": "false", "disabled": "false"}
+_MAX_NUMBER_LENGTH = 400
+"""In characters. Python refuses numbers with thousands of digits."""
+_BOOLEANS = {"true": True, "yes": True, "y": True, "on": True, "false": False, "no": False, "n": False, "off": False}
+BOOLEAN_PATTERN = "|".join(
+    sorted({form(word) for word in _BOOLEANS for form in (str.lower, str.upper, str.capitalize)})
+)
+_BOOLEAN_SUGGESTIONS = {"1": "true", "enabled": "true", "enable": "true", "0": "false", "disabled": "false"}
 
 
 def short_repr(value: object) -> str:
@@ -67,7 +71,7 @@ def duration(text: str) -> float:
     if normalized == "0":
         return 0.0
     if re.fullmatch(DURATION_PATTERN, normalized) is None:
-        raise ValueError(f"{short_repr(text)} {_no_duration(normalized)}")
+        raise ValueError(f"{short_repr(text)} {_duration_error(normalized)}")
     return sum(float(amount) * SECONDS[_UNIT_OF[name]] for amount, name in _PARTS.findall(normalized))
 
 
@@ -76,10 +80,10 @@ def seconds(text: str) -> float:
     return float(single_spaced(text).replace("_", "")) if _is_number(text) else duration(text)
 
 
-def _no_duration(normalized: str) -> str:
+def _duration_error(normalized: str) -> str:
     """The reason why a text is not a duration."""
     if _is_number(normalized):
-        return f"has no unit ({_or(f'{normalized}{unit}' for unit in 'smhd')})"
+        return f"has no unit ({_join_with_or(f'{normalized}{unit}' for unit in 'smhd')})"
     if re.fullmatch(r"[0-9]+(:[0-9]+)+", normalized):
         first, second, *_ = normalized.split(":")
         return f"could be minutes or hours (write {int(first)}m{int(second)}s or {int(first)}h{int(second)}m)"
@@ -92,7 +96,7 @@ def _no_duration(normalized: str) -> str:
     units = re.findall(r"[^\W\d_]+", normalized)
     unknown = next((unit for unit in units if unit not in _UNIT_OF), None)
     if unknown is not None and normalized[:1].isdecimal():
-        return f"has the unit {short_repr(unknown)}; units are {_or(SECONDS)}"
+        return f"has the unit {short_repr(unknown)}; units are {_join_with_or(SECONDS)}"
     last = re.fullmatch(rf"(.*?([a-z]+)) *({_AMOUNT})", normalized)
     if last is not None and re.fullmatch(DURATION_PATTERN, last[1]) and _UNIT_OF[last[2]] != "ms":
         units_below = list(SECONDS)[list(SECONDS).index(_UNIT_OF[last[2]]) + 1 :]
@@ -121,7 +125,7 @@ def size(text: str, unit: int = 1) -> int:
     normalized = single_spaced(text)
     found = _SIZE.fullmatch(normalized) if re.fullmatch(SIZE_PATTERN, normalized) else None
     if found is None:
-        raise ValueError(f"{short_repr(text)} is not a size{_meant_number(text)}")
+        raise ValueError(f"{short_repr(text)} is not a size{_ungrouped_suggestion(text)}")
     each = BYTES[found[2].lower()] if found[2] else unit
     return round(float(found[1]) * each)
 
@@ -129,25 +133,25 @@ def size(text: str, unit: int = 1) -> int:
 def whole_number(text: str) -> int:
     """Read a whole number. Leading zeros are ignored."""
     normalized = single_spaced(text)
-    if len(normalized) <= _LONGEST and _DECIMAL.fullmatch(normalized):
+    if len(normalized) <= _MAX_NUMBER_LENGTH and _DECIMAL.fullmatch(normalized):
         return int(normalized.removesuffix(".0").replace("_", ""))
-    if len(normalized) <= _LONGEST and _OTHER_BASE.fullmatch(normalized) and not normalized.endswith("_"):
+    if len(normalized) <= _MAX_NUMBER_LENGTH and _OTHER_BASE.fullmatch(normalized) and not normalized.endswith("_"):
         return int(normalized.replace("_", ""), 0)
-    raise ValueError(f"{short_repr(text)} is not a whole number{_meant_number(normalized)}")
+    raise ValueError(f"{short_repr(text)} is not a whole number{_ungrouped_suggestion(normalized)}")
 
 
 def number(text: str) -> float:
     if not _is_number(text):
-        raise ValueError(f"{short_repr(text)} is not a number{_meant_number(text)}")
+        raise ValueError(f"{short_repr(text)} is not a number{_ungrouped_suggestion(text)}")
     return float(single_spaced(text).replace("_", ""))
 
 
 def _is_number(text: str) -> bool:
-    return len(text) <= _LONGEST and _NUMBER.fullmatch(single_spaced(text)) is not None
+    return len(text) <= _MAX_NUMBER_LENGTH and _NUMBER.fullmatch(single_spaced(text)) is not None
 
 
-def _meant_number(text: str) -> str:
-    """The number that was probably meant, if its digits are in groups."""
+def _ungrouped_suggestion(text: str) -> str:
+    """` (did you mean 1000?)` for a number with thousands separators, and otherwise an empty string."""
     normalized = single_spaced(text)
     return f" (did you mean {re.sub('[^0-9]', '', normalized)}?)" if _GROUPED.fullmatch(normalized) else ""
 
@@ -155,12 +159,12 @@ def _meant_number(text: str) -> str:
 def read_boolean(text: str) -> bool:
     """Read `true` or `false`, `yes` or `no`, `on` or `off`, in upper or lower case."""
     normalized = single_spaced(text).lower()
-    if normalized not in _TRUTH:
-        near = f" (did you mean {_ALMOST_TRUTH[normalized]}?)" if normalized in _ALMOST_TRUTH else ""
+    if normalized not in _BOOLEANS:
+        near = f" (did you mean {_BOOLEAN_SUGGESTIONS[normalized]}?)" if normalized in _BOOLEAN_SUGGESTIONS else ""
         raise ValueError(f"{short_repr(text)} is neither true nor false{near}")
-    return _TRUTH[normalized]
+    return _BOOLEANS[normalized]
 
 
-def _or(words: Iterable[str]) -> str:
+def _join_with_or(words: Iterable[str]) -> str:
     *most, last = words
     return f"{', '.join(most)} or {last}"

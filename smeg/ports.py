@@ -1,4 +1,4 @@
-"""The ports at which a peer accepts connections. Every list of ports in a message or a command comes from here."""
+"""Lists the ports that a peer needs open, for firewall commands and for hints to users."""
 
 from __future__ import annotations
 
@@ -12,10 +12,11 @@ DEFAULT_WIREGUARD_PORT = 51820
 
 
 def peer_ports(gossip: int, wireguard: Iterable[int], codes: Iterable[int] = ()) -> list[Port]:
-    """The ports that a peer needs. `codes` are the WireGuard ports of the meshes to which it invites, because it serves
-    short codes at the TCP ports with these numbers. 0 stands for no port.
+    """The required ports, without 0 and duplicates. The optional UDP port for heartbeats is not listed.
 
-    The UDP port for heartbeats is optional, and is not listed."""
+    `codes` are the TCP ports on which short invitation codes are redeemed. Each has the number of its mesh's WireGuard
+    port.
+    """
     ports = [
         ("tcp", gossip),
         *(("tcp", each) for each in sorted(codes)),
@@ -25,7 +26,7 @@ def peer_ports(gossip: int, wireguard: Iterable[int], codes: Iterable[int] = ())
 
 
 def inviter_ports(gossip: int = DEFAULT_GOSSIP_PORT, wireguard: int = DEFAULT_WIREGUARD_PORT) -> list[Port]:
-    """The ports of a peer in one mesh that others join with its short codes."""
+    """The ports of a peer that is in one mesh, and invites others with short codes."""
     return peer_ports(gossip, [wireguard], [wireguard])
 
 

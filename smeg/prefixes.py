@@ -1,4 +1,4 @@
-"""IPv6 prefixes for routing, which looks up and sorts millions of them."""
+"""Provides IPv6 prefixes that are cheap to hash and sort, because routing does both millions of times."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ CACHE_SIZE = 1 << 14
 
 
 class Prefix(IPv6Network):
-    """An `IPv6Network` that computes its hash and its order only once."""
+    """An `IPv6Network` that caches its hash and its sort key."""
 
     def __init__(self, address: object, strict: bool = True) -> None:
         super().__init__(address, strict)
@@ -33,15 +33,15 @@ class Prefix(IPv6Network):
 
 @lru_cache(maxsize=CACHE_SIZE)
 def prefix(first_address: int, length: int) -> IPv6Network:
-    """The prefix with this length that begins at this address. Usually the same object for the same numbers."""
+    """The prefix with this network address and length. Recently used prefixes are interned."""
     return Prefix((first_address, length))
 
 
 @lru_cache(maxsize=CACHE_SIZE)
 def read_prefix(text: str) -> IPv6Network | None:
-    """Read a prefix that somebody else has written; None if the text is not a prefix.
+    """Parse an untrusted prefix; None if it is invalid.
 
-    A scope ("2001:db8::%1/48") is not allowed, because it would make equal prefixes compare as different.
+    A zone index ("2001:db8::%1/48") is rejected, because it would make equal prefixes compare as different.
     """
     try:
         return None if "%" in text else Prefix(text)

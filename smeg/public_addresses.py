@@ -1,7 +1,7 @@
-"""Tells which addresses can be reached from the whole internet.
+"""Tells which IP addresses are globally routable.
 
-Python's own `is_global` means something else in each version. Sources: IANA's special-purpose address registries for
-IPv4 and IPv6 (RFC 6890), and RFC 4291, section 2.4.
+Python's own `is_global` differs between versions. Sources: IANA's special-purpose address registries for IPv4 and IPv6
+(RFC 6890), and RFC 4291, section 2.4.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ _NOT_PUBLIC_4 = tuple(IPv4Network(text) for text in (
     "192.0.2.0/24", "192.168.0.0/16", "198.18.0.0/15", "198.51.100.0/24", "203.0.113.0/24", "224.0.0.0/3",
 ))  # fmt: skip
 _PUBLIC_6 = (IPv6Network("2000::/3"), IPv6Network("64:ff9b::/96"))
-"""Global unicast addresses, and those by which NAT64 leads to IPv4."""
+"""Global unicast addresses, and the well-known NAT64 prefix."""
 _NOT_PUBLIC_6 = (IPv6Network("2001::/23"), IPv6Network("2001:db8::/32"), IPv6Network("3fff::/20"))
 
 

@@ -1,7 +1,7 @@
-"""`replace` makes a changed copy of a `msgspec.Struct` or of a dataclass, like `copy.replace` of Python 3.13.
+"""Provides `replace`, which copies a `msgspec.Struct` or a dataclass with changes, like Python 3.13's `copy.replace`.
 
-Values are structs, because defining a dataclass takes most of a millisecond at each start. Dataclasses remain where
-the Python API of a release has them, and where `repr` or `==` has to leave a field out.
+Most value types are structs, because defining a dataclass costs most of a millisecond at each start. Dataclasses remain
+in the released Python API, and where `repr` or `==` has to leave a field out.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""The times at which a core has something to do.
+"""Implements timers for actors and their sans-I/O state machines, without callbacks.
 
-A core asks for each time where it acts on it, with `Schedule.is_due`. So it needs no list of its deadlines.
+Code checks each deadline where it acts on it, with `Schedule.is_due`. The `Schedule` records the earliest deadline that
+is still ahead, and the runtime calls `act` again at that time.
 """
 
 from __future__ import annotations
@@ -12,24 +13,23 @@ from smeg.core import Message
 from smeg.errors import Problem
 
 MAX_ROUNDS = 100
-"""How often `act` is called in a row. Then the inbox has its turn, so a time that is always due blocks nothing."""
+"""Consecutive calls of `act`, after which the inbox is served. So a deadline that is always due cannot starve it."""
 
 
 class Schedule:
-    """The times that a core asks for in one round. All times are in monotonic seconds."""
+    """Collects the deadlines that are checked during one call of `act`. All times are in monotonic seconds."""
 
     def __init__(self, now: float) -> None:
         self.now = now
         self.deadline: float | None = None
-        """The next time that has not come yet; None if there is none."""
+        """The earliest future deadline; None if there is none."""
         self.acted = False
-        """Whether a time was due. The core may have set a new one since, and has to ask again."""
+        """Whether a deadline was due. `act` may have set a new one in response, so it must run again."""
 
     def is_due(self, time: float | None, slack: float = 0.0) -> bool:
-        """Whether this time has come. Otherwise the core is woken then. None and `inf` never come.
+        """Return whether `time` has come, and otherwise request a wake-up for it. None and `inf` are never due.
 
-        With `slack`, the core is woken that many seconds later. Often something else wakes it before, and one wake-up
-        serves both.
+        `slack` is timer slack: it delays the wake-up by that many seconds, so that it can coalesce with another one.
         """
         if time is None or time == inf:
             return False
@@ -40,13 +40,13 @@ class Schedule:
         return False
 
     def wake_at(self, time: float | None) -> None:
-        """Wake the core at this time. None does nothing."""
+        """Request a wake-up at `time`. None does nothing."""
         if time is not None and (self.deadline is None or time < self.deadline):
             self.deadline = time
 
 
 def act_until_settled(act: Callable[[Schedule], Iterable[Message]], now: float) -> tuple[list[Message], float | None]:
-    """Call `act` until nothing is due any more. Returns its messages, and when to call this again."""
+    """Call `act` until no deadline is due. Returns its messages, and the next deadline."""
     out: list[Message] = []
     for _ in range(MAX_ROUNDS):
         schedule = Schedule(now)
@@ -57,17 +57,17 @@ def act_until_settled(act: Callable[[Schedule], Iterable[Message]], now: float) 
 
 
 class Scheduled:
-    """The base class of all cores and actors. A subclass writes `act`, and inherits `settle` and `next_deadline`."""
+    """The base class of actors and their state machines. It implements `settle` and `next_deadline` of `smeg.core.Core`
+    in terms of the subclass's `act`."""
 
     _deadline: float | None = None
-    """The earliest time that `act` has asked for in its last round."""
 
     def begin(self, now: float) -> Iterable[Message]:
         """Called once, before all other methods. An actor can reach the other actors by then."""
         return ()
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
-        """Do what is due, and what the last messages have made necessary. Returns the messages to send."""
+        """Do the work that is due, or that earlier messages have deferred. Returns the messages to send."""
         return ()
 
     def problems(self) -> Iterable[Problem]:

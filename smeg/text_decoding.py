@@ -1,5 +1,4 @@
-"""Decodes text as editors, browsers and mail programs save and paste it, with its encodings and invisible
-characters."""
+"""Decodes text that users have saved or pasted, and diagnoses wrong encodings and invisible characters."""
 
 from __future__ import annotations
 
@@ -8,10 +7,10 @@ from json import detect_encoding
 from unicodedata import category, name
 
 _SHAPING = re.compile("[\u061c\u200c-\u200f\U000e0020-\U000e007f]")
-"""Characters without a width that shape their neighbours: joiners of emoji and of Persian or Indic letters, marks of
-direction, and the letters of flags."""
+"""Zero-width characters that affect their neighbours: joiners, bidirectional marks, and the tag letters of emoji
+flags."""
 UNDECODED = re.compile("[\udc80-\udcff]")
-"""The characters that `decode` makes of bytes that are not UTF-8."""
+"""The lone surrogates with which `decode` represents bytes that are not UTF-8."""
 _QUOTES = str.maketrans(
     dict.fromkeys("\u201c\u201d\u201e\u201f\xab\xbb", '"') | dict.fromkeys("\u2018\u2019\u201a\u201b\u2039\u203a", "'")
 )
@@ -45,19 +44,19 @@ def one_line_problem(text: str) -> str:
 
 
 def short_line(text: str, max_characters: int) -> str:
-    """Text from another machine as one short line without control characters."""
+    """Sanitise untrusted text for display: one truncated line without control characters."""
     return " ".join("".join(each if each.isprintable() else " " for each in text[:max_characters]).split())
 
 
 def character_name(character: str) -> str:
-    """The name and the number of a character."""
-    usual = {"\t": "a tab", "\n": "a line break", "\r": "a line break", "\xa0": "a no-break space"}
-    words = usual.get(character) or f"the character {name(character, 'without a name').lower()}"
+    """The name and the code point of a character."""
+    common_names = {"\t": "a tab", "\n": "a line break", "\r": "a line break", "\xa0": "a no-break space"}
+    words = common_names.get(character) or f"the character {name(character, 'without a name').lower()}"
     return f"{words} (U+{ord(character):04X})"
 
 
 def with_straight_quotes(text: str) -> str:
-    """`text` with the quotes of word processors replaced by those that programs understand."""
+    """Replace typographic quotes by ASCII quotes."""
     return text.translate(_QUOTES)
 
 

@@ -1,7 +1,7 @@
-"""Parses JSON that somebody else has written. No other module of the cores parses JSON.
+"""Parses untrusted JSON, and limits its nesting depth.
 
-A value that is nested a thousand levels deep fits into two kilobytes, and Python fails when it prints, compares or
-copies such a value. So lists and objects below `MAX_DEPTH` levels become null. The JSON is not refused for them,
+A value that is nested a thousand levels deep fits into two kilobytes, and Python overflows its stack when it prints,
+compares or copies such a value. So lists and objects below `MAX_DEPTH` levels become null. The input is not rejected,
 because unknown fields are ignored, and members of all releases have to accept the same documents.
 """
 

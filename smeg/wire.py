@@ -1,6 +1,6 @@
-"""Gossip payloads as bytes: a letter for the kind of message, then items that begin with their lengths.
+"""Encodes and parses gossip payloads: one byte for the `PayloadKind`, then items with 16-bit length prefixes.
 
-`PayloadKind` explains the items of each kind. Everything that cannot be parsed raises `RemoteError`.
+`PayloadKind` documents the items of each kind. Malformed input raises `RemoteError`.
 """
 
 from __future__ import annotations
@@ -19,89 +19,90 @@ _LENGTH = struct.Struct(">H")
 
 @unique
 class PayloadKind(bytes, Enum):
-    """The kind of a payload."""
+    """The first byte of a payload. "Documents" are the signed entries of the membership CRDT."""
 
     DOCUMENTS = b"D"
     """Signed documents, each after the certificates of its issuers."""
     FULL_STATE = b"S"
-    """All documents of the sender, for a node with an empty replica. They are not passed on."""
+    """All documents of the sender, for a node with an empty replica. The receiver does not forward them."""
     STATE_PART = b"s"
-    """The same, but the first item says which part of the state this is: see `membership.first_state.Part`."""
+    """One chunk of such a state transfer. The first item identifies the chunk."""
     TAKEN_HOST_NUMBERS = b"n"
-    """Comes before a state of several parts. One item has the IPv4 numbers that nodes have published, 2 bytes each."""
+    """Precedes a chunked state transfer. One item: the host parts of all published IPv4 addresses, 2 bytes each."""
     ROOT_DIGEST = b"R"
-    """The digest of the sender's whole replica, 8 bytes. It begins a repair."""
+    """The root of the sender's Merkle tree, 8 bytes. It begins a round of anti-entropy."""
     RANGE_DIGESTS = b"P"
-    """For each of some ranges of node keys: its hexadecimal prefix, and the digests of its sixteen parts."""
+    """Inner nodes of the Merkle tree. For each: its hexadecimal key prefix, and the digests of its 16 children."""
     KEY_DIGESTS = b"L"
-    """For each of some ranges of node keys: its hexadecimal prefix, then the beginning of each key in it, with its
-    digest."""
+    """Leaves of the Merkle tree. For each: its hexadecimal prefix, then its truncated node keys with their digests."""
     GET_WITH_CERTIFICATES = b"N"
-    """Node keys or their beginnings. Asks for all documents of these nodes, with their certificates."""
+    """Node keys or key prefixes. Requests all documents of these nodes, with their certificates."""
     GET_DOCUMENTS = b"W"
-    """Node keys or their beginnings. Asks for all documents of these nodes, without certificates."""
+    """Node keys or key prefixes. Requests all documents of these nodes, without certificates."""
     GET_OTHER_DOCUMENTS = b"H"
     """The key of a node, then the names of its annexes that the sender has. Asks for the node's other documents,
     without certificates. If the receiver lacks any of these annexes, it answers with `GET_OTHER_ANNEXES`."""
     GET_OTHER_ANNEXES = b"K"
     """The key of a node, then the names of its annexes that the sender has. Asks for the node's other annexes."""
     CLOCK = b"U"
-    """The time at the sender: seconds since 1970, 8 bytes. See `Since.CLOCK`."""
+    """The sender's Unix time in seconds, 8 bytes."""
     JOIN_REQUEST = b"A"
     """From a joining node: the certificates of the admin, of the invite and of the node, and a proof that it holds
     the WireGuard key."""
     CREDENTIAL_REQUEST = b"a"
-    """From a joining node, to a peer that is not in its token: the certificates of the admin and of the invite, and a
-    signature by the invite's key."""
+    """A joining node asks a peer that its invitation token does not list to prove its membership. Items: the
+    certificates of the admin and of the invite, and a signature by the invite's key."""
     CREDENTIAL = b"y"
-    """The answer: the sender's certificates, each after those of its issuers. An empty item follows the last one."""
+    """The response: the sender's certificate chain, issuers first, terminated by an empty item."""
     INTRODUCTION = b"I"
-    """From a joining node or a forgotten member: the digest of its replica, then its own documents."""
+    """From a node whose record the receiver may lack: the digest of its replica, then its own documents."""
     ADMITTED = b"Y"
-    """To a joining node: certificates. The last one is its countersignature."""
+    """To a joining node: certificates. The last one is the countersignature that admits it."""
     REFUSED = b"X"
     """To a joining node: code, message and hint of the problem."""
     REFRESH = b"E"
-    """The newest epoch and the tag of the list of members, then answers: see `liveness.refresh`."""
+    """The newest epoch (the leader's liveness round) and a hash of the member list, then the members' acknowledgements:
+    see `smeg/liveness/refresh.py`."""
     BEAT = b"B"
-    """A heartbeat. It does not consist of items: see `liveness.beat`."""
+    """A heartbeat. Its body is a fixed struct instead of items."""
     UDP_HEARTBEAT_OFFER = b"F"
-    """A number and a key, 4 and 16 bytes. The sender accepts heartbeats as datagrams that are sealed with them."""
+    """A key id (4 bytes) and a MAC key (16 bytes), with which the sender accepts heartbeats by UDP."""
     UDP_HEARTBEAT_ACK = b"M"
-    """The counter of such a datagram, 4 bytes. It has arrived, so heartbeats need not be sent over the connection."""
+    """The counter of a received UDP heartbeat, 4 bytes. Heartbeats then need not go over TCP."""
     UDP_HEARTBEAT_SHORT = b"f"
-    """No items. Such datagrams may leave out heartbeats that have not changed."""
+    """No items. The sender accepts UDP heartbeats that omit an unchanged body."""
     MISSED = b"Q"
-    """To the other observers of a member: its key, and the milliseconds for which it has been silent."""
+    """To the other nodes that monitor a member: its key, and the milliseconds for which it has been silent."""
     SUSPECT = b"C"
-    """The key of a member that the sender suspects, and the state that it suspects."""
+    """The key of a member that the sender suspects, and the liveness state to which the suspicion refers."""
     STATE_UPDATES = b"V"
     """Reports that members are dead or alive: see `liveness.member_states.StateUpdate`."""
     PRUNED_EPHEMERALS = b"d"
-    """The ephemeral members that the sender has pruned, and for how long. Without items, it asks for that list."""
+    """Without items, a request. The response lists the ephemeral members that the sender has pruned, and for how
+    long."""
     PATH_MESSAGE = b"T"
-    """An agreement about the path between two members: see `paths.path_messages`."""
+    """One step of the path negotiation between two members: see `smeg/paths/agreements/path_messages.py`."""
     DIAL_BACK_REQUEST = b"O"
-    """To a peer: a request to dial the sender. It has a number, and a secret key with which the sender's WireGuard
-    expects a handshake."""
+    """Asks a peer to test the sender's reachability. Items: a request id, and a temporary private key from which the
+    sender's WireGuard expects a handshake."""
     DIAL_BACK_RESULT = b"J"
-    """The answer to `DIAL_BACK_REQUEST`: its number, then three octets that say whether TCP got through, whether UDP
-    did, and whether it came from outside. They are missing if the peer could not try. With `Since.PINGS` there is a
-    fourth octet: whether a ping through the mesh was answered."""
+    """The response: the request id, then three octets that say whether TCP got through, whether UDP did, and whether
+    the test came from another network. They are missing if the peer could not try. With `Since.PINGS` there is a fourth
+    octet: whether a ping through the mesh was answered."""
     TUNNEL_PACKETS = b"G"
-    """A number of 4 bytes, then WireGuard packets for the receiver's interface."""
+    """WireGuard over TCP: a sequence number of 4 bytes, then packets for the receiver's interface."""
     TUNNEL_PACKETS_ACK = b"Z"
     """The number of the latest `TUNNEL_PACKETS` that has arrived."""
     DUPLICATE_HELLO = b"m"
-    """A greeting for other daemons with the sender's keys: see `local.twin_greetings`. See `Since.TWINS`."""
+    """Duplicate identity detection: a hello that the receiver is to forward to all daemons with the sender's keys."""
     DUPLICATE_HELLO_FORWARDED = b"r"
-    """Such a greeting. It is sent over every connection that has proved the key from which it came."""
+    """That hello, forwarded over every connection that has authenticated with the original sender's key."""
     PING = b"?"
     PONG = b"!"
 
 
 def pack(kind: PayloadKind, items: Iterable[bytes]) -> bytes:
-    """Make one payload. The caller has to make sure that the items fit into it (`chunks`)."""
+    """Encode one payload. The caller must ensure that the items fit, or use `chunks`."""
     parts = [kind.value]
     for item in items:
         parts += (_LENGTH.pack(len(item)), item)
@@ -109,7 +110,7 @@ def pack(kind: PayloadKind, items: Iterable[bytes]) -> bytes:
 
 
 def chunks(kind: PayloadKind, items: Iterable[bytes]) -> Iterator[bytes]:
-    """Make as many payloads as the items need. None is larger than `MAX_PAYLOAD`."""
+    """Encode the items as payloads of at most `MAX_PAYLOAD` bytes each."""
     waiting: list[bytes] = []
     size = 1
     for item in items:
@@ -143,8 +144,7 @@ def unpack(payload: bytes) -> tuple[PayloadKind, list[bytes]]:
 
 
 def expect(items: list[bytes], *sizes: int | None) -> list[bytes]:
-    """The items, after a check of their number and of their sizes in bytes (None for any size). Raises
-    `RemoteError`."""
+    """Return `items` after validating their count and their sizes in bytes (None for any). Raises `RemoteError`."""
     if len(items) != len(sizes) or any(
         size is not None and len(item) != size for item, size in zip(items, sizes, strict=True)
     ):

@@ -1,8 +1,8 @@
-"""Lets programs import modules and names from where they were in a release. `smeg/moved.txt` lists them.
+"""Installs an import hook that resolves the old names of moved modules, names and attributes (`smeg/moved.txt`).
 
-An import hook does three things. A module that has moved is found by its old name. A module from which names have moved
-gets a `__getattr__` that fetches them. And a class gets the attributes that it had in a release.
-`docs/guides/upgrade.md` has the promise, and `tests/released/` tests it.
+A moved module is aliased in `sys.modules`. A module from which names have moved gets a `__getattr__` (PEP 562). A class
+with renamed attributes gets forwarding descriptors. `docs/guides/upgrade.md` has the compatibility promise, and
+`tests/released/` tests it.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def _find(present: str) -> Any:
 
 
 class _OldAttribute:
-    """Stands for another attribute of the same object, or for a function or a property at `module:name`."""
+    """A descriptor that forwards to another attribute of the same object, or to a callable at `module:name`."""
 
     def __init__(self, present: str) -> None:
         self._present = present
@@ -66,10 +66,10 @@ class _OldNamesLoader(SourceFileLoader):
         super().exec_module(module)
         vars(module)["__getattr__"] = partial(_find_old_name, self.name)
         for old in _OLD_ATTRIBUTES:
-            place, _, name = old.partition(":")
-            if place == self.name:
-                kind, attribute = name.split(".")
-                setattr(getattr(module, kind), attribute, _OldAttribute(PRESENT_NAMES[old]))
+            module_name, _, name = old.partition(":")
+            if module_name == self.name:
+                class_name, attribute = name.split(".")
+                setattr(getattr(module, class_name), attribute, _OldAttribute(PRESENT_NAMES[old]))
 
 
 class _MovedModuleLoader(SourceFileLoader):

@@ -1,4 +1,4 @@
-"""Lets a function take a keyword argument by the name that it had in a release."""
+"""Provides a decorator that accepts a renamed keyword argument under its old name."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ R = TypeVar("R")
 def with_former_keyword(former: str, present: str) -> Callable[[Callable[P, R]], Callable[P, R]]:
     def decorate(function: Callable[P, R]) -> Callable[P, R]:
         @wraps(function)
-        def by_either_name(*values: Any, **named: Any) -> R:
-            renamed = {present: named.pop(former)} if former in named else {}
-            return function(*values, **named, **renamed)
+        def by_either_name(*args: Any, **kwargs: Any) -> R:
+            renamed = {present: kwargs.pop(former)} if former in kwargs else {}
+            return function(*args, **kwargs, **renamed)
 
         return by_either_name
 

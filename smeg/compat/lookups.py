@@ -1,4 +1,4 @@
-"""Lookups that releases offered in `smeg.local.directory`. The daemon itself uses `smeg/local/lookup.py`."""
+"""Finds members by name, as `smeg.local.directory` did in earlier releases. The daemon does not use this module."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from smeg.model.membership.name_resolution import Naming, ambiguous, describe_me
 
 
 def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]:
-    """All members that a name, an alias, an id or its beginning could mean. Raises `LocalError` if there are none."""
+    """All members whose name, alias, id or id prefix is `text`. Raises `LocalError` if there are none."""
     found = Naming(named_members(members)).meanings(text)
     if not found:
         raise unknown_node(text)
@@ -18,7 +18,7 @@ def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]
 
 
 def find_member(members: Mapping[NodeKey, Member], text: str, dead: Collection[NodeKey] = ()) -> Member:
-    """The only one of `members_called`. Raises `LocalError`, whose message says which candidates are `dead`."""
+    """The single member that `text` names. Raises `LocalError`; if ambiguous, it marks the `dead` candidates."""
     found = members_called(members, text)
     if len(found) > 1:
         raise ambiguous(text, [describe_member(member, member.key in dead) for member in found])

@@ -1,5 +1,7 @@
-"""Functions, methods and properties that only programs for earlier releases use. `smeg/moved.txt` says where each of
-them appears."""
+"""Keeps the removed functions, methods and properties of earlier releases.
+
+The import hook attaches them to their former modules and classes, as `smeg/moved.txt` lists. Hence the `self`.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +22,7 @@ if TYPE_CHECKING:
 
 
 def after_request(self: ExitOverride, asked: Mapping[str, object]) -> ExitOverride:
-    """The switch after a request with some of these fields. A request about `use` ends a pause. Raises `LocalError`
-    (`bad-argument`)."""
+    """Apply an `exit` request to the runtime override. Setting `use` ends a pause. Raises `LocalError`."""
     match asked:
         case {"use": bool(use), "node": str(node), "or_direct": bool(or_direct)}:
             return replace(self, use=use, node=node, or_direct=or_direct, paused_until=0)
@@ -42,12 +43,12 @@ class Forwarding:
 
 
 def forwarding(self: object) -> Forwarding:
-    """An interface in memory reports that forwarding is on, because it has no traffic that could lack forwarding."""
+    """For the in-memory interface, which carries no traffic: always reports that forwarding is on."""
     return Forwarding(host=True, interface=None)
 
 
 def turn_on_forwarding(self: object, setting: Setting) -> None:
-    """An interface in memory has nothing to turn on."""
+    """For the in-memory interface: does nothing."""
 
 
 def knows(self: Dashboard, mesh: str) -> bool:
@@ -56,15 +57,15 @@ def knows(self: Dashboard, mesh: str) -> bool:
 
 
 def converge(self: Dashboard, text: str) -> Mapping[str, object]:
-    """The answer to `converge`. Raises `LocalError`."""
+    """The response to the command `converge`. Raises `LocalError`."""
     return convergence(self.find(text), self.node)
 
 
 def routes(self: Dashboard, text: str | None, wall: int) -> Mapping[str, object]:
-    """The answer to `routes`, for one mesh or for all. Raises `LocalError`."""
+    """The response to the command `routes`, for one mesh or for all. Raises `LocalError`."""
     return self.route_reports(wall).routes(self.find(text) if text else None)
 
 
 def is_open_to_own_group(status: os.stat_result) -> bool:
-    """Whether a socket was given to a group of this process, and to nobody else."""
+    """Whether a socket has mode 0660, and belongs to a group of this process."""
     return stat.S_IMODE(status.st_mode) == 0o660 and status.st_gid in {os.getegid(), *os.getgroups()}

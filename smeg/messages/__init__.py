@@ -1,10 +1,10 @@
-"""All messages between actors, as immutable values.
+"""Declares all messages between actors, as immutable values.
 
-A message that describes a state is complete, and a newer one may replace it on its way (`actors/runtimes/inbox.py`).
+A state message describes something completely, so a newer one may replace it in an inbox (`actors/runtimes/inbox.py`).
 `mesh` is always a mesh id. Times are monotonic seconds, sizes are bytes.
 
-A new message needs a class in one of the files below, and its receivers in `actors/runtimes/wiring.py`. This module
-imports all classes by itself, so that they can be written as `m.Tick`.
+A new message needs a class in one of the modules below, and its receivers in `actors/runtimes/wiring.py`. This module
+re-exports all classes, so that callers can write `m.Tick`.
 """
 
 # ruff: noqa: F403

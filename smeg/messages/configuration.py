@@ -1,4 +1,4 @@
-"""Changes of the configuration while the daemon runs."""
+"""Declares the messages that deliver a reloaded configuration to running actors."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from smeg.model.routes.route_policy import RoutePolicy
 
 
 class Reconfigured(Struct, frozen=True):
-    """The settings for the whole daemon, read again."""
+    """The reloaded daemon-wide settings."""
 
     name: str
     keepalive: int
@@ -23,25 +23,25 @@ class Reconfigured(Struct, frozen=True):
 
 
 class DomainsAccepted(Struct, frozen=True):
-    """The outside domains in which the owner of this host lets meshes give names."""
+    """The split DNS domains (outside the mesh zone) for which this host's owner lets a mesh answer queries."""
 
     domains: Mapping[str, str]
     """The id of the mesh for each domain."""
 
 
 class ResolvedTurnedOff(Struct, frozen=True):
-    """After a reload, no DNS actor will register at systemd-resolved. The present actor is about to be stopped."""
+    """A reload has disabled the registration with systemd-resolved. The DNS actor is about to be stopped."""
 
 
 class ResolvedAvoided(Struct, frozen=True):
-    """Whether the hosts file has to stand in for systemd-resolved, because a registration would turn off the only DNS
-    servers of this host."""
+    """Whether `/etc/hosts` must be used instead of systemd-resolved. That is the case if resolved has only its
+    `FallbackDNS=` servers, which it would stop using after a registration."""
 
     is_avoided: bool
 
 
 class SelfConfigured(Struct, frozen=True):
-    """The settings for this node's record in a mesh, read again."""
+    """The reloaded settings for this node's own member record."""
 
     mesh: str
     settings: MeshSettings

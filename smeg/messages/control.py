@@ -1,4 +1,4 @@
-"""Messages between the daemon and its users: commands, names and metrics."""
+"""Declares the messages behind the daemon's user-facing services: commands, DNS and metrics."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ from smeg.model.settings.dns_records import DnsRecord
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A command from the control socket. Node checks `arguments` before it passes them on."""
+    """A command from the control socket. The Node actor validates `arguments` before it forwards them."""
 
     ticket: int
-    """A number that the `Reply` repeats."""
     command: str
     arguments: Mapping[str, Any] = field(repr=False)
     """These may contain a token, so they are never logged."""
     result: Mapping[str, Any] | None = field(default=None, repr=False)
-    """The answer, if Node has carried out the command, and Host only says when it has taken effect."""
+    """Set if the Node actor has already executed the command. The Host actor replies with it once it has taken
+    effect."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """The answer to a `Request`: a result, or a problem."""
+    """The response to a `Request`: a result, or a problem."""
 
     ticket: int
     result: Mapping[str, Any] | None = field(default=None, repr=False)
@@ -36,7 +36,7 @@ class Reply:
 
 
 class DnsServed(Struct, frozen=True):
-    """The state of the DNS server: where it answers, and how many questions it got."""
+    """The state of the DNS server: where it listens, and how many queries it has received and dropped."""
 
     endpoints: tuple[str, ...]
     asked: int
@@ -44,14 +44,14 @@ class DnsServed(Struct, frozen=True):
     zones: tuple[str, ...] = ()
     """The zones for which resolvers have to ask this server."""
     lacks_upstream: bool = False
-    """Whether the public names in accepted domains need the key `dnsUpstream`."""
+    """Whether public names in split DNS domains cannot be resolved until `dnsUpstream` is configured."""
 
 
 class DomainsApplied(Struct, frozen=True):
-    """The `DomainsAccepted` that the programs of this host follow by now."""
+    """The `DomainsAccepted` that is now in effect for name resolution on this host."""
 
     source: str
-    """The actor that makes names known: `hosts` or `dns`."""
+    """The reporting actor: `hosts` or `dns`."""
     domains: Mapping[str, str]
 
 
@@ -73,20 +73,20 @@ class CheckResult(Enum):
 
 
 class DnsRecordsApplied(Struct, frozen=True):
-    """The given names that an actor provides by now, and whether the programs of this host get its names."""
+    """The DNS records that an actor now serves, and whether the host's resolver finds that actor's names."""
 
     source: str
-    """The actor that makes names known: `hosts` or `dns`."""
+    """The reporting actor: `hosts` or `dns`."""
     given: frozenset[tuple[str, DnsRecord]]
-    """Each name after the id of its mesh."""
+    """Pairs of a mesh id and a record that the mesh's admins have defined."""
     undecided: frozenset[str]
-    """The labels of given names that may still become short names."""
+    """The single-label records whose conflict check is still pending."""
     checks: Mapping[str, CheckResult] | None
     """By domain. None if this daemon cannot check its names."""
 
 
 class ShortNameOwner(Enum):
-    """The owner of a short name that a member and somebody else could both have."""
+    """What a contested short name (a single label, such as `web`) resolves to."""
 
     MEMBER = auto()
     RESOLVER = auto()
@@ -97,22 +97,22 @@ class ShortNameOwner(Enum):
 
 
 class ShortNameClash(Struct, frozen=True):
-    """A member's short name that has another meaning on this host, or may have one."""
+    """A member's short name that also means something else on this host, or may do so."""
 
     label: str
     long: str
-    """The member's name that always works, such as `web.home.smeg`."""
+    """The member's FQDN, such as `web.home.smeg`, which always works."""
     owner: ShortNameOwner
 
 
 class ShortNamesDecided(Struct, frozen=True):
-    """The short names of members on this host."""
+    """Which short names resolve to members on this host."""
 
     source: str
-    """The actor that makes these names known: `hosts` or `dns`."""
+    """The reporting actor: `hosts` or `dns`."""
     clashes: tuple[ShortNameClash, ...]
     unsaved: Problem | None = None
-    """Why the meanings of the names are not on disk."""
+    """Why the decisions could not be saved."""
     in_force: Mapping[str, str] = {}
     """The short names that lead to members, each with the id of its mesh."""
 
@@ -124,7 +124,7 @@ class MetricsServed(Struct, frozen=True):
 
 
 class MetricsAsked(Struct, frozen=True):
-    """Somebody has asked for the metrics page."""
+    """An HTTP client has requested the metrics page."""
 
 
 @dataclass(frozen=True, slots=True)

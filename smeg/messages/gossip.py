@@ -1,4 +1,7 @@
-"""Messages to other nodes, and about the connections to them."""
+"""Declares the messages to and from the Gossip actor: traffic with other nodes, and the state of the connections.
+
+A `curve` is a node's public key for CurveZMQ, which authenticates gossip connections.
+"""
 
 from __future__ import annotations
 
@@ -15,22 +18,22 @@ from smeg.model.tunnels.round_trip import UNKNOWN_RTT, RoundTrip
 
 
 class Channel(bytes, Enum):
-    """Decides which actor of a mesh gets a gossip message. On the wire it is the first byte after the mesh id."""
+    """Selects the actor that gets a gossip message. On the wire it is the first byte after the mesh id."""
 
     MEMBERSHIP = b"M"
     HEARTBEAT = b"H"
     JOIN = b"J"
-    """A stranger asks to be admitted. This is the only channel that a non-member may use."""
+    """Join requests. This is the only channel on which a non-member may send unsolicited messages."""
     PATHS = b"P"
-    """Agreements of two members about the path between them. Release 1 drops these messages."""
+    """Path negotiation between two members (direct or relayed). Release 1 drops these messages."""
     DIAL_BACK = b"D"
-    """Tests whether other members can dial a member. Release 1 drops these messages."""
+    """Reachability tests, in which a peer dials the requester back. Release 1 drops these messages."""
     TUNNEL = b"T"
-    """WireGuard's own packets, if UDP does not get through. No actor gets them."""
+    """WireGuard over TCP, for networks that block UDP. The Gossip actor handles these packets itself."""
     TWINS = b"C"
-    """Two daemons with the keys of one node find each other. The Node actor gets these messages."""
+    """Duplicate identity detection, handled by the Node actor. The name is released as a metrics label."""
     WELCOME = b"W"
-    """The answer to a stranger, from the member that it dialled."""
+    """The response to a join request."""
 
 
 class Received(Struct, frozen=True):
@@ -39,20 +42,19 @@ class Received(Struct, frozen=True):
     mesh: str
     channel: Channel
     sender: NodeKey | None
-    """The member whose CURVE key the connection has proven; None for a stranger."""
+    """The member that the connection has authenticated; None for a non-member."""
     curve: bytes
     payload: bytes
     address: str = ""
-    """The address from which the connection comes. This and `line` are only set for `DIAL_BACK`."""
+    """The source address of the connection. This and `line` are only set for `DIAL_BACK`."""
     line: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the connection."""
     arrived_at: float | None = None
-    """For a message that has waited to be read: the latest time at which it can have arrived, in monotonic seconds."""
+    """For a message that was not read at once: an upper bound of its arrival time, in monotonic seconds."""
 
 
 class SendMember(Struct, frozen=True):
-    """Send a message to a member, over any connection to it. If none can be made in time, the message is dropped and
-    counted."""
+    """Send a message to a member, dialling if necessary. If no connection comes up in time, the drop is counted."""
 
     mesh: str
     channel: Channel
@@ -68,11 +70,11 @@ class Spread(Struct, frozen=True):
     to: tuple[NodeKey, ...]
     payload: bytes
     is_replaceable: bool = False
-    """Whether the next such message with the same kind of payload makes this message needless, if it still waits."""
+    """Whether a newer message with the same payload kind supersedes this one in the send queue."""
 
 
 class SendNonMember(Struct, frozen=True):
-    """Send a message to a CURVE key that is not a member, or not yet. Both ends use this while a node joins."""
+    """Send a message to a CURVE key without looking it up among the members. Both ends use this during a join."""
 
     mesh: str
     channel: Channel
@@ -81,8 +83,8 @@ class SendNonMember(Struct, frozen=True):
 
 
 class SendToKeyHolders(Struct, frozen=True):
-    """Send a message on the channel `TWINS` over every connection that has proved a CURVE key. If there is no such
-    connection, the endpoints are dialled."""
+    """Send a duplicate identity hello over every connection that has authenticated with `curve`. If there is no such
+    connection, `endpoints` are dialled."""
 
     mesh: str
     curve: bytes
@@ -91,31 +93,31 @@ class SendToKeyHolders(Struct, frozen=True):
 
 
 class DuplicateCheckContacts(Struct, frozen=True):
-    """The nodes through which this daemon looks for another daemon with its keys. It looks again after each change."""
+    """The members that reflect this daemon's hellos to any other daemon with the same keys. Each change starts a new
+    check."""
 
     mesh: str
     contacts: tuple[Contact, ...]
     restored: int
-    """The value of `StoredMesh.restored`."""
+    """This daemon's `StoredMesh.restored`."""
     counter: int
-    """The counter of the newest record that this daemon has written."""
+    """The sequence number of the newest member record that this daemon has signed."""
 
 
 class DuplicatePaused(Struct, frozen=True):
-    """Another daemon with the keys of this node has stopped its tunnels. Members may still have its record and its
-    sessions."""
+    """Another daemon with this node's keys has paused. Members may still have its record and WireGuard sessions."""
 
     mesh: str
     counter: int
-    """The counter of the last record that the other daemon has reported."""
+    """The sequence number of the last record that the other daemon has reported."""
 
 
 class DuplicateWasRestored(Struct, frozen=True):
-    """Another daemon with the keys of this node runs with a state that was restored later than this daemon's."""
+    """Another daemon with this node's keys was restored from a backup more recently than this daemon."""
 
     mesh: str
     restored: int
-    """Its value of `StoredMesh.restored`."""
+    """The other daemon's `StoredMesh.restored`."""
 
 
 class Dial(Struct, frozen=True):
@@ -125,18 +127,18 @@ class Dial(Struct, frozen=True):
     curve: bytes
     endpoints: tuple[Endpoint, ...]
     is_trusted: bool = True
-    """False if nothing shows yet that the key belongs to the mesh. It may then answer only on the channel `WELCOME`."""
+    """False while the key is not known to belong to the mesh. Its owner may then send only on `WELCOME`."""
 
 
 class QueryKeys(Struct, frozen=True):
-    """Ask every address of a place for the CURVE key of the node there."""
+    """Resolve the endpoint `place`, and ask the node at each of its addresses for its CURVE key."""
 
     mesh: str
     place: Endpoint
 
 
 class KeyQueried(Struct, frozen=True):
-    """The result of `QueryKeys` for one address: a key that the host claims, or the reason why there is none."""
+    """The result of `QueryKeys` for one address: an unverified key, or the reason why there is none."""
 
     mesh: str
     endpoint: Endpoint
@@ -145,7 +147,8 @@ class KeyQueried(Struct, frozen=True):
 
 
 class MembersFoundAt(Struct, frozen=True):
-    """The addresses at which members answered when their short codes were used. These members may not publish them."""
+    """The endpoints at which members answered when this node redeemed their short invitation codes. The members'
+    records may lack these endpoints."""
 
     mesh: str
     endpoints: Mapping[bytes, Endpoint]
@@ -158,19 +161,19 @@ class DialBack(Struct, frozen=True):
     mesh: str
     member: Member
     number: int
-    """The number of the member's request."""
+    """The request id that the member has chosen."""
     address: str
-    """The address from which the member's connection to this node comes."""
+    """The source address of the member's connection to this node."""
     secret: Secret
-    """The member's WireGuard expects a handshake with this key."""
+    """A temporary private key, from which the member's WireGuard expects one handshake."""
     line: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the member's connection to this node."""
     pinged: str = ""
-    """The member's address in the mesh, if it also wants to know whether a ping reaches it there."""
+    """The member's mesh address, if the member also asks for a ping through the tunnel."""
 
 
 class UdpReach(IntEnum):
-    """How far a node has shown that it can send UDP."""
+    """Where this node's outgoing UDP is known to arrive."""
 
     NONE = 0
     PRIVATE = 1
@@ -186,7 +189,7 @@ class DialBackResult(Struct, frozen=True):
     outside: bool
     """Whether the member was reached from outside its own network."""
     unpublished: str = ""
-    """The address at which it was reached, if it does not publish it."""
+    """The address at which the member was reached, if its record lacks that address."""
 
 
 class DialledBack(Struct, frozen=True):
@@ -196,48 +199,46 @@ class DialledBack(Struct, frozen=True):
     member: NodeKey
     number: int
     found: DialBackResult | None
-    """None if the test was not possible, because the member has not proven that it is where its record says."""
+    """None if the test was skipped, because the member has not proven that it owns the endpoints in its record."""
     ping_answered: bool = False
     """Whether the member has answered a ping through the mesh."""
     address: str = ""
-    """The address from which the member's connection to this node comes."""
+    """The source address of the member's connection to this node."""
 
 
 class HostsReached(Struct, frozen=True):
-    """The addresses at which this node has reached others of a mesh."""
+    """The underlay addresses at which gossip connections to other nodes have succeeded."""
 
     mesh: str
     hosts: frozenset[str]
 
 
 class RttsMeasured(Struct, frozen=True):
-    """The round-trip times of slow links."""
+    """The RTTs of slow links. Fast links are left out."""
 
     mesh: str
     members: Mapping[NodeKey, RoundTrip]
-    """By member."""
     tunnels: Mapping[bytes, RoundTrip]
-    """The same times by WireGuard key."""
+    """The same RTTs, by WireGuard key."""
     least: RoundTrip
-    """The round-trip time of this host's fastest link, if all of them are slow. New links will hardly be faster."""
+    """The RTT of this host's fastest link, if all links are slow. It is the estimate for new links."""
 
 
 class LinkFailed(Struct, frozen=True):
-    """An endpoint that was dialled for a mesh did not answer. The next one is tried."""
+    """A connection attempt to one endpoint has failed. The next endpoint is tried."""
 
     mesh: str
     curve: bytes
     endpoint: Endpoint
     reason: str
     silent: bool = False
-    """Whether there was no answer in time. The endpoint is tried again with more time, because the link may be slow."""
+    """Whether the TCP connect timed out. It is retried with a longer timeout, because the link may be slow."""
     handshake_timed_out: bool = False
     """Whether a node listens there, but did not finish the handshake or answer the hello."""
 
 
 class DialResult(Enum):
-    """The result of dialling one endpoint of a peer. The earlier a result is listed, the more it says about the cause.
-    The values are words for a person."""
+    """The result of dialling one endpoint of a peer, the most informative first. The values are shown to users."""
 
     SILENT = "connected, but nothing arrives"
     REFUSED = "refused"
@@ -260,15 +261,14 @@ class DialledEndpoint(Struct, frozen=True):
 
 
 class PeersDialled(Struct, frozen=True):
-    """The results of dialling peers while this node hears no member. Empty at all other times."""
+    """The results of dialling peers while this node is isolated from all members. Empty at all other times."""
 
     mesh: str
     endpoints: tuple[DialledEndpoint, ...]
 
 
 class LinkAccepted(Struct, frozen=True):
-    """A host that was dialled for a mesh, and does not belong to a member, has accepted a connection. So the round-trip
-    time of the link is now known."""
+    """A dialled non-member has accepted the TCP connection, which gives a first RTT sample."""
 
     mesh: str
     curve: bytes
@@ -276,38 +276,36 @@ class LinkAccepted(Struct, frozen=True):
 
 
 class ContactReached(Struct, frozen=True):
-    """The answer to `Dial` if there is a connection already. Its handshake has proved the key `curve`."""
+    """The response to `Dial` if an authenticated connection to `curve` already exists."""
 
     mesh: str
     curve: bytes
 
 
 class MonitoredMembers(Struct, frozen=True):
-    """The members whose connections this node watches. If one ends, the member is dialled again at once to find out
-    why."""
+    """The members that this node's failure detector monitors. If a connection to one closes, it is redialled at once,
+    to tell a stopped daemon from a dead host."""
 
     mesh: str
     members: tuple[NodeKey, ...]
 
 
 class LinkRefused(Struct, frozen=True):
-    """The host of a watched member refuses connections to the member's port. So its daemon is down, but the host is
-    up."""
+    """The host of a monitored member refuses the gossip connection: the host is up, but its daemon is down."""
 
     mesh: str
     member: NodeKey
 
 
 class LinkSilent(Struct, frozen=True):
-    """The host of a watched member does not answer at all."""
+    """The host of a monitored member does not answer at all."""
 
     mesh: str
     member: NodeKey
 
 
 class LinkRestored(Struct, frozen=True):
-    """This node is connected to a watched member again after the connection had ended. The network between them may
-    have changed."""
+    """The connection to a monitored member was re-established. The network path may have changed."""
 
     mesh: str
     member: NodeKey
@@ -323,11 +321,11 @@ class ListenAt(Struct, frozen=True):
 
 
 class ControlReady(Struct, frozen=True):
-    """This daemon has the socket of the command line. No other daemon of the same user can have it now."""
+    """This daemon has bound the control socket, which excludes any other daemon of the same user."""
 
 
 class GossipReady(Struct, frozen=True):
-    """The bound socket accepts connections."""
+    """The gossip socket is listening."""
 
     port: int
     addresses: tuple[str, ...]
@@ -340,11 +338,11 @@ class AddressesFound(Struct, frozen=True):
     local: tuple[str, ...]
     """The host's own addresses, as in `GossipReady`."""
     seen: tuple[str, ...]
-    """The addresses that other members see, if enough of them agree."""
+    """This host's addresses as other members observe them (as in STUN), if enough of them agree."""
 
 
 class PortsMapped(Struct, frozen=True):
-    """The endpoints at which a router forwards packets to this node."""
+    """The external endpoints of this node's port mappings (PCP, UPnP) on the router."""
 
     mesh: str
     endpoints: tuple[Endpoint, Endpoint] | None
@@ -352,7 +350,7 @@ class PortsMapped(Struct, frozen=True):
 
 
 class GossipCounted(Struct, frozen=True):
-    """Counters of everything that the transport has moved and dropped since it started."""
+    """The transport's counters of sent, received and dropped traffic since its start."""
 
     counters: Mapping[str, int]
 

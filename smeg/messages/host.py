@@ -1,4 +1,4 @@
-"""Messages to and from the actor that sets up the host: its tables of nftables, routing rules and forwarding."""
+"""Declares the messages to and from the Host actor, which manages nftables, policy routing and forwarding."""
 
 from __future__ import annotations
 
@@ -14,19 +14,19 @@ from smeg.model.settings.enforced_rules import FallbackPolicy
 
 
 class HostConfigured(Struct, frozen=True):
-    """The settings for exits, shares and forwarding have changed."""
+    """The settings for exit nodes, shared subnets and forwarding have changed."""
 
     settings: HostSettings
 
 
 class StaleInterfacesFound(Struct, frozen=True):
-    """The interfaces of an earlier daemon, whose tables are to be removed with them."""
+    """The interfaces of an earlier daemon, whose nftables tables are to be removed with them."""
 
     names: frozenset[str]
 
 
 class ForwardingNeeded(Struct, frozen=True):
-    """Whether this node forwards IPv6 packets between members: as a bridge, for static clients, or as a relay that
+    """Whether this node forwards IPv6 packets between members: as a bridge, for devices, or as a relay that
     decrypts."""
 
     mesh: str
@@ -36,18 +36,18 @@ class ForwardingNeeded(Struct, frozen=True):
 
 
 class FilterWanted(Struct, frozen=True):
-    """The table that enforces the rules of a mesh."""
+    """The nftables table that is to enforce the access rules of a mesh."""
 
     mesh: str
     interface: str
     filter: Filter | None
-    """None while the rules are not known. Then no connection may begin, unless an earlier daemon has left a table."""
+    """None while the rules are unknown. New connections are then blocked, unless an earlier daemon has left a table."""
     number: int = 0
-    """It differs for each of these messages."""
+    """A request id, which `FilterLoaded` echoes."""
     version: int = 0
     """The version of the rules; 0 if the mesh has none."""
     former_interface: str = ""
-    """The interface with this node's former key, if there is one. The filter is for both."""
+    """The interface with the key from before a key rotation, if it still exists. The filter covers both."""
 
 
 class FilterLoaded(Struct, frozen=True):
@@ -58,25 +58,25 @@ class FilterLoaded(Struct, frozen=True):
     version: int
     error: str = ""
     instead: FallbackPolicy = FallbackPolicy.OPEN
-    """The way the host filters after the error."""
+    """After an error: the filtering that is in effect instead of the rules."""
 
 
 class InterfaceFirewalled(Struct, frozen=True):
-    """The Host actor has loaded the first table for this interface, or has tried and failed."""
+    """The Host actor has loaded the access rules for this interface, or has tried and failed. Tunnels may start."""
 
     mesh: str
     interface: str
 
 
 class AdvertisementsChecked(Struct, frozen=True):
-    """The networks that this host was to set up for the members of a mesh, and those for which that has failed. IPv4
-    networks are mapped prefixes, and `::/0` stands for the exit."""
+    """The prefixes for which the Host actor has tried to set up forwarding, and those that have failed and must not be
+    advertised. IPv4 networks are IPv4-mapped prefixes, and `::/0` stands for the exit node."""
 
     mesh: str
     checked: frozenset[IPv6Network]
     failed: frozenset[IPv6Network] = frozenset()
     reason: str = ""
-    """Why they have failed, in words for the other members."""
+    """Why they have failed. Other members show this text."""
 
 
 class Ipv4Routed(Struct, frozen=True):
@@ -87,27 +87,27 @@ class Ipv4Routed(Struct, frozen=True):
 
 
 class DeviceServices(Struct, frozen=True):
-    """The service that this host gives the devices of a mesh, or would give a new one."""
+    """How this host serves the devices (plain WireGuard clients) of a mesh, or would serve a new one."""
 
     mesh: str
     exit_interface: str = ""
-    """The interface that leads to the exit which this host uses now."""
+    """The interface towards the exit node that this host uses, if any."""
     is_direct: bool = False
-    """Whether the internet traffic of devices leaves directly. If it has neither way, it is blocked."""
+    """Whether the internet traffic of devices leaves directly. Without this or `exit_interface`, it is blocked."""
     may_be_exit: bool = True
-    """False if this node offers an exit that its certificate or `exportRoutes` do not allow here."""
+    """False if this node is set to be an exit node, but its certificate or `exportRoutes` forbid that in this mesh."""
     problem: Problem | None = None
-    """Why devices find no names."""
+    """Why devices cannot resolve names."""
     forwards_ipv6: bool = True
     """False if forwarding is off, and the configuration does not allow to turn it on."""
 
 
 class ExitDnsServed(Struct, frozen=True):
-    """The interfaces at which the daemon answers the DNS queries of an exit's users and of devices."""
+    """The interfaces on which the daemon serves DNS to devices and to the users of this exit node."""
 
     interfaces: frozenset[str]
     problem: Problem | None = None
-    """Set if it cannot listen at another one."""
+    """Set if listening on some other interface has failed."""
 
 
 class ContainerBridges(Struct, frozen=True):
@@ -117,7 +117,7 @@ class ContainerBridges(Struct, frozen=True):
 
 
 class DnsDeniedNetworks(Struct, frozen=True):
-    """The networks in which the daemon asks no DNS server for the users of its exit. The server would take them for
-    this host."""
+    """The networks to whose DNS servers this exit node forwards no queries of its users. Such a server would see the
+    queries as coming from this host, and might trust them."""
 
     networks: tuple[Network, ...]

@@ -1,4 +1,4 @@
-"""Messages about the WireGuard interface of a mesh."""
+"""Declares the messages about the WireGuard interface of a mesh."""
 
 from __future__ import annotations
 
@@ -13,33 +13,33 @@ from smeg.model.tunnels.interface import InterfaceState, PeerStats
 
 
 class DevicesServed(Struct, frozen=True):
-    """The static clients, such as phones, that may have their tunnel with this node, also as their spare."""
+    """The devices (plain WireGuard clients, such as phones) that have this node as their primary or backup peer."""
 
     mesh: str
     clients: tuple[StaticClient, ...]
     standby: Mapping[bytes, int] = field(default_factory=dict)
-    """The keys of those that their other peer serves now, each with the turn of that peer."""
+    """The devices that their other peer serves now: WireGuard key → the failover generation ("turn") of that peer."""
 
 
 class DevicesSeen(Struct, frozen=True):
-    """The state of the tunnels with static clients, by their keys."""
+    """The state of the tunnels to devices, by WireGuard key."""
 
     mesh: str
     handshakes: Mapping[bytes, int]
     """The time of the last handshake, in seconds since 1970."""
     calling: Mapping[bytes, int]
-    """The part of `DevicesServed.standby` that has connected to this node since that turn began."""
+    """The entries of `DevicesServed.standby` whose device has connected to this node during that generation."""
 
 
 class DialBacksExpected(Struct, frozen=True):
-    """WireGuard keys with which other members will try one handshake, to find out whether they reach this node."""
+    """Temporary WireGuard keys, with which peers will try one handshake to test this node's reachability."""
 
     mesh: str
     keys: tuple[bytes, ...]
 
 
 class HostnameResolved(Struct, frozen=True):
-    """The address of a host name in the underlay is now known."""
+    """A background DNS lookup has finished."""
 
 
 class InterfaceReady(Struct, frozen=True):
@@ -50,41 +50,40 @@ class InterfaceReady(Struct, frozen=True):
     backend: str
     listen_port: int
     occupied_port: int = 0
-    """The port that was wanted but is in use by another program; 0 if the interface has the wanted port."""
+    """The wanted port, if another process has it; otherwise 0."""
     relays: bool = True
-    """Whether this host can pass on encrypted packets between other members."""
+    """Whether this host can relay encrypted packets between other members."""
     former_interface: str = ""
-    """The interface with this node's former key, if there is one."""
+    """The interface with the key from before a key rotation, if it still exists."""
     program_version: str = ""
     """The version of the wireguard-go that runs the interface, if it is known."""
 
 
 class InterfaceApplied(Struct, frozen=True):
-    """The interface is now as planned."""
+    """The interface is now in its desired state, `plan`."""
 
     mesh: str
     plan: InterfaceState
-    """The state of the interface."""
     operations: Mapping[str, int] = field(default_factory=dict)
     """How many operations of each kind were carried out since the actor started."""
 
 
 class InterfaceFailed(Struct, frozen=True):
-    """The interface could not be changed as planned. The actor will try again."""
+    """The interface could not be brought into its desired state. The actor will retry."""
 
     mesh: str
     problem: Problem
 
 
 class EndpointsWorked(Struct, frozen=True):
-    """Endpoints at which WireGuard answered after other endpoints had not, the latest first. The Store keeps them."""
+    """Fallback endpoints at which WireGuard got a handshake, the latest first. The Store saves them for restarts."""
 
     mesh: str
     endpoints: tuple[Endpoint, ...]
 
 
 class PeerStatsNeeded(Struct, frozen=True):
-    """Another actor needs to know now from which endpoint a member's packets come. So WireGuard is polled at once."""
+    """Poll WireGuard at once, because another actor needs a member's current endpoint."""
 
     mesh: str
 

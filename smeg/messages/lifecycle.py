@@ -1,4 +1,4 @@
-"""Messages about the start and end of meshes and actors."""
+"""Declares the messages about the lifecycle of the daemon, its meshes and its actors."""
 
 from __future__ import annotations
 
@@ -11,21 +11,21 @@ from smeg.errors import Problem
 
 
 class Tick(Struct, frozen=True):
-    """A timer that the actor has set for itself has run out."""
+    """The actor's timer has expired."""
 
 
 class Readable(Struct, frozen=True):
-    """Something that the actor watches can be read, or could be read a moment ago."""
+    """A file descriptor that the actor polls has become readable. The event may be spurious."""
 
     descriptors: frozenset[int] = frozenset()
     """The descriptors that can be read. Empty in the simulator."""
 
 
 class SleptOrMoved(Struct, frozen=True):
-    """This host has slept or moved, so its evidence is outdated (`smeg/local/connectivity/suspend_and_roaming.py`)."""
+    """This host has resumed from suspend or has roamed, so its knowledge of the network is stale."""
 
     has_slept: bool
-    """Whether the host was suspended, or the daemon has stood still for long."""
+    """Whether the host was suspended, or the daemon was not scheduled for a long time."""
     has_moved: bool
     """Whether the host, or the router in front of the host, has other addresses than before."""
 
@@ -39,28 +39,27 @@ class MeshAnnounced(Struct, frozen=True):
 
 
 class MeshStarted(Struct, frozen=True):
-    """A mesh works: this node is a member and its record is on disk."""
+    """A mesh is up: this node is a member, and its record is on disk."""
 
     mesh: str
     name: str
     address: str
     interface: str
     ephemeral: bool = False
-    """Whether this node leaves the mesh when its daemon is stopped for good."""
+    """Whether this node leaves the mesh when its daemon stops without a successor."""
     known_at: tuple[Endpoint, ...] = ()
     """The gossip endpoints that this node had when it last heard a member before this start."""
 
 
 class MeshStopped(Struct, frozen=True):
-    """A mesh has ended on this node, or could not be started. `problem` has the reason."""
+    """A mesh has stopped on this node, or could not be started. `problem` has the reason."""
 
     mesh: str
     problem: Problem | None = None
 
 
 class MeshRekeyed(Struct, frozen=True):
-    """This node has another WireGuard key in the mesh. It is on disk, and the actors of the mesh have to restart with
-    it."""
+    """This node's new WireGuard key is on disk, and the actors of the mesh must restart with it."""
 
     mesh: str
 
@@ -90,7 +89,7 @@ class ProblemsChanged(Struct, frozen=True):
 
 
 class ActorFailed(Struct, frozen=True):
-    """An actor has raised an exception, and has ended."""
+    """An actor has raised an exception, and has stopped."""
 
     name: str
     actor_id: int
@@ -98,19 +97,18 @@ class ActorFailed(Struct, frozen=True):
 
 
 class ActorStopped(Struct, frozen=True):
-    """An actor has ended after a `Stop`."""
+    """An actor has exited after a `Stop`."""
 
     name: str
     actor_id: int
 
 
 class Release(Struct, frozen=True):
-    """Remove everything that the actor holds outside this process, such as the interface, its routes and the socket.
-    The mesh or the daemon is ending."""
+    """Remove the actor's external state, such as the interface, its routes and the socket. Precedes `Stop`."""
 
 
 class Stop(Struct, frozen=True):
-    """End after handling all earlier messages."""
+    """Exit after handling all earlier messages."""
 
 
 class Reload(Struct, frozen=True):
@@ -118,24 +116,24 @@ class Reload(Struct, frozen=True):
 
 
 class Leftovers(Enum):
-    """The things that a daemon leaves for the next one when it ends."""
+    """The external state that an exiting daemon leaves in place for its successor."""
 
     NOTHING = "nothing"
     TUNNELS = "tunnels"
     """Interfaces and their routes. They are removed a little later, unless the next daemon has started by then."""
     EVERYTHING = "everything"
-    """Also the names in `/etc/hosts` and the ports that a router opens, because the next daemon starts at once."""
+    """Also the entries in `/etc/hosts` and the router's port mappings, because the next daemon starts at once."""
 
 
 class Shutdown(Struct, frozen=True):
-    """End the daemon in order."""
+    """Shut the daemon down gracefully."""
 
     stays: Leftovers = Leftovers.NOTHING
 
 
 class StoppedForGood(Struct, frozen=True):
-    """This daemon is about to end, and no other one follows. So an ephemeral member leaves its mesh."""
+    """The daemon is about to exit without a successor, so an ephemeral member leaves its mesh."""
 
 
 class Restarting(Struct, frozen=True):
-    """This daemon ends, and the next one takes over its interfaces. So members should learn that the host stays up."""
+    """A successor will adopt the interfaces, so other members are told that the host stays up."""

@@ -1,4 +1,4 @@
-"""Messages about which members are alive, as this node sees it."""
+"""Declares the messages that carry the results of this node's failure detector."""
 
 from __future__ import annotations
 
@@ -24,8 +24,7 @@ class LivenessChanged(Struct, frozen=True):
     hidden: frozenset[NodeKey] = frozenset()
     """The pruned members that are ephemeral, and have been pruned for `hideAfter`."""
     unseen: frozenset[NodeKey] = frozenset()
-    """The pruned members that have not answered since this node started or woke up. They may have been dead for
-    long."""
+    """The pruned members that have not answered since this node started or resumed. They may have failed long ago."""
 
     @property
     def offline(self) -> frozenset[NodeKey]:
@@ -38,17 +37,17 @@ class LivenessChanged(Struct, frozen=True):
 
 
 class DeadSinceChanged(Struct, frozen=True):
-    """Since when each pruned member is dead, in seconds since 1970."""
+    """When each pruned member has failed, as Unix time."""
 
     mesh: str
     since: Mapping[NodeKey, int]
     witnessed: frozenset[bytes] = frozenset()
-    """The first 8 bytes of the keys of those members that this node saw alive until about that time."""
+    """The members whose failure this node has observed itself, by the first 8 bytes of their keys."""
 
 
 class ReplicasCompared(Struct, frozen=True):
-    """Which of the live members that this node watches have the same replica. A heartbeat only counts if it came
-    after the last change of this node's replica."""
+    """Which live monitored members have the same CRDT replica as this node, by the digests in their heartbeats. A
+    heartbeat counts only if it came after the last change of this node's replica."""
 
     mesh: str
     root: bytes
@@ -60,22 +59,22 @@ class ReplicasCompared(Struct, frozen=True):
 
 
 class DetectionTimes(Struct, frozen=True):
-    """Members that this node watches were pruned. `after` has the seconds since the last sign of life of each."""
+    """Monitored members were pruned. `after` has the detection time of each: the seconds since its last message."""
 
     mesh: str
     after: tuple[float, ...]
 
 
 class HostProbeNeeded(Struct, frozen=True):
-    """A client has fallen silent, and nobody can dial it. So the Device has to test whether its host still answers
-    through the tunnel."""
+    """A client is silent and cannot be dialled, so the WireGuard device actor has to probe its host through the
+    tunnel."""
 
     mesh: str
     member: NodeKey
 
 
 class PeerHeartbeatMissed(Struct, frozen=True):
-    """This client has missed a heartbeat of one of its peers. Its NAT may have forgotten it."""
+    """This client has missed a heartbeat of one of its peers. Its NAT mapping may have timed out."""
 
     mesh: str
 
@@ -88,16 +87,15 @@ class HostProbeAnswered(Struct, frozen=True):
 
 
 class IsolationChanged(Struct, frozen=True):
-    """Whether this node hears no member, or has pruned all that it could hear. It then cannot know which members are
-    alive."""
+    """Whether this node is isolated: it hears no member, or has pruned all that it could hear. It then cannot know
+    which members are alive."""
 
     mesh: str
     hears_nobody: bool
 
 
 class FirstContact(Struct, frozen=True):
-    """Another member was heard for the first time since the mesh has started on this node, or since this node has got
-    new endpoints."""
+    """Another member was heard for the first time since the mesh started, or since this node's endpoints changed."""
 
     mesh: str
     endpoints: tuple[Endpoint, ...] = ()
@@ -105,7 +103,7 @@ class FirstContact(Struct, frozen=True):
 
 
 class EpochSeen(Struct, frozen=True):
-    """A new epoch has begun."""
+    """The leader has begun a new epoch: a round in which it confirms which members are alive."""
 
     mesh: str
     epoch: int

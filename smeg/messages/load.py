@@ -1,4 +1,4 @@
-"""Messages by which a node that is short of CPU avoids false failures."""
+"""Declares the messages that keep a node that is short of CPU from suspecting healthy members."""
 
 from __future__ import annotations
 
@@ -10,26 +10,26 @@ from smeg.documents.keys import NodeKey
 
 
 class CatchUp(Struct, frozen=True):
-    """Asks the Gossip actor for `CaughtUp`. The Heartbeat actor asks again only after the answer."""
+    """A flush barrier: asks the Gossip actor to work off its backlog and reply with `CaughtUp`. The Heartbeat actor has
+    at most one outstanding."""
 
     mesh: str
     asked_at: float
 
 
 class CaughtUp(Struct, frozen=True):
-    """The answer to `CatchUp`. The Gossip actor sends it when two things are true.
+    """The reply to `CatchUp`. The Gossip actor sends it after these two steps:
 
-    - All messages about liveness that it got before the `CatchUp` have left its queue.
-    - After that, it has read the waiting datagrams, and at least one message from each connection that had any.
+    1. All liveness messages that were queued before the `CatchUp` have been sent.
+    2. Then all waiting UDP datagrams were read, and at least one message from each connection that had any.
     """
 
     mesh: str
     asked_at: float
     heard: Mapping[NodeKey, float]
-    """The members from which a message came over a connection since the last `CaughtUp`, on any channel, and when the
-    last of these messages arrived."""
+    """For each member that sent anything over a connection since the last `CaughtUp`: the latest arrival time."""
     read_until: float | None = None
-    """When the sending was done and the reading began. None means at `asked_at`."""
+    """When step 2 began. None means at `asked_at`."""
 
 
 class HeartbeatsReceived(Struct, frozen=True):
@@ -43,14 +43,14 @@ class HeartbeatsReceived(Struct, frozen=True):
 
 
 class OverloadChanged(Struct, frozen=True):
-    """Whether this node keeps being late with its work for a mesh."""
+    """Whether this node persistently lags behind its work for a mesh."""
 
     mesh: str
     is_overloaded: bool
 
 
 class PeerLagChanged(Struct, frozen=True):
-    """How late the peers that this node watches say they are. Their daemons relay handshakes and path messages."""
+    """The processing lag that the monitored peers report. It delays the handshakes and path messages they relay."""
 
     mesh: str
     seconds: int

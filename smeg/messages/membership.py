@@ -1,4 +1,4 @@
-"""Messages about the members of a mesh, and about the documents that nodes have signed."""
+"""Declares the messages about a mesh's membership CRDT: a set of signed documents, and the members derived from it."""
 
 from __future__ import annotations
 
@@ -22,34 +22,33 @@ class MembersChanged(Struct, frozen=True):
 
     mesh: str
     members: Members
-    """Without the ephemeral members that this node hides."""
+    """Without hidden members: ephemeral members that have been offline for `hideAfter`."""
     quarantined: Mapping[NodeKey, Member] = field(default_factory=dict)
     """Nodes that are not members because more nodes have used their invite than it allows."""
     own_verdict: str = "member"
     """Whether this node itself is a member, and if not, why: see `Verdict` in `smeg/membership/roster.py`."""
     gone: tuple[tuple[NodeKey, str], ...] = ()
-    """The members that have gone since the receiver got the previous one of these messages, each with the reason:
-    `leave`, `evict`, `hidden`, or its verdict."""
+    """The members removed since the receiver's previous `MembersChanged`, each with the reason: `leave`, `evict`,
+    `hidden`, or a `Verdict`."""
     expired: frozenset[NodeKey] = frozenset()
     """Nodes whose certificates have expired. A node with a clock that is behind still treats them as members."""
     initial_sync: InitialSync = InitialSync.COMPLETE
-    """Whether this node has all documents of the mesh. Until then, members and annexes may be missing."""
+    """Whether this node has received all documents of the mesh. Until then, members and annexes may be missing."""
     taken_numbers: frozenset[int] | None = None
-    """Until then: the IPv4 numbers of all other nodes, if a member has listed them."""
+    """During the initial sync: the host parts of all other nodes' IPv4 addresses, if a member has listed them."""
     unabridged: Members | None = None
     """The members together with the hidden ones. None if none is hidden."""
     forgotten: Mapping[NodeKey, Member] = field(default_factory=dict)
-    """Nodes that an admin has removed because they were dead. Older releases still treat them as members."""
+    """Offline nodes that an admin has removed with `forget`. Older releases still treat them as members."""
 
     @property
     def with_hidden(self) -> Members:
-        """For gossip, and for the lists that admins sign."""
+        """All members, including hidden ones. Gossip and the lists that admins sign use these."""
         return self.members if self.unabridged is None else self.unabridged
 
 
 class AuthorityChanged(Struct, frozen=True):
-    """The certificates of a mesh. It is sent as a part of `FactsChanged`, and is also new whenever an admin has signed
-    another document."""
+    """The certificates of a mesh. Sent as a part of `FactsChanged`, and renewed whenever an admin signs a document."""
 
     mesh: str
     issuers: Mapping[bytes, AdminCertificate | InviteCertificate]
@@ -59,13 +58,13 @@ class AuthorityChanged(Struct, frozen=True):
     credentials: Mapping[bytes, CertifiedNode] = field(default_factory=dict)
     """The certificates that have admitted nodes, by hash. This includes nodes that are gone."""
     tallies: tuple[Tally, ...] = ()
-    """With the credentials, they give the uses of invitations: see `documents.tallies`."""
+    """Signed counts of token uses. With `credentials`, they give how often each invitation was used."""
     records: Mapping[NodeKey, Record] = field(default_factory=dict)
     """For the names of former members. Those of present members may be outdated."""
 
 
 class FactsChanged(Struct, frozen=True):
-    """The present facts of a mesh. One message has everything, so no listener sees half of a change."""
+    """Everything that is derived from a mesh's documents, in one message, so that receivers see changes atomically."""
 
     mesh: str
     facts: MeshFacts
@@ -76,7 +75,7 @@ class FactsChanged(Struct, frozen=True):
     """As in `MembersChanged`, but since the receiver got the previous `FactsChanged`."""
 
     def with_new_parts(self, before: FactsChanged | None) -> Iterator[FactsChanged | AuthorityChanged | MembersChanged]:
-        """This message, and then its parts that have changed since the message before."""
+        """Yield this message, and then those of its parts that have changed since `before`."""
         yield self
         if before is None or self.authority is not before.authority:
             yield self.authority
@@ -85,16 +84,16 @@ class FactsChanged(Struct, frozen=True):
 
 
 class RecordUpkeep(Struct, frozen=True):
-    """Fields that this node's record should have: see `membership.upkeep`."""
+    """New values for the fields `ends` (an ephemeral member's expiry) and `tally` of this node's member record."""
 
     mesh: str
     ends: int
     tally: bytes | None
-    """None if it stays as it is."""
+    """The packed counts of token uses. None leaves the field unchanged."""
 
 
 class RulesEnforced(Struct, frozen=True):
-    """The version of the mesh's rules that this host enforces, or should."""
+    """The version of the mesh's access rules that this host enforces, or should enforce."""
 
     mesh: str
     version: int
@@ -124,14 +123,14 @@ class DigestChanged(Struct, frozen=True):
 
 
 class DigestDiffers(Struct, frozen=True):
-    """A member's replica has differed from this one for longer than news needs to arrive."""
+    """A member's replica has differed from this one for longer than gossip needs, so anti-entropy should run."""
 
     mesh: str
     member: NodeKey
 
 
 class DocumentsLearned(Struct, frozen=True):
-    """Save signed documents that are new on this node. There is no answer."""
+    """Save signed documents that are new on this node. There is no reply."""
 
     mesh: str
     documents: tuple[bytes, ...]
@@ -140,8 +139,7 @@ class DocumentsLearned(Struct, frozen=True):
 
 
 class DocumentsLost(Struct, frozen=True):
-    """The Store actor was replaced, so some documents may be unsaved. The answer is a `DocumentsLearned` with all of
-    them."""
+    """The Store may have lost documents, as after its restart. The reply is a `DocumentsLearned` with all of them."""
 
     mesh: str
 
@@ -152,14 +150,14 @@ class Publish(Struct, frozen=True):
     mesh: str
     documents: tuple[bytes, ...]
     answer: Reply | None = None
-    """The answer to the command that led to these documents. It is sent once they count on this node, because the next
-    command may need them."""
+    """The reply to the command that created these documents. It is held back until they are merged into the local
+    replica, because the next command may need them."""
     number: int = 0
-    """Unless it is 0, `Published` repeats it."""
+    """A request id for `Published`. 0 requests no acknowledgement."""
 
 
 class Published(Struct, frozen=True):
-    """The documents of a `Publish` count on this node. The snapshots that show them were sent before this message."""
+    """The documents of a `Publish` are merged. The state messages that reflect them were sent before this message."""
 
     mesh: str
     number: int
@@ -173,7 +171,7 @@ class MayAdmit(Struct, frozen=True):
 
 
 class HistoryAsked(Struct, frozen=True):
-    """An admin's node asks for the ids of the history's entries, to sign them. The answer is `HistoryKnown`."""
+    """Request the ids of the entries in the mesh's audit history, for an admin to sign. See `HistoryKnown`."""
 
     mesh: str
 

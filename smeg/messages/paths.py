@@ -1,4 +1,4 @@
-"""Messages about the paths that packets take to the members of a mesh, and whether the packets arrive."""
+"""Declares the messages about the path (direct, relayed or over TCP) to each member, and whether it works."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ class TunnelsPolled(Struct, frozen=True):
     silent: Mapping[NodeKey, Silence]
     """Members that do not answer without a relay."""
     direct_works: frozenset[NodeKey] = frozenset()
-    """Members to which a direct path works that was agreed on. A handshake or an answered probe has shown it."""
+    """Members with a negotiated direct path that a handshake or an answered probe has confirmed."""
     own_endpoints: tuple[Endpoint, ...] = ()
-    """Endpoints at which the interface may be reached on the networks of this host. Only set if a tunnel is silent."""
+    """The interface's candidate endpoints on this host's local networks. Only set if a tunnel is silent."""
     udp_restored: frozenset[NodeKey] = frozenset()
     """Members whose packets go over TCP, although their WireGuard answers over UDP again."""
     udp_blocked: bool = False
@@ -33,22 +33,22 @@ class TunnelsPolled(Struct, frozen=True):
     silent_through_relay: frozenset[NodeKey] = frozenset()
     """Members behind relays with which several handshakes in a row have failed."""
     roamed_relays: Mapping[NodeKey, Endpoint] = field(default_factory=dict)
-    """Relays whose own tunnels are at these endpoints instead of the planned ones."""
+    """Relays that have roamed away from their configured endpoints, with their current ones."""
     diagnoses: Mapping[NodeKey, Diagnosis] = field(default_factory=dict)
     udp_reach: UdpReach = UdpReach.NONE
 
 
 class TunnelsUsed(Struct, frozen=True):
-    """The members with which this host exchanges packets in a mesh at this moment. It is a sample."""
+    """A sample of the members with which this host currently exchanges packets."""
 
     mesh: str
     members: frozenset[NodeKey]
     own_endpoints: tuple[Endpoint, ...]
-    """Endpoints at which the interface may be reached on the networks of this host."""
+    """The interface's candidate endpoints on this host's local networks."""
 
 
 class PathsInherited(Struct, frozen=True):
-    """The agreements that an earlier daemon had with other members, as far as its interface shows them."""
+    """The paths that an earlier daemon had negotiated, as far as the adopted interface shows them."""
 
     mesh: str
     hops: Mapping[NodeKey, NodeKey]
@@ -71,7 +71,7 @@ class Ipv4MtusChanged(Struct, frozen=True):
 
 
 class PathsChanged(Struct, frozen=True):
-    """All exceptions from the paths that every node derives from the list of members."""
+    """The negotiated paths. They override the default paths, which every node computes from the list of members."""
 
     mesh: str
     agreements: Mapping[NodeKey, Agreement] = field(default_factory=dict)
@@ -82,7 +82,7 @@ class PathsChanged(Struct, frozen=True):
 
     @property
     def hops(self) -> dict[NodeKey, NodeKey]:
-        """Member → the neighbour that gets the packets to it. For a direct path that is the member itself."""
+        """Member → next hop. For a direct path, that is the member itself."""
         return {key: hop for key, each in self.agreements.items() if (hop := each.hop_to(key))}
 
     @property
@@ -92,17 +92,17 @@ class PathsChanged(Struct, frozen=True):
 
     @property
     def by_tcp(self) -> frozenset[NodeKey]:
-        """Members to which this node's WireGuard sends over TCP."""
+        """Members for which this node is the initiator of WireGuard over TCP."""
         return frozenset(key for key, each in self.agreements.items() if each.initiates_tcp)
 
     @property
     def served_by_tcp(self) -> frozenset[NodeKey]:
-        """Members that have asked this node to answer over TCP."""
+        """Members for which this node is the responder of WireGuard over TCP."""
         return frozenset(key for key, each in self.agreements.items() if each.accepts_tcp)
 
 
 class PathStates(Struct, frozen=True):
-    """The state of the path to each member that is not at rest."""
+    """The state of the path to each member, without those that are in the initial state."""
 
     mesh: str
     states: Mapping[NodeKey, PathState]
@@ -117,21 +117,20 @@ class PairLeftRelay(Struct, frozen=True):
 
 
 class TcpTunnels(Struct, frozen=True):
-    """Members whose WireGuard packets go over TCP. Each has a port at `LOCALHOST` that stands for
-    it."""
+    """Members whose WireGuard packets go over TCP, each with the loopback UDP port that is its proxy endpoint."""
 
     mesh: str
     begun: Mapping[NodeKey, int] = field(default_factory=dict)
-    """The members for which this node has chosen TCP."""
+    """The tunnels for which this node is the initiator."""
     served: Mapping[NodeKey, int] = field(default_factory=dict)
-    """The members that have chosen TCP themselves."""
+    """The tunnels for which this node is the responder."""
 
     def all(self) -> dict[NodeKey, int]:
         return {**self.served, **self.begun}
 
 
 class NoKeyReason(Enum):
-    """The reasons why the tunnel to a member has no preshared key, in words."""
+    """Why the tunnel to a member has no preshared key. The values are shown to users."""
 
     OFF = "presharedKeys is off on this node"
     OFF_THERE = "presharedKeys is off on that node"
@@ -144,8 +143,7 @@ class PresharedKey(Struct, frozen=True):
     """The state of the preshared key of one tunnel."""
 
     since: float | None = None
-    """When the two ends agreed on it, in monotonic seconds. None if there is no key, or if an earlier daemon agreed on
-    it."""
+    """When the two ends agreed on the key, in monotonic seconds. None without a key, or for an adopted one."""
     used: bool = False
     """Whether there was a handshake since the two ends first had a key."""
     no_key_reason: NoKeyReason | None = None
@@ -158,7 +156,7 @@ class PresharedKeys(Struct, frozen=True):
     mesh: str
     tunnels: Mapping[NodeKey, PresharedKey] = field(default_factory=dict)
     no_key_reason: NoKeyReason | None = None
-    """The reason if this node agrees on no keys at all."""
+    """Set if this node negotiates no keys at all."""
 
 
 class PresharedWanted(Struct, frozen=True):
@@ -182,7 +180,7 @@ class PresharedApplied(Struct, frozen=True):
 
 
 class SendTestStep(Struct, frozen=True):
-    """A message for a member about a test of its tunnel (`smeg/paths/diagnosis/steps.py`)."""
+    """Send a member one step of the protocol that diagnoses a silent tunnel."""
 
     mesh: str
     member: NodeKey
@@ -190,7 +188,7 @@ class SendTestStep(Struct, frozen=True):
 
 
 class TestStepReceived(Struct, frozen=True):
-    """Such a message from a member, whose signature is checked."""
+    """A member's `SendTestStep` has arrived, and its signature is valid."""
 
     mesh: str
     member: NodeKey
@@ -198,7 +196,7 @@ class TestStepReceived(Struct, frozen=True):
 
 
 class TunnelSuspected(Struct, frozen=True):
-    """Packets to a neighbour may be lost, so its tunnel has to be tested."""
+    """Packets to a directly connected member may be getting lost, so its tunnel has to be tested."""
 
     mesh: str
     member: NodeKey

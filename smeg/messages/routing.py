@@ -1,4 +1,4 @@
-"""Messages about the prefixes that are reached through other members."""
+"""Declares the messages about routes: the prefixes that are reached through other members, or advertised to them."""
 
 from __future__ import annotations
 
@@ -23,21 +23,21 @@ class RoutesChanged(Struct, frozen=True):
     own_routes: tuple[Route, ...] = ()
     """The routes for packets from this node's own address in the mesh, if these take another route."""
     ipv4: tuple[Route, ...] = ()
-    """The IPv4 networks that are reached through members, as mapped IPv6 prefixes."""
+    """The routes to IPv4 networks, as IPv4-mapped IPv6 prefixes."""
     address: IPv4Interface | None = None
     """This node's IPv4 address, and the IPv4 network of the mesh. None if this node has no IPv4 address there."""
     shares: tuple[Share, ...] = ()
-    """The IPv4 networks that this node is to share, with their ranges. Those that are not set up yet are included."""
+    """This node's shared IPv4 subnets with their mapped subnets (1:1 NAT), including those not set up yet."""
     beyond: tuple[IPv4Network, ...] = ()
-    """The networks that are reached through other members, without their ranges."""
+    """The real addresses of the subnets behind other members, without their mapped subnets."""
     forbidden: frozenset[IPv6Network] = frozenset()
-    """The offers of this node that its certificate or `exportRoutes` do not allow here. IPv4 networks are mapped."""
+    """The prefixes that this node's certificate or `exportRoutes` forbid it to advertise here. IPv4 is IPv4-mapped."""
     ipv4_addresses: Mapping[NodeKey, IPv6Network] = field(default_factory=dict)
     """The IPv4 address of each other member, as a mapped prefix. Empty if this node has none."""
     device_ipv4: Mapping[IPv6Network, IPv6Network] = field(default_factory=dict)
     """The IPv4 address of each device that has one of its own, as a mapped prefix, by the device's IPv6 address."""
     older_ipv4: tuple[IPv4Network, ...] = ()
-    """The destinations that do not know these addresses. Empty if there are no such devices."""
+    """The destinations behind members whose release does not know `device_ipv4`. Empty if `device_ipv4` is."""
 
     def all_ipv4(self) -> list[Route]:
         """The routes to IPv4 networks, and those to the addresses of members."""
@@ -54,17 +54,18 @@ class AdvertisementsChanged(Struct, frozen=True):
     """Certificates for the hops of these routes, by the mesh that the hop crosses and its bridge. They prove that the
     bridge is a member there."""
     number: int = 0
-    """The number of this node's IPv4 address; 0 if it needs none."""
+    """The host part of this node's IPv4 address; 0 if it needs none."""
     shares: tuple[Share, ...] = ()
-    """The IPv4 networks that it shares, with their ranges."""
+    """This node's shared IPv4 subnets, with their mapped subnets (1:1 NAT)."""
     ipv4_for_all: bool = False
-    """Whether it asks all members to have IPv4 addresses."""
+    """Whether this node asks all members to have IPv4 addresses."""
     chain: ExitChain = field(default_factory=ExitChain)
-    """The exits that it uses while it is one itself."""
+    """The upstream exit nodes that this node uses while it is an exit node itself."""
     withheld: Withheld = field(default_factory=dict)
-    """The offers that it does not advertise, because they do not work."""
+    """The prefixes that are configured but not advertised, because forwarding to them does not work."""
     held_for: Mapping[str, int] = field(default_factory=dict)
-    """For how many seconds it has had the number and the ranges that others have published, too."""
+    """For conflict resolution: the seconds for which this node has held each host number or mapped subnet that another
+    node claims too."""
 
 
 class OwnCertificates(Struct, frozen=True):
@@ -76,21 +77,20 @@ class OwnCertificates(Struct, frozen=True):
 
 
 class UplinkChanged(Struct, frozen=True):
-    """Whether this node reaches the targets that its user has named as a test of its uplink."""
+    """Whether the uplink's health check succeeds: a TCP connection to a target of `exitProbe`."""
 
     reached: bool
 
 
 class NetworksLost(Struct, frozen=True):
-    """Networks that this node is to offer, but to which its host has no route. Those of IPv4 are mapped prefixes."""
+    """Networks that this node should advertise, but to which its host has no route. IPv4 is IPv4-mapped."""
 
     networks: frozenset[IPv6Network]
 
 
 class ExitDegraded(Struct, frozen=True):
-    """A sign that this node's exit does not serve its users, who then prefer other exits. `source` is the kind of actor
-    that has seen the sign."""
+    """Whether this exit node fails its users, who then prefer other exit nodes. `source` is the reporting actor."""
 
     source: str
     reason: str
-    """In words for the other members. Empty if there is no such sign."""
+    """Empty if the exit node is healthy. Other members show this text."""

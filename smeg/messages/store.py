@@ -1,4 +1,4 @@
-"""Messages about the data on disk."""
+"""Declares the requests to the Store actor, which owns the state folder, and its replies."""
 
 from __future__ import annotations
 
@@ -20,22 +20,21 @@ class Loaded(Struct, frozen=True):
     problems: tuple[Problem, ...] = ()
     """The files that were damaged, and what was done about them."""
     ended: tuple[EndedMesh, ...] = ()
-    """Meshes that have ended on this node since it last entered one."""
+    """The meshes whose membership has ended since this node last created or joined one."""
 
 
 class SaveMesh(Struct, frozen=True):
-    """Save the keys, the description and the documents of a mesh. The answer is `Saved` or `SaveFailed` with the same
-    ticket."""
+    """Save the keys, the description and the documents of a mesh. The reply is `Saved` or `SaveFailed`."""
 
     mesh: StoredMesh
     ticket: int
     forget_root: bool = False
-    """Whether to delete the root key. It has to be in another file already."""
+    """Whether to delete the root key. It must have been exported already."""
 
 
 class SaveOwn(Struct, frozen=True):
-    """Save documents of this node, and answer when they are on disk. Only then may they be sent, so that their counter
-    never goes back."""
+    """Save documents that this node has signed, and reply when they are on disk. They may be gossiped only afterwards,
+    so that a crash never reuses a sequence number."""
 
     mesh: str
     documents: tuple[bytes, ...]
@@ -43,7 +42,7 @@ class SaveOwn(Struct, frozen=True):
 
 
 class SaveManifest(Struct, frozen=True):
-    """Save the manifest of a mesh, after all documents that were sent before. A failed write is repeated."""
+    """Save the manifest (the list that detects lost documents) after all earlier documents. Failures are retried."""
 
     mesh: str
     manifest: Manifest
@@ -60,11 +59,11 @@ class ForgetMesh(Struct, frozen=True):
 
 
 class SetStateAside(Struct, frozen=True):
-    """Move the keys and all meshes of this node to another folder. The answer is `StateSetAside` or `DiskFailed`."""
+    """Move the keys and all meshes of this node to another folder. The reply is `StateSetAside` or `DiskFailed`."""
 
 
 class StateSetAside(Struct, frozen=True):
-    """The daemon has to end now. The next daemon makes new keys."""
+    """The state was moved to `folder`. The daemon must exit now, and the next one generates new keys."""
 
     folder: str
 
@@ -86,7 +85,7 @@ class MeshForgotten(Struct, frozen=True):
 
 
 class DiskFailed(Struct, frozen=True):
-    """Reading or writing the data of a mesh has failed. The Store actor goes on."""
+    """Reading or writing the data of a mesh has failed. The Store actor keeps running."""
 
     mesh: str
     problem: Problem
@@ -104,21 +103,20 @@ class SaveFailed(Struct, frozen=True):
 
 
 class TakeBackup(Struct, frozen=True):
-    """Write a backup of everything into one file. The answer is a `Reply` with the name of the file and with the meshes
-    of `KeysWithoutBackup`."""
+    """Write a backup archive. The `Reply` names the file, and the meshes whose keys were in no backup before."""
 
     ticket: int
 
 
 class NoteBackup(Struct, frozen=True):
-    """The keys of these meshes are now in a backup. The answer is a `Reply`."""
+    """Record that the keys of these meshes are in a backup. Answered by a `Reply`."""
 
     ticket: int
     meshes: tuple[str, ...]
 
 
 class NoteExport(Struct, frozen=True):
-    """The root key of this mesh is now in a file of the user, too. The answer is a `Reply`."""
+    """Record that the user has exported the root key of this mesh. Answered by a `Reply`."""
 
     ticket: int
     mesh: str
@@ -129,4 +127,4 @@ class KeysWithoutBackup(Struct, frozen=True):
 
     meshes: frozenset[str]
     roots: frozenset[str] = frozenset()
-    """The meshes among them whose root key is here. A root key can make admins."""
+    """The subset of `meshes` whose root key, which certifies admins, is on this node."""

@@ -1,4 +1,4 @@
-"""A problem that also says, as data, which subnets it is about."""
+"""Defines a `Problem` that lists the affected subnets in machine-readable form."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""All kinds of problems, and the order in which `status` shows problems."""
+"""Collects all kinds of problems, and ranks current problems for `status` so that root causes come first."""
 
 from __future__ import annotations
 
@@ -39,7 +39,10 @@ def is_explained(kind: ProblemKind, found: Iterable[Problem]) -> bool:
 
 
 def problems_and_notes(found: Iterable[Problem]) -> tuple[list[Problem], list[Problem]]:
-    """Causes come first. Their consequences and all repetitions are left out."""
+    """Split `found` into problems and notes, with causes first, and without consequences and duplicates.
+
+    A cause inherits the severity of the consequences that it suppresses.
+    """
     in_order = sorted(found, key=lambda problem: _RANKS.get(problem.code, -1))
     kinds = {problem: KINDS.get(problem.code, _UNEXPECTED) for problem in in_order}
     present = set(kinds.values())
@@ -48,9 +51,9 @@ def problems_and_notes(found: Iterable[Problem]) -> tuple[list[Problem], list[Pr
     for problem, kind in kinds.items():
         if kind.code in explained:
             continue
-        gravities = {kind.severity, *(each.severity for each in present if each.code in kind.explains)}
-        if Severity.PROBLEM in gravities:
+        severities = {kind.severity, *(each.severity for each in present if each.code in kind.explains)}
+        if Severity.PROBLEM in severities:
             problems.append(problem)
-        elif Severity.NOTE in gravities:
+        elif Severity.NOTE in severities:
             notes.append(problem)
     return problems, notes

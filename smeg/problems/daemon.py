@@ -1,4 +1,4 @@
-"""The problems with the daemon's state folder, configuration, ports and actors."""
+"""Declares the `status` problems of the daemon's state folder, configuration, ports and actors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The problems with offering and using exits."""
+"""Declares the `status` problems of advertising and using exit nodes."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Says since which version the daemon looks for each problem, so that `upgrade` does not blame a new version for an old
-fault that the former version has only overlooked.
+"""Records the version in which the daemon began to detect each problem. `upgrade` uses this so as not to blame a new
+version for an existing fault that the former version did not detect.
 
-A new code needs no entry until its version is released. If a version reports an old code in situations in which earlier
-versions were healthy, that code moves to this version's entry, and so do the explanations that are shown in its place.
+A new code needs no entry until its version is released. If a version reports an old code in situations that earlier
+versions considered healthy, move the code to that version's entry, together with the codes that explain it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The problems with the host's routing, firewalls and tables of nftables."""
+"""Declares the `status` problems of the host's routing, firewalls and nftables tables."""
 
 from __future__ import annotations
 

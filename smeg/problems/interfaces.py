@@ -1,4 +1,4 @@
-"""The problems with a WireGuard interface."""
+"""Declares the `status` problems of a WireGuard interface."""
 
 from __future__ import annotations
 
@@ -92,7 +92,7 @@ WIREGUARD_IS_ROOT = ProblemKind(
 
 
 def without_ipv6(is_absent: bool) -> Problem:
-    """For a host whose kernel has no IPv6, or has it turned off for new interfaces."""
+    """The problem of a kernel that lacks IPv6 (`is_absent`), or has it disabled for new interfaces."""
     if is_absent:
         return IPV6_DISABLED.problem("the kernel has no IPv6, and every mesh needs it", "absent")
     return IPV6_DISABLED.problem("IPv6 is turned off for new interfaces, and every mesh needs it", "off")

@@ -1,4 +1,4 @@
-"""The declaration of a problem's code."""
+"""Defines `ProblemKind`, which declares a problem code with its severity and remedies."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from enum import StrEnum
 from smeg.errors import LocalError, Problem
 
 USUAL = "usual"
-"""The name of the remedy that is given unless the finder of a problem names another."""
+"""The name of the remedy that is used unless the reporting code selects another."""
 
 
 class Severity(StrEnum):
@@ -21,8 +21,8 @@ class Severity(StrEnum):
 
 
 class ProblemKind:
-    """`meaning` is for the manual. `usual` and `remedies` are hints, with facts in braces. While a problem of this kind
-    lasts, `status` leaves out the kinds that it `explains`."""
+    """`meaning` is for the manual. `usual` (the default remedy) and the named `remedies` are `str.format` templates for
+    the hint. While a problem of this kind lasts, `status` suppresses the kinds that it `explains`."""
 
     def __init__(
         self,
@@ -39,15 +39,15 @@ class ProblemKind:
         self.remedies = {USUAL: usual, **remedies}
         self.explains = frozenset(kind.code for kind in explains)
 
-    def hint(self, remedy: str = USUAL, /, **facts: object) -> str:
-        return encodable(self.remedies[remedy].format(**facts))
+    def hint(self, remedy: str = USUAL, /, **values: object) -> str:
+        return encodable(self.remedies[remedy].format(**values))
 
-    def problem(self, message: str, remedy: str = USUAL, /, **facts: object) -> Problem:
+    def problem(self, message: str, remedy: str = USUAL, /, **values: object) -> Problem:
         """`message` says what was seen."""
-        return Problem(self.code, encodable(message), self.hint(remedy, **facts))
+        return Problem(self.code, encodable(message), self.hint(remedy, **values))
 
-    def error(self, message: str, remedy: str = USUAL, /, **facts: object) -> LocalError:
-        return LocalError(self.code, encodable(message), self.hint(remedy, **facts))
+    def error(self, message: str, remedy: str = USUAL, /, **values: object) -> LocalError:
+        return LocalError(self.code, encodable(message), self.hint(remedy, **values))
 
     def caused_by(self, cause: Problem, effect: str) -> Problem:
         """A problem that follows from an error, and so has the hint of that error."""
@@ -55,5 +55,5 @@ class ProblemKind:
 
 
 def encodable(text: str) -> str:
-    """The names of interfaces and files need not be UTF-8, but every answer of the daemon has to be."""
+    """Replace lone surrogates. Names of interfaces and files need not be UTF-8, but the daemon's responses must be."""
     return text.encode(errors="replace").decode()

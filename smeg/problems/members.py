@@ -1,4 +1,4 @@
-"""The problems with membership, admins and their settings."""
+"""Declares the `status` problems of membership, admins and mesh-wide settings."""
 
 from __future__ import annotations
 

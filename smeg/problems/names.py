@@ -1,4 +1,4 @@
-"""The problems with the names of members, and serving them."""
+"""Declares the `status` problems of DNS and the hosts file."""
 
 from __future__ import annotations
 

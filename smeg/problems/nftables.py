@@ -1,4 +1,4 @@
-"""The remedies of all problems that come from a failure of `nft`."""
+"""Maps the error output of `nft` to a remedy. All problems that `nft` can cause share these remedies."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ NFT_REMEDIES = {
     "nft_too_long": "in an unprivileged container, nft cannot enlarge its buffer for a large table: on the container's "
     "host, run `sudo sysctl net.core.wmem_default=4194304`",
 }
-_SIGNS = {
+_REMEDY_BY_OUTPUT = {
     "is not installed": "nft_missing",
     "did not finish": "nft_slow",
     "Segmentation fault": "nft_crashes",
@@ -29,4 +29,4 @@ _SIGNS = {
 
 def nft_remedy(error: str) -> str:
     """The name of the remedy for an error from running `nft`."""
-    return next((remedy for sign, remedy in _SIGNS.items() if sign in error), USUAL)
+    return next((remedy for fragment, remedy in _REMEDY_BY_OUTPUT.items() if fragment in error), USUAL)

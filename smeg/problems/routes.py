@@ -1,4 +1,4 @@
-"""The problems with shared networks, IPv4 addresses and bridges."""
+"""Declares the `status` problems of shared subnets, IPv4 addresses and bridges."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The problems with reaching other members."""
+"""Declares the `status` problems of reaching other members."""
 
 from __future__ import annotations
 
@@ -135,4 +135,4 @@ NO_ML_KEM = ProblemKind(
 )
 
 SILENCE = (NO_PEER, UNREACHABLE, UDP_BLOCKED, ALONE, NOT_REACHED)
-"""The kinds that follow when the packets of WireGuard and gossip cannot leave this host."""
+"""The symptoms of a host that WireGuard and gossip packets cannot leave. A known cause suppresses them."""
