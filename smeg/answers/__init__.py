@@ -1,12 +1,10 @@
-"""The answers to people and programs: status, events, metrics, graphs, and the findings of `smeg-cli doctor`.
+"""Builds the responses to read-only commands (`status`, `members`, `why`, …), the events, metrics and `doctor` checks.
 
-A tunnel falls silent, and a user runs `smeg-cli status`:
+Each subpackage serves one kind of question, and `queries.py` maps the commands to them. If a tunnel stops responding:
 
-1. The WireGuard device actor has published the state of its tunnels. `dashboard.py` keeps the newest state of every
-   actor, for each mesh in a `MeshView` (`shared/mesh_view.py`).
-2. `paths/path_reports.py` works out from these that the member is not reached, since when, and why. `members` and `why`
-   show the same report.
-3. After ten seconds `status/problems.py` counts that as a problem, and `status` is unhealthy.
+1. The actors publish their state. `dashboard.py` caches the newest snapshots, in a `MeshView` for each mesh.
+2. `paths/path_reports.py` derives that the member is unreachable, since when, and why. `members` and `why` show that.
+3. After ten seconds `status/problems.py` counts it as a problem, and `status` is unhealthy.
 
-No actor is asked for any of this, so a stuck one cannot delay an answer.
+No actor is queried for any of this, so a stuck actor cannot delay a response.
 """

@@ -1,6 +1,7 @@
-"""Keeps the newest snapshots of all actors. The answers of `queries.py` are made from them, and `status` is made here.
+"""Caches the newest state snapshot of every actor, and builds `status` and the other read-only responses from them.
 
-The dashboard never asks an actor, so no stuck actor can delay an answer. Each mesh has a `MeshView`.
+The dashboard never asks an actor, so a stuck actor cannot delay a response. Each mesh has a `MeshView`. Throughout,
+`wall` is Unix time and `now` is monotonic seconds.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from smeg.answers.access.rules import RulesReport
 from smeg.answers.events.journal import MAX_EVENTS, Event, Journal
 from smeg.answers.members.rows import device_rows, member_rows, mesh_row, own_offers
 from smeg.answers.metrics.families import EventCounters, ProcessUsage, QueueStats, Readings, metrics_page
-from smeg.answers.names.dns_names import DnsNames
+from smeg.answers.names.dns_names import DnsNames, refresh_dns_names
 from smeg.answers.names.dns_records import NameServices, NamesReport
 from smeg.answers.names.short_names import clashes_of_others, fqdn_only_names, short_name_notes, unserved_short_names
 from smeg.answers.paths.isolation import isolation_problems, with_dialled_endpoints
@@ -50,7 +51,6 @@ from smeg.problems.tunnels import ALONE
 from smeg.replacing import replace
 
 STATES = ("alive", "daemon-down", "pruned", "quarantined", "unknown")
-"""The states of a member."""
 
 
 class Dashboard:
@@ -66,7 +66,7 @@ class Dashboard:
         run: str = "",
         zone: str = "smeg",
     ) -> None:
-        """`keepalive` is in seconds, as in the configuration. `run` is different after each start."""
+        """`keepalive` is WireGuard's, in seconds. `run` identifies this run of the daemon."""
         self.node = node
         self.policy = policy
         self.zone = zone
@@ -76,7 +76,7 @@ class Dashboard:
         self._keepalive = keepalive
         self._name = name
         self.rights: DaemonPrivileges | None = None
-        """None in the simulator."""
+        """The daemon's user and capabilities. None in the simulator."""
         self._started = started
         self._supervised = m.SupervisorReport(())
         self._gossip_counters: dict[str, int] = {}
@@ -89,7 +89,7 @@ class Dashboard:
         """By the actor that reported them."""
         self._outside = ExternalDomains()
         self._applied: dict[str, Mapping[str, str]] = {}
-        """The accepted domains that each name service has applied."""
+        """The external DNS domains (`smeg-cli name accept`) that each name service has applied."""
         self._names_in_force: dict[str, m.DnsRecordsApplied] = {}
         """By the actor that reported them."""
         self._metrics_served: m.MetricsServed | None = None
@@ -99,8 +99,7 @@ class Dashboard:
         self._counters = EventCounters()
 
     def update(self, message: Message, wall: int = 0, now: float = 0.0) -> Sequence[Event]:
-        """Store a snapshot or an event. Returns the events that follow from it. `wall` is in seconds since 1970, and is
-        only displayed. `now` is in monotonic seconds."""
+        """Store a snapshot or an event message. Returns the journal events that it causes."""
         view = self.meshes.get(getattr(message, "mesh", ""))
         if not isinstance(message, m.FactsChanged):
             return self._update(message, view, wall, now)
@@ -163,7 +162,7 @@ class Dashboard:
         return events
 
     def _forget_actors(self, ended: Collection[str]) -> None:
-        """Forget the snapshots of actors that the daemon no longer has."""
+        """Drop the snapshots of optional actors that a reload has stopped."""
         if "dns" in ended:
             self._dns, self._avoids_resolved = None, False
         if "metrics" in ended:
@@ -177,7 +176,7 @@ class Dashboard:
             self._journal.problems.forget_actor(actor)
 
     def find(self, text: str) -> MeshView:
-        """The mesh with this name or id, or with a unique beginning of either. Raises `LocalError`."""
+        """The mesh with this name or id, or with a unique prefix of either. Raises `LocalError`."""
         return find_mesh({view.id: view.name for view in self.meshes.values()}, text, self.meshes)
 
     def matching(self, text: str) -> Collection[MeshView]:
@@ -188,7 +187,7 @@ class Dashboard:
         return {"meshes": [mesh_row(view, self.node, self.dns_names()) for view in self.meshes.values()]}
 
     def dns_names(self) -> DnsNames:
-        return DnsNames(self.meshes.values(), self.zone, self._name_services)
+        return refresh_dns_names(self.meshes.values(), self.zone, self._name_services)
 
     def members(self, text: str, states: Collection[MemberState] = (), wall: int = 0, now: float = 0.0) -> MemberList:
         """All members, or those in one of these states. Raises `LocalError`."""
@@ -198,7 +197,7 @@ class Dashboard:
         members = member_rows(view, self.node, states or STATES, now, wall, names=names)
         for row in members:
             if not row["tags"]:
-                # As in the releases. `MEMBERS` adds it again for the command line and the API.
+                # Released daemons omit empty tags on the control socket. The client restores the default.
                 del cast("dict[str, object]", row)["tags"]
         return {"mesh": view.reference, "members": members, "statics": statics}
 
@@ -209,17 +208,17 @@ class Dashboard:
         return self._journal.since(run or "", since, newest, self.find(text).name if text else "")
 
     def why(self, destination: str, wall: int, now: float = 0.0) -> Trace:
-        """The steps by which a packet gets to an address or a member. Raises `LocalError`."""
+        """Trace the hops of a packet to an address or a member. Raises `LocalError`."""
         lookup = self.lookup(wall)
         trace = Tracer(self.route_reports(wall), now).why(lookup.resolve_record(destination))
         with suppress(LocalError):
-            # Other destinations than members and devices have no name.
+            # Only members and devices have a DNS name.
             if name := self.dns_names().at(lookup.host(trace["destination"]).address):
                 trace["dns_name"] = name["dns_name"]
         return trace
 
     def lookup(self, wall: int, mesh: str = "") -> Lookup:
-        """Finds names in one mesh, or in all meshes. Raises `LocalError`."""
+        """A resolver for the names in one mesh, or in all meshes. Raises `LocalError`."""
         return Lookup({view.id: view for view in self.matching(mesh)}, self._outside, self.zone, wall)
 
     def route_reports(self, wall: int) -> RouteReports:
@@ -234,14 +233,16 @@ class Dashboard:
         return replace(self.policy, probed=False, awaits_host=False, behind=behind, shares=shares)
 
     def rules(self, text: str, wall: int) -> RulesReport:
-        """The report on the rules of a mesh. Raises `LocalError`."""
+        """The report on the access rules (ACL) of a mesh. Raises `LocalError`."""
         return RulesReport(self.find(text), {view.id: view.name for view in self.meshes.values()}, wall)
 
     def names(self, view: MeshView) -> NamesReport:
         services = self._name_services
         is_applied = all(self._applied.get(each) == self._outside.accepted for each in services)
         lacks_upstream = "dns" in services and self._dns is not None and self._dns.lacks_upstream
-        return NamesReport(view, self._outside, self.zone, services, is_applied, lacks_upstream=lacks_upstream)
+        return NamesReport(
+            view, self._outside, self.zone, services, is_applied=is_applied, lacks_upstream=lacks_upstream
+        )
 
     def plan(self, text: str, without: Collection[str], wall: int) -> InterfacePlan:
         """The configuration of a mesh's interface, and what would change, now or if some nodes were gone. Raises
@@ -262,7 +263,7 @@ class Dashboard:
     def status(self, text: str | None, now: float) -> Status:
         views = self.matching(text or "")
         problems, notes = self._problems_and_notes(views, now)
-        only_long = fqdn_only_names(clashes_of_others(self._short_names_in_force, self._name))
+        fqdn_only = fqdn_only_names(clashes_of_others(self._short_names_in_force, self._name))
         status: Status = {
             "version": __version__,
             "node": node_id(self.node),
@@ -277,7 +278,7 @@ class Dashboard:
                 for each in self._supervised.actors
             ],
             "gossip": _gossip_status(self._gossip_port, self._gossip_counters),
-            "long_names": only_long,
+            "long_names": fqdn_only,
             "exit": exit_status(self.meshes.values(), self.node, self.policy),
             "offers": own_offers(self.meshes.values(), self.node, self.policy),
             "blocked_subnets": [net for each in problems if isinstance(each, BlockedSubnets) for net in each.subnets],
@@ -299,7 +300,7 @@ class Dashboard:
 
     @property
     def _short_names_in_force(self) -> m.ShortNamesDecided | None:
-        """Programs read the hosts file before they ask DNS."""
+        """The decisions on single-label names. The resolver reads the hosts file before it queries DNS."""
         return self._short_names.get("hosts") or self._short_names.get("dns")
 
     def _problems_and_notes(self, views: Collection[MeshView], now: float) -> tuple[list[Problem], list[Problem]]:
@@ -307,8 +308,8 @@ class Dashboard:
         reported = self._journal.problems.of([view.id for view in views])
         of_daemon = self._journal.problems.of([])
         of_meshes = ((view, each) for view in views for each in self._journal.problems.of([view.id]))
-        named = {each: view.with_admin_hint(each) for view, each in of_meshes if each not in of_daemon}
-        found = [with_withdrawal_reasons(named.get(each, each), views, self.node, self.policy) for each in reported]
+        hinted = {each: view.with_admin_hint(each) for view, each in of_meshes if each not in of_daemon}
+        found = [with_withdrawal_reasons(hinted.get(each, each), views, self.node, self.policy) for each in reported]
         for view in views:
             found += map(view.with_admin_hint, name_conflicts(view, self.node))
             found += self.names(view).notes()
@@ -317,7 +318,8 @@ class Dashboard:
             found += tcp_fallback_notes(view, self.node, now)
             if not isolation_problems(view, self.node):
                 found += map(
-                    view.with_admin_hint, offline_member_notes(view, self.node, is_explained(ALONE, reported), now)
+                    view.with_admin_hint,
+                    offline_member_notes(view, self.node, now, is_own_fault=is_explained(ALONE, reported)),
                 )
         found += general_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)

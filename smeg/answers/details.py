@@ -1,4 +1,4 @@
-"""The answer of `show` and `ip`: all that this node knows about one member, device or given name."""
+"""Builds the response to `show` and `ip`: everything that this node knows about one member, device or DNS record."""
 
 from __future__ import annotations
 
@@ -15,42 +15,42 @@ from smeg.errors import LocalError
 
 
 def details(dashboard: Dashboard, text: str | None, mesh: str | None, now: float, wall: int) -> Details:
-    """Without a text, the answer is about this node. Raises `LocalError`."""
+    """`text` defaults to this node. `now` is monotonic seconds, `wall` is Unix time. Raises `LocalError`."""
     lookup = dashboard.lookup(wall, mesh or "")
     if text is None and len(lookup.views) > 1:
         names = ", ".join(sorted(view.name for view in lookup.views.values()))
         raise LocalError("ambiguous-mesh", f"this node is in several meshes: {names}", "choose one with --mesh")
     text = node_id(dashboard.node) if text is None else text
-    given = lookup.given(text)
-    if given is None:
+    record = lookup.find_record(text)
+    if record is None:
         return _of_host(dashboard, lookup.host(text), now, wall)
-    answer = _empty(given.view)
+    result = _empty(record.view)
     try:
-        target = lookup.target(given)
+        target = lookup.target(record)
     except LocalError as error:
-        answer["problem"] = problem_row(error.problem)
+        result["problem"] = problem_row(error.problem)
     else:
         if isinstance(target, IPv4Address):
-            answer["ipv4"] = str(target)
+            result["ipv4"] = str(target)
         else:
-            answer = _of_host(dashboard, Host(given.view, given.view.table[target].address), now, wall)
-    return {**answer, "given_name": dashboard.names(given.view).row(given.name)}
+            result = _of_host(dashboard, Host(record.view, record.view.table[target].address), now, wall)
+    return {**result, "given_name": dashboard.names(record.view).row(record.name)}
 
 
 def _of_host(dashboard: Dashboard, host: Host, now: float, wall: int) -> Details:
     view, address = host.view, str(host.address)
-    answer: Details = {**_empty(view), "address": address}
+    result: Details = {**_empty(view), "address": address}
     key = view.table.at(host.address)
     if key is None:
         devices = device_rows(view, dashboard.node, wall, dashboard.zone, dashboard.dns_names())
         (device,) = (row for row in devices if row["address"] == address)
-        return {**answer, "ipv4": device["ipv4"], "device": device}
+        return {**result, "ipv4": device["ipv4"], "device": device}
     (member,) = member_rows(
         view, dashboard.node, (view.state_of(key),), now, wall, only=key, names=dashboard.dns_names()
     )
-    report, given = dashboard.names(view), view.facts.settings.given_names.by_key.values()
-    names = [report.row(each)["name"] for each in given if each.target == key and not each.is_forwarded]
-    return {**answer, "ipv4": member.get("ipv4"), "member": member, "names": names}
+    report, records = dashboard.names(view), view.facts.settings.given_names.by_key.values()
+    names = [report.row(each)["name"] for each in records if each.target == key and not each.is_forwarded]
+    return {**result, "ipv4": member.get("ipv4"), "member": member, "names": names}
 
 
 def _empty(view: MeshView) -> Details:

@@ -1,11 +1,11 @@
-"""The commands that the Control actor answers from its dashboard, without asking another actor.
+"""Registers the handlers of the read-only commands, which the Control actor serves from its cache (`Dashboard`).
 
-Each function may raise `LocalError`, which becomes the error of the command.
+A handler may raise `LocalError`, which becomes the error of the command.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 from msgspec import Struct
@@ -32,7 +32,7 @@ class Query(Struct, frozen=True):
     now: float
     """In monotonic seconds."""
     wall: int
-    """In seconds since 1970."""
+    """Unix time."""
 
 
 Function = Callable[[Query, A], R]
@@ -41,7 +41,7 @@ PRECHECKS: dict[Command[Any, Any], Callable[[Query, Any], None]] = {}
 
 
 def answers(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R]]:
-    """Marks the function that answers a command. It gets the checked arguments."""
+    """Register the handler of a command. It gets the validated arguments."""
 
     def register(function: Function[A, R]) -> Function[A, R]:
         QUERIES[command] = function
@@ -51,7 +51,7 @@ def answers(command: Command[A, R]) -> Callable[[Function[A, R]], Function[A, R]
 
 
 def precheck(command: Command[A, Any]) -> Callable[[Callable[[Query, A], None]], Callable[[Query, A], None]]:
-    """Marks a function that may refuse a command before it is passed on. Only the dashboard knows all meshes."""
+    """Register a check that may refuse a command before it goes to its actor. Only the dashboard knows all meshes."""
 
     def register(function: Callable[[Query, A], None]) -> Callable[[Query, A], None]:
         PRECHECKS[command] = function
@@ -155,30 +155,31 @@ def _check_rules(query: Query, arguments: rules.CheckRulesRequest) -> rules.Chec
 
 @answers(rules.ALLOWED)
 def _is_allowed(query: Query, arguments: rules.Connection) -> rules.Allowed:
-    """Whether the rules let one member reach another. The first mesh that knows both names answers. Each address of a
-    bridge is judged by its own mesh, also if the source is in another one."""
+    """Whether the access rules allow a connection. The first mesh that knows both ends gives the verdict. A bridge has
+    an address in each of its meshes, so a note is added if another mesh decides differently."""
     dashboard = query.dashboard
     source = arguments.get("source") or node_id(dashboard.node)
-    reports = [
-        dashboard.rules(view.id, query.wall) for view in sorted(dashboard.meshes.values(), key=lambda view: view.name)
-    ]
+    views = sorted(dashboard.meshes.values(), key=lambda view: view.name)
+    reports = [dashboard.rules(view.id, query.wall) for view in views]
     resolve = dashboard.lookup(query.wall).resolve_record
-    failures = [LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")]
 
-    def verdicts(source: str) -> Iterator[rules.Allowed]:
+    def evaluate(source: str) -> tuple[list[rules.Allowed], list[LocalError]]:
+        verdicts, errors = [], []
         for report in reports:
             try:
-                yield report.why(source, arguments["destination"], arguments.get("port") or "", resolve)
+                verdicts.append(report.why(source, arguments["destination"], arguments.get("port") or "", resolve))
             except LocalError as error:
-                failures.append(error)
+                errors.append(error)
+        return verdicts, errors
 
-    found = list(verdicts(source))
-    failure = failures[-1]
+    found, errors = evaluate(source)
+    # Meshes that the source is not in know it only by its address.
     if len(reports) > 1 and (address := next(filter(None, (each.address_of(source) for each in reports)), "")):
         answered = {each["mesh"] for each in found}
-        found += (each | {"from": source} for each in verdicts(address) if each["mesh"] not in answered)
+        found += (each | {"from": source} for each in evaluate(address)[0] if each["mesh"] not in answered)
     if not found:
-        raise failure
+        no_mesh = LocalError("no-mesh", "this node is in no mesh", "join one with `smeg-cli up CODE`")
+        raise errors[-1] if errors else no_mesh
     for view in dashboard.meshes.values():
         if any(each["mesh"] == view.name for each in found):
             view.facts.settings.check_rules_known(view.name)

@@ -50,9 +50,9 @@ def test_a_member_that_is_reported_as_agreeing_has_the_change(seed: int, writer:
     def converged() -> bool:
         answer = converge(own)
         view = own.dashboard.find("demo")
-        if answer["digest"] == before or view.agreed is None or view.agreed.root != view.digest:
+        if answer["digest"] == before or view.comparison is None or view.comparison.root != view.digest:
             return False
-        agreeing = {view.display_name(key) for key in view.agreed.agreeing}
+        agreeing = {view.display_name(key) for key in view.comparison.agreeing}
         assert all(alias(own, host) == "new" for host in world.hosts if host.name in agreeing)
         assert agreeing.isdisjoint(row["name"] for row in answer["lacking"])
         return bool(answer["converged"])

@@ -80,7 +80,7 @@ def test_a_route_is_drawn_from_bridge_to_bridge_to_distant_meshes() -> None:
     chain = [("node bridge", "distant nice"), ("distant nice", "bridge far of distant nice"),
              ("bridge far of distant nice", "distant rome")]  # fmt: skip
     assert links(graph, EdgeKind.BRIDGE) == set(chain)
-    assert graph.nodes["distant rome"].kind is NodeKind.DISTANT
+    assert graph.nodes["distant rome"].kind is NodeKind.REMOTE_MESH
     assert graph.nodes["node bridge"].marks == ("bridge",)
 
 

@@ -1,1 +1,1 @@
-"""The answers about the access rules (ACL) of a mesh, and the answer of `why SOURCE DESTINATION`."""
+"""Reports on the access rules (ACL) of a mesh, and evaluates them for `why SOURCE DESTINATION`."""

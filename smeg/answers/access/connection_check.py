@@ -1,4 +1,4 @@
-"""The answer of `why SOURCE DESTINATION`: finds the two ends that a person means, and has the rules judge them."""
+"""Resolves the two arguments of `why SOURCE DESTINATION`, and evaluates the access rules (ACL) for that connection."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from smeg.rules.verdicts import Evaluator, Side
 
 
 class ConnectionCheck:
-    """`mesh` is the id of the mesh with these rules. `meshes` maps the ids of this node's meshes to their names."""
+    """`mesh` is the id of the mesh that has these rules. `meshes` maps the ids of this node's meshes to their names."""
 
     def __init__(
         self,
@@ -37,28 +37,31 @@ class ConnectionCheck:
         self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
 
     def answer(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> AccessVerdict:
-        """`resolve` replaces a given name by its target. The words of the rules come before given names. Raises
-        `LocalError`."""
+        """`resolve` replaces the name of a DNS record by its target. Keywords and groups of the rules take precedence
+        over DNS records. Raises `LocalError`."""
         try:
             services = read_service(port) if port else EVERYTHING
         except ValueError as error:
             raise LocalError("bad-argument", f"the port {error}", "give one such as 443, 53/udp or ssh") from error
-        words = {ALL, INTERNET, *self._access.groups}
+        keywords = {ALL, INTERNET, *self._access.groups}
         names = [
-            self._canonical(text if _canonical(text) in words else resolve(text)) for text in (source, destination)
+            self._without_zone(text if _canonical(text) in keywords else resolve(text))
+            for text in (source, destination)
         ]
         judge = Evaluator(self._access, names)
-        one, other = self._find(judge, names[0], is_source=True), self._find(judge, names[1], is_source=False)
-        verdict = judge.verdict(one, other, services)
-        missing = dict.fromkeys(each.entity.id for each in (one, other) if judge.is_stand_in(each))
+        sender, receiver = self._find(judge, names[0], is_source=True), self._find(judge, names[1], is_source=False)
+        verdict = judge.verdict(sender, receiver, services)
+        missing = dict.fromkeys(each.entity.id for each in (sender, receiver) if judge.is_stand_in(each))
         rule = verdict.rule
         lines = LINE_BREAK.split(self._signed.text or "")[rule.line - 1 : rule.last] if rule is not None else []
         replaced = (
-            () if verdict.allowed else filter(None, (self._note_on_predecessor(each.entity) for each in (one, other)))
+            ()
+            if verdict.allowed
+            else filter(None, (self._stale_binding_note(each.entity) for each in (sender, receiver)))
         )
         return {
-            "from": self._shown(one),
-            "to": self._shown(other),
+            "from": self._shown(sender),
+            "to": self._shown(receiver),
             "allowed": verdict.allowed,
             "line": rule.line if rule is not None and rule.line else None,
             "rule": " ".join(map(str.strip, lines)),
@@ -67,8 +70,9 @@ class ConnectionCheck:
             "notes": [*(f"nobody has {each} now" for each in missing), *filter(None, [verdict.note]), *replaced],
         }
 
-    def _note_on_predecessor(self, host: Entity) -> str:
-        """Empty unless the rules were signed for another machine with the name of this member."""
+    def _stale_binding_note(self, host: Entity) -> str:
+        """Rules bind names to node ids when they are signed. Explain if this member's name is bound to an older
+        node."""
         ids = self._signed.names.get(host.name, ())
         if host.kind is not Kind.MEMBER or not ids or host.id in ids:
             return ""
@@ -84,22 +88,19 @@ class ConnectionCheck:
     def _is_offline(self, host: Entity) -> bool:
         return host.kind is Kind.MEMBER and host.via <= self._offline
 
-    def _canonical(self, text: str) -> str:
-        """A name as rules write it. It may also be one from DNS, such as web.home.smeg."""
+    def _without_zone(self, text: str) -> str:
+        """The name in the form that the rules use. The text may be an FQDN, such as web.home.smeg."""
         labels = text.strip().rstrip(".").split(".")
         if as_network(text.strip()) is None and self._mesh in (zone := [label_or_text(each) for each in labels[1:-1]]):
             text = ".".join(labels[: 1 + zone.index(self._mesh)])
         return _canonical(text)
 
     def _find(self, judge: Evaluator, name: str, is_source: bool) -> Side:
-        """The one end that a name stands for. Raises `LocalError`."""
+        """The single source or destination that a name stands for. Raises `LocalError`."""
         found = self._ends(judge, name, is_source)
-        if (
-            len(found) > 1
-            and name not in (ALL, *self._access.groups)
-            and (hosts := find_hosts(self._access.entities, name))
-        ):
-            # As in DNS, a name means the member that is online.
+        is_group = name in (ALL, *self._access.groups)
+        if len(found) > 1 and not is_group and (hosts := find_hosts(self._access.entities, name)):
+            # As in DNS, a duplicate name means the member that is online.
             found = [each for each in found if not self._is_offline(each.entity)]
             if len(found) != 1:
                 raise ambiguous(
@@ -124,18 +125,22 @@ class ConnectionCheck:
     def _ends(self, judge: Evaluator, name: str, is_source: bool) -> list[Side]:
         if (network := as_network(name)) is not None:
             found = [each for each in judge.at(network, is_source) if not judge.is_stand_in(each)]
-            return found[:1] if found and (found[0].index is None or found[0].address == network) else _whole(found)
+            return (
+                found[:1]
+                if found and (found[0].index is None or found[0].address == network)
+                else _without_subranges(found)
+            )
         if name == INTERNET:
             return judge.ends(name, is_source)
         if name == ALL or name in self._access.groups:
-            return _whole(judge.ends(name, is_source))
+            return _without_subranges(judge.ends(name, is_source))
         if hosts := find_hosts(self._access.entities, name):
             return [judge.end(self._access.entities.index(each)) for each in hosts]
         meshes = [each for each, its_name in self._other_meshes.items() if name in (f"mesh:{each}", f"mesh:{its_name}")]
         if meshes and is_source:
             return [judge.at(overlay_prefix(each), is_source)[0] for each in meshes]
-        # Other names in the rules stand for whoever had them when the rules were signed.
-        return _whole(judge.ends(name, is_source)) if name.startswith(PREFIXES) else []
+        # Any other name in the rules is bound to the node that had it when the rules were signed.
+        return _without_subranges(judge.ends(name, is_source)) if name.startswith(PREFIXES) else []
 
     def _shown(self, end: Side) -> str:
         entity = end.entity
@@ -148,18 +153,18 @@ class ConnectionCheck:
 
 
 def find_hosts(entities: Iterable[Entity], text: str) -> list[Entity]:
-    """The members and phones that a text may mean."""
+    """The members and devices that a name or id may refer to."""
     return [each for each in naming_of_hosts(entities).meanings(_canonical(text)) if each is not None]
 
 
 def _canonical(text: str) -> str:
-    """A text that is no name stays as it is, so that the error can show it."""
+    """An invalid name is returned unchanged, so that the error can quote it."""
     try:
         return canonical_name(text)
     except ValueError:
         return text
 
 
-def _whole(ends: Iterable[Side]) -> list[Side]:
-    """The ends without the parts of networks."""
+def _without_subranges(ends: Iterable[Side]) -> list[Side]:
+    """Leave out the pieces into which the rules have split a network."""
     return [each for each in ends if not each.entity.is_part]

@@ -1,4 +1,5 @@
-"""The answers about the rules of a mesh: what they say, who enforces them, and what other rules would change."""
+"""Reports on a mesh's access rules (ACL): their text, which members enforce them, and the effect of a proposed
+change."""
 
 from __future__ import annotations
 
@@ -39,7 +40,7 @@ _FORGEABLE = {
 
 
 class RulesReport:
-    """`meshes` maps the ids of this node's meshes to their names. `wall` is in seconds since 1970."""
+    """`meshes` maps the ids of this node's meshes to their names. `wall` is Unix time."""
 
     def __init__(self, view: MeshView, meshes: Mapping[str, str], wall: int) -> None:
         self._view = view
@@ -53,19 +54,19 @@ class RulesReport:
         return known_entities(self._view.facts.at(self._wall))
 
     def show(self) -> RulesInForce:
-        """The rules, and which members enforce them."""
-        signed, present = rules_of(self._current), self._current
+        """The rules in force, the concurrent versions that lost to them (`lost`), and which members enforce them."""
+        signed, current = rules_of(self._current), self._current
         entities = self._entities
         winner, lost = self._merged_state.winner, [self._lost_rules(each) for each in self._merged_state.lost]
-        made = winner.change if winner is not None and winner.change.at else present
+        change = winner.change if winner is not None and winner.change.at else current
         rows = self._enforcement_rows(signed)
         return {
             "mesh": self._view.reference,
-            "version": present.version if present is not None else 0,
+            "version": current.version if current is not None else 0,
             "highest": self._merged_state.highest_number,
-            "text": signed.numbered(present.version).text if present is not None else None,
-            "signed": made.at if made is not None else None,
-            "by": self._signer(made.by) if made is not None else "",
+            "text": signed.numbered(current.version).text if current is not None else None,
+            "signed": change.at if change is not None else None,
+            "by": self._signer(change.by) if change is not None else "",
             "trial_until": signed.until or None,
             "members": rows,
             "phones": sum(entity.kind is Kind.DEVICE for entity in entities),
@@ -91,7 +92,7 @@ class RulesReport:
         return {"version": change.number, "by": self._signer(change.by), "signed": change.at or None, "text": text}
 
     def _signer(self, certificate: bytes) -> str:
-        """The name of the member with the admin key for which this is the hash of a certificate."""
+        """The name of the admin whose certificate has this hash. Empty if the certificate is unknown."""
         snapshot = self._view.snapshot
         issuer = snapshot.authority.issuers.get(certificate) if snapshot is not None else None
         if not isinstance(issuer, AdminCertificate):
@@ -102,22 +103,25 @@ class RulesReport:
         return founders[0] if len(founders) == 1 else "an admin"
 
     def _enforcement_rows(self, signed: SignedRules) -> list[EnforcingMember]:
-        """A row for each member. An older member cannot enforce these rules if it allows more than they do."""
+        """A row for each member. Versions before `FIXED_IN` have a bug that makes them allow too much under some
+        rules."""
         table = self._view.table
         older = {key for key, member in table.items() if is_before(member.record, FIXED_IN)}
         holes = wrongly_allowed(signed.access(self._entities), older) if older and signed.text is not None else {}
         return [self._enforcement_row(key, holes.get(key, ())) for key in table]
 
-    def _enforcement_row(self, key: NodeKey, wrongly: Sequence[Entity]) -> EnforcingMember:
-        """Whether a member enforces the newest rules. It gives the rights of a wide network to `wrongly`."""
-        member, present = self._view.table[key], self._current
+    def _enforcement_row(self, key: NodeKey, over_allowed: Sequence[Entity]) -> EnforcingMember:
+        """Whether a member enforces the newest rules. It would treat `over_allowed` as part of a wider network."""
+        member, current = self._view.table[key], self._current
         version, problem = read_body(self._view.facts.annexes.get(key, {}))
-        # Rules came with the same version of gossip as encrypted relaying.
+        # Access rules were introduced with this version of the gossip protocol.
         if member.record.protocol < Since.RULES:
             problem = "runs an older version of smegmesh"
-        elif wrongly and not problem:
-            problem = f"takes {in_words(wrongly, 'and')} for part of a wide network; upgrade it to {FIXED_IN} or later"
-        wanted = present.version if present is not None and present.value else 0
+        elif over_allowed and not problem:
+            problem = (
+                f"takes {in_words(over_allowed, 'and')} for part of a wide network; upgrade it to {FIXED_IN} or later"
+            )
+        wanted = current.version if current is not None and current.value else 0
         liveness = self._view.state_of(key)
         if problem:
             state = "cannot"
@@ -134,8 +138,9 @@ class RulesReport:
         }
 
     def check(self, text: str, connection: Incoming | None = None) -> CheckedRules:
-        """The mistakes in other rules, and the access that members would gain or lose by them."""
-        former = map(node_id, self._view.gone.nodes())
+        """Validate proposed rules, and list the access that members would gain or lose. `connection` is the user's own
+        ssh session, for a lockout warning."""
+        former = map(node_id, self._view.former_members.nodes())
         checked = check_proposal(text, self._entities, self._meshes, rules_of(self._current), former)
         signed = checked.signed
         enforced = SignedRules("") if self._view.facts.settings.are_rules_lost else rules_of(self._current)
@@ -145,8 +150,8 @@ class RulesReport:
         own = None if checked.mistakes else self._view.own
         return {
             "outdated": outdated,
-            "mistakes": _remarks(checked.mistakes),
-            "warnings": _remarks(checked.warnings),
+            "mistakes": _mistake_rows(checked.mistakes),
+            "warnings": _mistake_rows(checked.warnings),
             "blocks_everything": not allows and not checked.mistakes,
             "moved": list(checked.moved),
             "changes": [
@@ -160,8 +165,8 @@ class RulesReport:
         }
 
     def why(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> Allowed:
-        """Whether a member reaches another one, and by which rule. `resolve` replaces a given name by its target.
-        Raises `LocalError`."""
+        """Whether the rules allow a connection, and by which rule. `resolve` replaces the name of a DNS record by its
+        target. Raises `LocalError`."""
         signed = rules_of(self._current)
         meshes = {self._view.id: self._view.name, **self._meshes}
         question = ConnectionCheck(signed, self._entities, self._view.id, meshes, self._view.pruned)
@@ -171,10 +176,10 @@ class RulesReport:
         return {"mesh": self._view.name, **judgement, "version": version}
 
     def address_of(self, name: str) -> str:
-        """The address by which other meshes know a member or a phone. Empty if there is no such one."""
+        """The address of a member or a device. Empty unless exactly one has this name."""
         found = find_hosts(self._entities, name)
         return str(found[0].networks[0].network_address) if len(found) == 1 else ""
 
 
-def _remarks(remarks: Diagnostics) -> list[RulesMistake]:
+def _mistake_rows(remarks: Diagnostics) -> list[RulesMistake]:
     return [{"line": line, "message": message} for line, message in remarks]

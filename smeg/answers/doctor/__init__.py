@@ -1,1 +1,1 @@
-"""The checks of `doctor`, and their findings."""
+"""Turns facts about a host into the findings of `smeg-cli doctor`. `smeg/steps/doctor.py` gathers the facts."""

@@ -1,7 +1,7 @@
-"""The checks of `smeg-cli doctor`, with advice for each that fails. `smeg/steps/doctor.py` gathers the facts.
+"""Runs the checks of `smeg-cli doctor` on the facts that `smeg/steps/doctor.py` has gathered, and gives advice.
 
-Every check has a result, even if all is well, so that the user sees what was checked. If a fact could not be
-determined, the result is "unknown", not an error. These are pure functions.
+Every check has a result, even if it passes, so that the user sees what was checked. If a fact could not be determined,
+the result is "unknown", not an error. These are pure functions.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from smeg.public_addresses import is_public
 __all__ = ["CHECKS", "OVERHEAD", "Check", "DaemonFacts", "Facts", "Finding", "State", "findings"]
 
 OVERHEAD = 80
-"""Bytes that WireGuard adds to a packet over IPv6: 40 IPv6, 8 UDP, 32 its own. Over IPv4 it is 60."""
+"""The bytes that WireGuard adds to a packet over IPv6: 40 for IPv6, 8 for UDP and 32 of its own. Over IPv4 it is 60."""
 
 INSTALL_NEWEST = "GOBIN=/tmp go install golang.zx2c4.com/wireguard@latest && install /tmp/wireguard /usr/local/bin/"
 """A command that installs the newest wireguard-go where smeg-node looks for it."""
@@ -43,12 +43,8 @@ def _daemon(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("daemon", State.WRONG if facts.is_daemon_silent else State.WARNING, error.message, error.hint)
     elif facts.daemon.version != facts.version:
         message = f"smeg-node is version {facts.daemon.version}, but smeg-cli is {facts.version}"
-        yield Finding(
-            "version",
-            State.WARNING,
-            message,
-            "run `smeg-cli service restart`; if they still differ, install both from the same release",
-        )
+        hint = "run `smeg-cli service restart`; if they still differ, install both from the same release"
+        yield Finding("version", State.WARNING, message, hint)
     else:
         yield Finding("version", State.GOOD, f"smeg-node and smeg-cli are version {facts.version}")
     if facts.daemon is not None:
@@ -57,7 +53,7 @@ def _daemon(facts: Facts, config: Config) -> Iterable[Finding]:
         yield from (Finding("daemon", State.WARNING, message, hint) for message, hint in facts.daemon.notes)
 
 
-def _rights(facts: Facts, config: Config) -> Iterable[Finding]:
+def _privileges(facts: Facts, config: Config) -> Iterable[Finding]:
     if facts.daemon is None or (rights := facts.daemon.rights) is None:
         return
     if rights["why_root"]:
@@ -76,10 +72,10 @@ def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("wireguard", State.WARNING, "the backend is dry-run, so there is no interface and no traffic",
                       "set `backend: auto` in the configuration")  # fmt: skip
         return
-    kernel = facts.module is not None
-    is_tun_closed = facts.root and bool(facts.tun)
-    userspace = facts.program is not None and facts.tun is not None and not is_tun_closed
-    if config.backend in ("auto", "kernel") and kernel:
+    has_kernel = facts.module is not None
+    is_tun_denied = facts.root and bool(facts.tun)
+    userspace = facts.program is not None and facts.tun is not None and not is_tun_denied
+    if config.backend in ("auto", "kernel") and has_kernel:
         detail = "has WireGuard" if facts.module == "loaded" else "can load WireGuard when needed"
         yield Finding("wireguard", State.GOOD, f"kernel {facts.release} {detail}")
     elif config.backend in ("auto", "userspace") and userspace:
@@ -95,13 +91,13 @@ def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("wireguard", State.GOOD, f"smeg-node has WireGuard interfaces (backend: {detail})")
         yield from _speed(facts)
     else:
-        missing = [] if kernel else [f"kernel {facts.release} has no WireGuard"]
+        missing = [] if has_kernel else [f"kernel {facts.release} has no WireGuard"]
         missing += [] if facts.program else [f"{config.wireguard_program} is not installed"]
         missing += [] if facts.tun is not None else ["there is no /dev/net/tun"]
-        missing += [f"root cannot open /dev/net/tun: {facts.tun}"] if is_tun_closed else []
+        missing += [f"root cannot open /dev/net/tun: {facts.tun}"] if is_tun_denied else []
         hint = "run `modprobe wireguard`, or install wireguard-go and run `modprobe tun`"
         if facts.program and not userspace and config.backend != "kernel":
-            hint = NO_BACKEND.hint("closed_tun" if is_tun_closed else "tun")
+            hint = NO_BACKEND.hint("closed_tun" if is_tun_denied else "tun")
         yield Finding("wireguard", State.WRONG, "; ".join(missing), hint)
     if facts.daemon is None and not facts.access_denied and not facts.net_admin:
         yield Finding("permission", State.WARNING, "this user is not allowed to create network interfaces",
@@ -113,7 +109,7 @@ def _speed(facts: Facts) -> Iterable[Finding]:
     version, has_faster = facts.slow_program
     if version:
         steps = [] if has_faster else [f"install a newer one, for example with Go 1.21 or later: `{INSTALL_NEWEST}`"]
-        # The process of wireguard-go goes on during a restart of smeg-node, so that no packet is lost.
+        # wireguard-go keeps running during a restart of smeg-node, so that no packet is lost.
         if facts.daemon is not None:
             steps.append("stop smeg-node and start it, because a restart keeps the old one")
         message = f"wireguard-go {version} is slow: newer versions are about five times as fast"
@@ -256,6 +252,6 @@ def _dns(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 CHECKS: tuple[Check, ...] = (
-    _daemon, _rights, _wireguard, _ipv6, _forwarding, _ports, _endpoint, _clock, _mtu, _routing_rules, check_ports,
+    _daemon, _privileges, _wireguard, _ipv6, _forwarding, _ports, _endpoint, _clock, _mtu, _routing_rules, check_ports,
     _dns,
 )  # fmt: skip

@@ -1,4 +1,4 @@
-"""The input and the output of `smeg-cli doctor`: the facts about a host, and the findings."""
+"""Defines the input and the output of the checks of `smeg-cli doctor`: the facts about a host, and the findings."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class State(StrEnum):
     """It works or may work, but deserves attention."""
     WRONG = "wrong"
     UNKNOWN = "unknown"
-    """This could not be found out here."""
+    """The check could not be run on this host."""
 
 
 class Finding(Struct, frozen=True):
@@ -27,20 +27,17 @@ class Finding(Struct, frozen=True):
     state: State
     message: str
     hint: str = ""
-    """The advice to the user. There always is one if something is wrong."""
+    """Advice for the user. A `WRONG` finding always has one."""
 
 
 class DaemonFacts(Struct, frozen=True):
-    """The facts that a running daemon reports about itself."""
-
     version: str
     gossip_port: int
     problems: tuple[tuple[str, str], ...] = ()
-    """Each has a message and a hint."""
+    """Pairs of a message and a hint, like `notes`."""
     notes: tuple[tuple[str, str], ...] = ()
-    """Each has a message and a hint."""
     backends: frozenset[str] = frozenset()
-    """The backends of its interfaces. They work, whatever this process can see."""
+    """The WireGuard backends in use. They are known to work, even if this process cannot detect them."""
     serves: tuple[str, ...] = ()
     """The addresses at which it answers DNS queries."""
     tunnels: tuple[tuple[str, int], ...] = ()
@@ -50,7 +47,7 @@ class DaemonFacts(Struct, frozen=True):
     has_public_peers: bool = False
     """Whether each of its meshes has another living peer with a public address."""
     has_devices: bool = False
-    """Whether devices connect to it, as their first peer or as their spare."""
+    """Whether it is the primary or backup peer of any device."""
     member_ports: tuple[int, ...] = ()
     """The UDP ports of other members."""
     zone: str = ""
@@ -58,24 +55,24 @@ class DaemonFacts(Struct, frozen=True):
     meshes: Mapping[str, str] = field(default_factory=dict)
     """The id of each mesh, by the name of its interface."""
     rights: DaemonPrivileges | None = None
-    """None for release 4 and older."""
+    """The daemon's user and capabilities. None for release 4 and older."""
     wireguard_versions: tuple[str, ...] = ()
-    """The versions of the processes of wireguard-go that run its interfaces."""
+    """The versions of its running wireguard-go processes."""
     lan_only_warnings: tuple[tuple[str, str], ...] = ()
     """A message and a hint for each mesh that works only in one private network."""
     non_admin_interfaces: frozenset[str] = frozenset()
-    """The interfaces of the meshes in which it is no admin, and so serves no short codes."""
+    """The interfaces of the meshes in which it is not an admin, and so needs no port for invitation codes."""
 
 
 class MeshPortTest(Struct, frozen=True):
-    """The results of a test in which members of one mesh sent packets to this host."""
+    """The results of a test in which members of one mesh probed this host's ports."""
 
     interface: str
     port: int
     """The UDP port of this interface."""
     results: tuple[PortTest, ...] = ()
-    """For each member: its name as `member`, and whether `tcp`, `udp` and `ping` arrived. Tests that it could not do
-    are missing."""
+    """For each member: its name as `member`, and whether `tcp`, `udp` and `ping` arrived. Skipped probes are
+    missing."""
     unanswered: tuple[str, ...] = ()
     """Members that were asked and have not answered."""
     too_old: tuple[str, ...] = ()
@@ -92,25 +89,25 @@ class Firewall(Struct, frozen=True):
     ports: Mapping[Port, tuple[str, ...]] = field(default_factory=dict)
     """The commands that open each port of this host. There are none if a rule already opens the port."""
     pings: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
-    """The commands that let in pings from members, by the interface of their mesh."""
+    """The commands that allow pings from members, by the interface of their mesh."""
     outgoing: tuple[str, ...] = ()
-    """The commands that let out packets to other members, if the firewall may drop them."""
+    """The commands that allow outgoing packets to other members, if the firewall may drop them."""
 
 
 class Facts(Struct, frozen=True):
-    """The facts about a host. A value is None or empty if it could not be found out."""
+    """The facts about a host. A value is None or empty if it could not be determined."""
 
     version: str
-    """The version of this program."""
+    """The version of smeg-cli."""
     release: str
-    """The release of the kernel."""
+    """The kernel release, as in `uname -r`."""
     root: bool
     net_admin: bool
     """Whether this process may create network interfaces."""
     module: str | None
-    """The state of the kernel module: `loaded`, `there` if it can be loaded, or None."""
+    """The state of the WireGuard kernel module: `loaded`, `there` if it can be loaded, or None."""
     program: str | None
-    """The program that runs WireGuard in user space."""
+    """The path of the userspace WireGuard implementation."""
     tun: str | None
     """The reason why /dev/net/tun cannot be used. Empty if it can be used, None if it does not exist."""
     ipv6: bool
@@ -119,36 +116,34 @@ class Facts(Struct, frozen=True):
     can_forward_per_interface: bool
     """Whether the kernel can turn on forwarding for a single interface."""
     listening: Mapping[tuple[str, int], str] = field(default_factory=dict)
-    """The reason why each protocol and port cannot be bound. Empty if it can."""
+    """The error in binding each protocol and port. Empty if it can be bound."""
     synchronised: bool | None = None
     """Whether the kernel's clock is synchronised."""
     wall: float = 0.0
-    """In seconds since 1970."""
+    """The current Unix time."""
     slow_program: tuple[str, bool] = ("", False)
-    """The version of the wireguard-go that is in use here, or would be, if it is a slow one, and whether this host also
-    has a fast one."""
+    """The version of wireguard-go if it is a slow one, and whether a faster one is installed too."""
     installed: float = 0.0
-    """When this program was installed, in seconds since 1970."""
+    """When smeg-cli was installed, in Unix time."""
     link: tuple[str, int] | None = None
     """The interface of the default route, and its MTU in bytes."""
     addresses: tuple[str, ...] = ()
     """The addresses at which others may reach this host."""
     links: tuple[str, ...] = ()
-    """The interfaces at which packets of other hosts arrive."""
+    """The interfaces that have `addresses`."""
     tests: tuple[MeshPortTest, ...] = ()
     firewalls: tuple[Firewall, ...] = ()
     """The active firewalls."""
     rules_removed: bool = False
-    """Whether systemd-networkd removes the routing rules of the meshes."""
+    """Whether systemd-networkd removes smeg-node's policy routing rules."""
     firewall_errors: tuple[str, ...] = ()
-    """The reasons why firewalls could not be read. Mostly a permission is missing."""
+    """The errors in reading the firewalls, usually for lack of permission."""
     names: Mapping[str, str] = field(default_factory=dict)
     """For each host name in an endpoint, the reason why it cannot be resolved. Empty if it can."""
     resolver_error: str | None = None
-    """The reason why this host's resolver does not ask the daemon for names. Empty if it does, None if the daemon
-    serves none."""
+    """Why this host's resolver does not query the daemon. Empty if it does, None if the daemon serves no DNS."""
     code_port: int = 0
-    """The TCP port at which others can use a short code of this host. 0 if there is none."""
+    """The TCP port on which this host serves an invitation code. 0 if there is none."""
     daemon: DaemonFacts | None = None
     daemon_error: Problem | None = None
     """The reason why no daemon answers, if none does."""

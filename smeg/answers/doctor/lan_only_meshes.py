@@ -1,7 +1,6 @@
-"""Finds the meshes that work only in one private network, for `up` and `doctor`.
+"""Detects meshes that work only within one LAN because no peer has a public address, for `up` and `doctor`.
 
-Such a mesh is healthy until a laptop leaves that network. Only the list of members is used: no service on the internet
-is asked for the router's address.
+Such a mesh is healthy until a laptop leaves that LAN. Only the member list is used; no external service is queried.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Evaluates the test in which members send packets to this host, and says how to open the ports that they missed.
+"""Evaluates the test in which other members probe this host's ports, and explains how to open those that are closed.
 
-If no member could run the test, the finding names the active firewalls instead. A machine behind NAT that connects to
-other peers needs no open port, unless its owner has asked for one.
+If no member could run the test, the finding names the active firewalls instead. A host behind NAT that connects to
+other peers needs no open port, unless its configuration asks it to accept connections.
 """
 
 from __future__ import annotations
@@ -36,21 +36,20 @@ class _Result(NamedTuple):
     """The members whose packets arrived."""
     missed: list[str]
     is_doubtful: bool = False
-    """Whether only members have missed this UDP port that may be unable to send UDP."""
+    """Whether this UDP port was missed only by members whose own networks may block UDP."""
 
 
 def own_ports(facts: Facts, config: Config) -> list[Port]:
-    """The ports of this host that other hosts have to reach."""
+    """The ports of this host that other hosts have to reach: gossip, WireGuard, and TCP for invitation codes."""
     daemon = facts.daemon
     tunnels = {name: port for name, port in daemon.tunnels if port} if daemon is not None else {}
     tunnels = tunnels or {"": config.wireguard_port}
-    codes = [port for name, port in tunnels.items() if daemon is None or name not in daemon.non_admin_interfaces]
-    return peer_ports(_gossip_port(facts, config), tunnels.values(), [*codes, facts.code_port])
+    code_ports = [port for name, port in tunnels.items() if daemon is None or name not in daemon.non_admin_interfaces]
+    return peer_ports(_gossip_port(facts, config), tunnels.values(), [*code_ports, facts.code_port])
 
 
 def ports_found_closed(facts: Facts, config: Config) -> set[Port]:
-    """The own ports at which packets of members did not arrive. If no member answers at all, these are all own
-    ports."""
+    """This host's ports at which no member's probe has arrived. If no member responds at all, that is every port."""
     if _nobody_answers(facts):
         return set(own_ports(facts, config))
     found = [each for test in facts.tests for each in _results(test, facts, config)]
@@ -59,7 +58,7 @@ def ports_found_closed(facts: Facts, config: Config) -> set[Port]:
 
 def check_ports(facts: Facts, config: Config) -> Iterator[Finding]:
     findings = [finding for test in facts.tests for finding in _test_findings(test, facts, config)]
-    # Behind a router that translates addresses, members can test pings, but do not know which address to dial.
+    # Behind NAT, members can ping through the tunnel, but know no address at which to probe the ports.
     if not any("tcp" in result or config.is_client for test in facts.tests for result in test.results):
         findings.append(_NO_PORT_NEEDED if _only_dials_out(facts, config) else _untested_finding(facts, config))
     elif all(finding.state is State.GOOD for finding in findings):
@@ -68,15 +67,14 @@ def check_ports(facts: Facts, config: Config) -> Iterator[Finding]:
 
 
 def commands_to_open(facts: Facts, config: Config) -> list[str]:
-    """The commands that open the own ports, for firewalls that may drop packets to them."""
+    """The commands that open this host's ports in the firewalls that may block them."""
     ports = own_ports(facts, config)
-    closing = _blocking_firewalls(facts)
-    return list(dict.fromkeys(command for each in closing for port in ports for command in each.ports.get(port, ())))
+    blocking = _blocking_firewalls(facts)
+    return list(dict.fromkeys(command for each in blocking for port in ports for command in each.ports.get(port, ())))
 
 
 def _blocking_firewalls(facts: Facts) -> list[Firewall]:
-    """Firewalls that may keep members out. If no member answers, this includes firewalls that only drop what they
-    list."""
+    """The firewalls that drop by default. If no member responds, all firewalls are suspect."""
     return [firewall for firewall in facts.firewalls if firewall.closes or _nobody_answers(facts)]
 
 
@@ -93,8 +91,8 @@ def _only_dials_out(facts: Facts, config: Config) -> bool:
 
 
 def _needs_no_port(test: MeshPortTest, facts: Facts, config: Config) -> bool:
-    """Whether the closed ports in this test are no fault. If a router forwards one port, it should forward the other.
-    And the members in its own network dial a peer."""
+    """Whether the closed ports in this test are harmless, because this host only dials out. They are a fault if the
+    router forwards just one of the ports, or if this host is a peer that members in its own LAN cannot reach."""
     if facts.daemon is None or not _only_dials_out(facts, config):
         return False
     tested = [result for result in test.results if "tcp" in result]
@@ -106,14 +104,11 @@ def _needs_no_port(test: MeshPortTest, facts: Facts, config: Config) -> bool:
 
 
 def _results(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[_Result]:
-    """The result for each tested port, and for pings through the mesh."""
+    """The result for each probed port, and for pings through the mesh."""
     needs_ports = not config.is_client and not _needs_no_port(test, facts, config)
     ports = [("tcp", _gossip_port(facts, config)), ("udp", test.port)] if needs_ports else []
-    for port in (*ports, None):
-        if port is None:
-            field, label = "ping", f"{test.interface} (pings)"
-        else:
-            field, label = port[0], f"{port[0].upper()} port {port[1]}"
+    probes = [(port, port[0], f"{port[0].upper()} port {port[1]}") for port in ports]
+    for port, field, label in (*probes, (None, "ping", f"{test.interface} (pings)")):
         reached = [result["member"] for result in test.results if result.get(field) is True]
         missed = [result["member"] for result in test.results if result.get(field) is False]
         if reached or missed:
@@ -160,13 +155,13 @@ def _test_findings(test: MeshPortTest, facts: Facts, config: Config) -> Iterator
 
 
 def _unreached_ports(facts: Facts, config: Config) -> list[Port]:
-    """The own ports at which no member's test has arrived. Members never test the ports for short codes."""
+    """This host's ports that no probe has reached. Members never probe the ports for invitation codes."""
     reached = {each.port for test in facts.tests for each in _results(test, facts, config) if each.reached}
     return [port for port in own_ports(facts, config) if port not in reached]
 
 
 def _code_findings(facts: Facts, config: Config) -> Iterator[Finding]:
-    """A closed port for short codes is no fault, because tokens and `add` work without it."""
+    """A closed port for invitation codes ("short codes") is not a fault, because tokens and `add` work without it."""
     if config.is_client or _only_dials_out(facts, config):
         return
     unreached = _unreached_ports(facts, config)
@@ -174,9 +169,8 @@ def _code_findings(facts: Facts, config: Config) -> Iterator[Finding]:
         ports = [port for port in unreached if port[0] == "tcp" and firewall.ports.get(port)]
         if commands := [command for port in ports for command in firewall.ports[port]]:
             message = f"{firewall.name} shows no rule for {in_words(ports)}, which only short codes need"
-            yield Finding(
-                "firewall", State.GOOD, _with_commands(f"{message}; allow it with", commands, [firewall.name])
-            )
+            advice = _with_commands(f"{message}; allow it with", commands, [firewall.name])
+            yield Finding("firewall", State.GOOD, advice)
 
 
 def _how_to_open(facts: Facts, config: Config, port: Port | None, interface: str) -> str:
@@ -209,9 +203,8 @@ def _untested_finding(facts: Facts, config: Config) -> Finding:
         return Finding("firewall", State.GOOD, "nft and iptables show no firewall that drops packets by default")
     commands = commands_to_open(facts, config)
     if not commands:
-        return Finding(
-            "firewall", State.GOOD, f"{with_and(names)} is active, and has firewall rules for the ports of the mesh"
-        )
+        message = f"{with_and(names)} is active, and has firewall rules for the ports of the mesh"
+        return Finding("firewall", State.GOOD, message)
     message = f"{with_and(names)} is active, and {_why_untested(facts)}"
     return Finding("firewall", State.UNKNOWN, message, _with_commands("open the ports with", commands, names))
 
@@ -220,12 +213,8 @@ def _outgoing_findings(facts: Facts) -> Iterator[Finding]:
     for firewall in facts.firewalls:
         if firewall.outgoing:
             message = f"{firewall.name} blocks outgoing packets by default, and does not accept those to other members"
-            yield Finding(
-                "firewall",
-                State.WARNING,
-                message,
-                _with_commands("allow them with", firewall.outgoing, [firewall.name]),
-            )
+            hint = _with_commands("allow them with", firewall.outgoing, [firewall.name])
+            yield Finding("firewall", State.WARNING, message, hint)
 
 
 def _why_untested(facts: Facts) -> str:

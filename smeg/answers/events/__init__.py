@@ -1,1 +1,1 @@
-"""The event stream of the daemon, and the log of changes that users make."""
+"""Derives the event stream of `smeg-cli watch` from state changes, and formats the audit log of user commands."""

@@ -1,6 +1,6 @@
-"""The fields of the log line for a change that a person has made.
+"""Selects the fields of the audit log line for a command that changes something.
 
-Only the listed fields are logged, so the secret argument of a new command stays out of the log.
+The fields are an allowlist, so a secret argument of a new command stays out of the log.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ _ARGUMENTS = (
     "both_ways", "range", "on", "trial",
 )  # fmt: skip
 _FROM_ANSWER = {"node": "node_id", "version": "version", "address": "address"}
-"""The fields of an answer, and their names in the log."""
+"""The logged fields of a response, and their names in the log."""
 
 
 def change_fields(command: str, arguments: Mapping[str, object], answer: Mapping[str, object]) -> dict[str, object]:

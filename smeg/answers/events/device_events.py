@@ -1,4 +1,4 @@
-"""The events of devices. Every member finds them in the annexes of the devices' peers."""
+"""Derives the events about devices, such as `device-added`, by diffing the annexes that the devices' peers publish."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from smeg.model.membership.annex_table import Annexes, labelled
 
 
 def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str]]:
-    """The kind, the device's name and the text of each event. `view` still has the annexes from before."""
+    """The kind, the device's name and the text of each event. `view` still has the old annexes."""
     old = view.facts.annexes
     if new is old:
         return
@@ -20,24 +20,32 @@ def device_changes(view: MeshView, new: Annexes) -> Iterator[tuple[str, str, str
     for peer in sorted({*labelled(old, LABEL), *labelled(new, LABEL)}):
         if peer not in view.table or (old.get(peer) is new.get(peer) and not has_new_sightings):
             continue
-        before, after = ({client.name: client for client in published(each.get(peer, {}))} for each in (old, new))
+        before, after = ({device.name: device for device in published(each.get(peer, {}))} for each in (old, new))
         where = f"on {view.display_name(peer)}"
         for name in sorted(before.keys() - after.keys()):
             yield "device-removed", name, where
-        for name, client in after.items():
+        for name, device in after.items():
             if name not in before:
                 yield "device-added", name, where
-            elif client.wireguard != before[name].wireguard:
+            elif device.wireguard != before[name].wireguard:
                 yield "device-renewed", name, where
-            elif (now := client.details) and (then := before[name].details) and now.disabled != then.disabled:
-                yield "device-disabled" if now.disabled else "device-enabled", name, where
-            # A node that has just joined also learns of connections from long ago.
-            is_followed = name in before or peer == view.own
-            if is_followed and not _seen_by(old, peer, client) and (seen_by := _seen_by(new, peer, client)):
-                yield "device-connected", name, f"for the first time, to {view.display_name(seen_by)}"
+            elif (
+                (new_details := device.details)
+                and (old_details := before[name].details)
+                and new_details.disabled != old_details.disabled
+            ):
+                yield "device-disabled" if new_details.disabled else "device-enabled", name, where
+            # Skip devices that are new to this node: after joining, it also learns of first connections from long ago.
+            is_recent = name in before or peer == view.own
+            if (
+                is_recent
+                and not _handshake_peer(old, peer, device)
+                and (connected_to := _handshake_peer(new, peer, device))
+            ):
+                yield "device-connected", name, f"for the first time, to {view.display_name(connected_to)}"
 
 
-def _seen_by(annexes: Annexes, first_peer: NodeKey, client: StaticClient) -> NodeKey | None:
-    """A peer of the device that has ever had a handshake with it."""
-    peers = (first_peer,) if client.details is None else (first_peer, NodeKey(client.details.spare))
-    return next((peer for peer in peers if sightings.sighting(annexes, peer, client.wireguard).at), None)
+def _handshake_peer(annexes: Annexes, first_peer: NodeKey, device: StaticClient) -> NodeKey | None:
+    """The device's primary or backup peer, if that has ever reported a handshake with the device."""
+    peers = (first_peer,) if device.details is None else (first_peer, NodeKey(device.details.spare))
+    return next((peer for peer in peers if sightings.sighting(annexes, peer, device.wireguard).at), None)

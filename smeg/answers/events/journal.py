@@ -1,8 +1,7 @@
-"""The events of the daemon. They are the differences between each snapshot and the one before it.
+"""Derives the daemon's events by diffing each state snapshot against the previous one, and keeps them in a ring buffer.
 
-The journal gets the same messages as the dashboard, just before the dashboard does. It keeps the last `MAX_EVENTS`
-events, each with a number that only grows. A client asks for the events from a number on, so the daemon need not
-remember its clients. The state in which a mesh starts is not an event.
+The journal gets each message just before the dashboard's `MeshView` does. Events have sequence numbers, and a client
+asks for those from a number on, so the daemon keeps no state for its clients. A mesh's initial state causes no events.
 """
 
 from __future__ import annotations
@@ -29,9 +28,8 @@ from smeg.model.membership.annex_table import Annexes
 
 MAX_EVENTS = 4096
 MAX_PER_CHANGE = 32
-"""The largest number of events of one kind that one change may cause. The rest is counted in one more event. A node
-that joins a mesh of thousands learns of hundreds of members at a time, and earlier events should still be there to
-read."""
+"""The limit for events of one kind from one change. One more event counts the rest. Otherwise joining a mesh of
+thousands would flush the buffer."""
 
 _KIND_BY_REASON: Mapping[str, str] = {
     "leave": "left",
@@ -60,15 +58,15 @@ class Event(Struct, frozen=True):
 
 
 class Journal:
-    """`run` is different after each start. The numbers of events only hold for one run."""
+    """`run` identifies this run of the daemon, for which the sequence numbers are valid. Every `wall` is Unix time."""
 
     def __init__(self, run: str) -> None:
         self._run = run
         self._events: deque[tuple[int, Event]] = deque(maxlen=MAX_EVENTS)
-        """Each event with its time, in seconds since 1970."""
+        """Each event with its Unix time."""
         self._next = 1
         self.problems = ReportedProblems()
-        self._cut_off: dict[str, Problem] = {}
+        self._isolation: dict[str, Problem] = {}
         """By mesh: the problem that was last recorded while this node reaches no member."""
 
     def update(self, message: Message, view: MeshView | None, wall: int) -> list[Event]:
@@ -76,7 +74,7 @@ class Journal:
         events = list(self._events_of(message, view))
         if isinstance(message, m.MeshStopped):
             self.problems.forget_mesh(message.mesh)
-            self._cut_off.pop(message.mesh, None)
+            self._isolation.pop(message.mesh, None)
         elif isinstance(message, m.ProblemsChanged) and (view is not None or not message.mesh):
             mesh = view.name if view is not None else ""
             for kind, problems in zip(("problem", "solved"), self.problems.update(message), strict=True):
@@ -87,7 +85,7 @@ class Journal:
     def record_path_changes(self, view: MeshView, own: NodeKey, wall: int, now: float = 0.0) -> list[Event]:
         """Record and return an event for each member whose path has changed since the last call. `own` is this node."""
         paths = PathReport(view, own, now, wall)
-        changed = sorted(view.history.compare(paths.updated(), wall, now))
+        changed = sorted(paths.update_history())
         events = [_member_event("path", view.table[key], view, paths.describe(key)) for key in changed[:MAX_PER_CHANGE]]
         if len(changed) > MAX_PER_CHANGE:
             events.append(Event("path", view.name, text=f"{len(changed) - MAX_PER_CHANGE} more paths have changed"))
@@ -97,12 +95,13 @@ class Journal:
     def record_isolation(self, view: MeshView, own: NodeKey, wall: int) -> list[Event]:
         """Record and return an event if the dialling of peers has a new result, or a member is heard again."""
         events = []
-        if not view.hears_nobody and (solved := self._cut_off.pop(view.id, None)):
+        if not view.hears_nobody and view.id in self._isolation:
+            solved = self._isolation.pop(view.id)
             events.append(Event("solved", view.name, text=solved.message, code=solved.code))
         if view.hears_nobody and view.dialled:
             for problem in isolation_problems(view, own):
-                if problem != self._cut_off.get(view.id):
-                    self._cut_off[view.id] = problem
+                if problem != self._isolation.get(view.id):
+                    self._isolation[view.id] = problem
                     events.append(Event("problem", view.name, text=problem.message, code=problem.code))
         self._add(events, wall)
         return events
@@ -112,8 +111,8 @@ class Journal:
         self._next += len(events)
 
     def since(self, run: str, number: int | None, last: int, mesh: str) -> Events:
-        """The events from `number` on, in the mesh of this name, or in all if it is empty. If `run` is an earlier one,
-        all events are returned. If `number` is None, the `last` events are."""
+        """The events from `number` on, or the `last` events if `number` is None. If `run` is an earlier run, all events
+        are returned. `mesh` filters by mesh name unless it is empty."""
         first = self._next - len(self._events)
         if number is None:
             start = self._next - last
@@ -214,7 +213,7 @@ def _member_event(kind: str, member: Member, view: MeshView, text: str = "") -> 
 
 
 def _route_events(new: tuple[Route, ...], old: tuple[Route, ...], view: MeshView) -> Iterator[Event]:
-    """An event for each prefix that is reached through other members than before."""
+    """An event for each prefix whose next hops have changed."""
     old_routes, new_routes = _by_prefix(old), _by_prefix(new)
     changed = [
         prefix for prefix in sorted({*old_routes, *new_routes}) if old_routes.get(prefix) != new_routes.get(prefix)

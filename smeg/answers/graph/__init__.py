@@ -1,1 +1,1 @@
-"""The answer of `graph`: the topology of the meshes, in DOT or Mermaid."""
+"""Builds the topology of the meshes for `smeg-cli graph`, and renders it as DOT or Mermaid."""

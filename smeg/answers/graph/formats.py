@@ -1,8 +1,7 @@
-"""Writes a graph as text: in DOT for Graphviz, or in Mermaid for Markdown pages.
+"""Renders the topology graph as text: DOT for Graphviz, or Mermaid for Markdown pages.
 
-Text that members chose, such as their names, is quoted, so that it cannot change the graph. The shape shows the role.
-Words and colours show the state, so that nothing depends on colour alone. The colours are those of Okabe and Ito, which
-colour-blind people can tell apart.
+Text that members control, such as their names, is escaped, so that it cannot alter the graph. The shape shows the role.
+Both words and colours show the state. The colours are from the Okabe-Ito palette, which is safe for colour-blind users.
 """
 
 from __future__ import annotations
@@ -12,29 +11,29 @@ from collections.abc import Mapping
 from smeg.answers.graph.topology import EdgeKind, Graph, Node, NodeKind
 
 MAX_LABEL = 100
-"""Characters of a label that are shown."""
+"""Longer labels are truncated."""
 
 _GREEN, _ORANGE, _RED, _GREY, _BLUE, _SKY = "#009E73", "#E69F00", "#D55E00", "#999999", "#0072B2", "#56B4E9"
-_BY_STATE: Mapping[str, str] = {
+_COLOUR_BY_STATE: Mapping[str, str] = {
     "alive": _GREEN, "daemon-down": _ORANGE, "pruned": _RED, "quarantined": _GREY, "unknown": _GREY,
     "online": _GREEN,
 }  # fmt: skip
-_BY_KIND: Mapping[NodeKind, str] = {
+_COLOUR_BY_KIND: Mapping[NodeKind, str] = {
     NodeKind.MESH: _BLUE,
-    NodeKind.DISTANT: _SKY,
+    NodeKind.REMOTE_MESH: _SKY,
     NodeKind.PEER: _GREY,
     NodeKind.CLIENT: _GREY,
     NodeKind.DEVICE: _GREY,
-    NodeKind.BEHIND: _GREY,
+    NodeKind.PREFIX: _GREY,
     NodeKind.SERVICE: _GREY,
 }
 _DOT_SHAPES: Mapping[NodeKind, str] = {
     NodeKind.MESH: "doublecircle",
-    NodeKind.DISTANT: "circle",
+    NodeKind.REMOTE_MESH: "circle",
     NodeKind.PEER: "box",
     NodeKind.CLIENT: "ellipse",
     NodeKind.DEVICE: "hexagon",
-    NodeKind.BEHIND: "note",
+    NodeKind.PREFIX: "note",
     NodeKind.SERVICE: "component",
 }
 _DOT_LINES: Mapping[EdgeKind, str] = {
@@ -45,11 +44,11 @@ _DOT_LINES: Mapping[EdgeKind, str] = {
 }
 _MERMAID_SHAPES: Mapping[NodeKind, tuple[str, str]] = {
     NodeKind.MESH: ("(((", ")))"),
-    NodeKind.DISTANT: ("((", "))"),
+    NodeKind.REMOTE_MESH: ("((", "))"),
     NodeKind.PEER: ("[", "]"),
     NodeKind.CLIENT: ("([", "])"),
     NodeKind.DEVICE: ("(", ")"),
-    NodeKind.BEHIND: ("[/", "/]"),
+    NodeKind.PREFIX: ("[/", "/]"),
     NodeKind.SERVICE: ("{{", "}}"),
 }
 _MERMAID_LINES: Mapping[EdgeKind, str] = {
@@ -61,44 +60,42 @@ _MERMAID_LINES: Mapping[EdgeKind, str] = {
 
 
 def dot(graph: Graph) -> str:
-    """The graph in the DOT language, which graphviz.org documents."""
     lines = ["digraph meshes {", '  node [fontname="sans-serif", style=solid];',
              '  edge [fontname="sans-serif", fontsize=10];']  # fmt: skip
-    names = _names(graph)
+    ids = _node_ids(graph)
     for key, node in graph.nodes.items():
         style = f", style={_dot_style(node)}" if _dot_style(node) else ""
-        label = "\\n".join(_dot_text(line) for line in _lines(node))
+        label = "\\n".join(_dot_text(line) for line in _label_lines(node))
         attributes = f'shape={_DOT_SHAPES[node.kind]}, color="{_colour(node)}"{style}'
-        lines.append(f'  {names[key]} [label="{label}", {attributes}];')
+        lines.append(f'  {ids[key]} [label="{label}", {attributes}];')
     for edge in graph.edges.values():
         label = f', label="{_dot_text(edge.label)}"' if edge.label else ""
-        lines.append(f"  {names[edge.start]} -> {names[edge.end]} [{_DOT_LINES[edge.kind]}{label}];")
+        lines.append(f"  {ids[edge.start]} -> {ids[edge.end]} [{_DOT_LINES[edge.kind]}{label}];")
     return "\n".join([*lines, "}", ""])
 
 
 def mermaid(graph: Graph) -> str:
-    """The graph as a flowchart of mermaid.js.org."""
-    lines, names, classes = ["flowchart LR"], _names(graph), dict[str, list[str]]()
+    lines, ids, classes = ["flowchart LR"], _node_ids(graph), dict[str, list[str]]()
     for key, node in graph.nodes.items():
         before, after = _MERMAID_SHAPES[node.kind]
-        label = "<br/>".join(_mermaid_text(line) for line in _lines(node))
-        lines.append(f'  {names[key]}{before}"{label}"{after}')
-        classes.setdefault(_colour(node), []).append(names[key])
+        label = "<br/>".join(_mermaid_text(line) for line in _label_lines(node))
+        lines.append(f'  {ids[key]}{before}"{label}"{after}')
+        classes.setdefault(_colour(node), []).append(ids[key])
     for edge in graph.edges.values():
         label = f'|"{_mermaid_text(edge.label)}"|' if edge.label else ""
-        lines.append(f"  {names[edge.start]} {_MERMAID_LINES[edge.kind]}{label} {names[edge.end]}")
+        lines.append(f"  {ids[edge.start]} {_MERMAID_LINES[edge.kind]}{label} {ids[edge.end]}")
     for number, (colour, members) in enumerate(classes.items()):
         lines.append(f"  classDef c{number} stroke:{colour},stroke-width:2px")
         lines.append(f"  class {','.join(members)} c{number}")
     return "\n".join([*lines, ""])
 
 
-def _names(graph: Graph) -> dict[str, str]:
-    """Short names for the nodes. The keys are not used, because they contain text that others chose."""
+def _node_ids(graph: Graph) -> dict[str, str]:
+    """Generated identifiers for the nodes. The keys are not used, because they contain untrusted text."""
     return {key: f"n{number}" for number, key in enumerate(graph.nodes)}
 
 
-def _lines(node: Node) -> list[str]:
+def _label_lines(node: Node) -> list[str]:
     """The lines of text in a node: its name, then its marks and its state."""
     state = "offline" if node.state == "pruned" else node.state
     details = [*node.marks, *([state] if state not in ("", "alive", "online") else [])]
@@ -106,11 +103,11 @@ def _lines(node: Node) -> list[str]:
 
 
 def _colour(node: Node) -> str:
-    return _BY_STATE.get(node.state, _BY_KIND[node.kind])
+    return _COLOUR_BY_STATE.get(node.state, _COLOUR_BY_KIND[node.kind])
 
 
 def _dot_style(node: Node) -> str:
-    if node.state in ("pruned", "quarantined", "offline", "disabled") or node.kind is NodeKind.DISTANT:
+    if node.state in ("pruned", "quarantined", "offline", "disabled") or node.kind is NodeKind.REMOTE_MESH:
         return "dashed"
     return "bold" if "self" in node.marks else ""
 
@@ -126,6 +123,6 @@ def _dot_text(text: str) -> str:
 
 
 def _mermaid_text(text: str) -> str:
-    """The text with Mermaid's own codes for all characters that have a meaning in Mermaid or HTML."""
+    """Replace every character that is special in Mermaid or HTML by its entity code."""
     plain = " .,:/-_()"
     return "".join(each if each.isalnum() or each in plain else f"#{ord(each)};" for each in _printable(text))

@@ -1,9 +1,7 @@
-"""The meshes as a graph for drawing. Its nodes and edges come from the answers of `list-meshes`, `members` and
-`routes`.
+"""Builds the topology graph for `smeg-cli graph` from the responses to `list-meshes`, `members` and `routes`.
 
-A mesh is a node, too. Otherwise thousands of members that all reach each other would need millions of edges. A member
-of several meshes appears once, between them, so a bridge looks like one. These are pure functions: they draw nothing,
-and read no clock.
+Each mesh is a graph node too, because a full mesh of thousands of members would need millions of edges. A member of
+several meshes appears once, with an edge to each.
 """
 
 from __future__ import annotations
@@ -22,22 +20,18 @@ _DEFAULT = "::/0"
 
 
 class NodeKind(StrEnum):
-    """The kinds of nodes in the graph."""
-
     MESH = "mesh"
-    DISTANT = "distant"
+    REMOTE_MESH = "distant"
     """A mesh that this node is not in."""
     PEER = "peer"
     CLIENT = "client"
     DEVICE = "device"
-    BEHIND = "behind"
-    """A prefix behind a member, or the default route."""
+    PREFIX = "behind"
+    """A prefix that a member advertises, or the default route."""
     SERVICE = "service"
 
 
 class EdgeKind(StrEnum):
-    """The kinds of edges."""
-
     MEMBER = "member"
     RELAYED = "carried"
     """From a client to the peer that is its relay, or from a device to its peer."""
@@ -52,7 +46,7 @@ class Node(Struct, frozen=True):
     kind: NodeKind
     label: str
     state: str = ""
-    """For members: `alive`, `daemon-down`, `pruned`, `quarantined` or `unknown`. For devices: their `presence`."""
+    """For members: `alive`, `daemon-down`, `pruned`, `quarantined` or `unknown`. For devices: `online` and the like."""
     marks: tuple[str, ...] = ()
     """For members: some of `self`, `leader`, `bridge` and `exit`."""
 
@@ -65,13 +59,13 @@ class Edge(Struct, frozen=True):
 
 
 class Graph(Struct):
-    """Nodes by key, and edges. Both are in the order in which they were found."""
+    """The nodes by key, and the edges, both in insertion order."""
 
     nodes: dict[str, Node] = field(default_factory=dict)
     edges: dict[tuple[str, str, EdgeKind], Edge] = field(default_factory=dict)
 
     def add(self, node: Node) -> str:
-        """Add a node, and return its key. If there is one with this key, it stays, and gets the marks of both."""
+        """Add a node, and return its key. A node that already has this key gets the marks of both; `alive` wins."""
         known = self.nodes.get(node.key)
         if known is not None:
             marks = tuple(dict.fromkeys((*known.marks, *node.marks)))
@@ -80,7 +74,7 @@ class Graph(Struct):
         self.nodes[node.key] = node
         return node.key
 
-    def join(self, start: str, end: str, kind: EdgeKind, label: str = "") -> None:
+    def add_edge(self, start: str, end: str, kind: EdgeKind, label: str = "") -> None:
         if start != end:
             self.edges.setdefault((start, end, kind), Edge(start, end, kind, label))
 
@@ -98,13 +92,13 @@ def graph_of(
     """`members` is by mesh id. `routes` has the rows of all meshes. Missing values are left out, because the daemon may
     be older."""
     graph = Graph()
-    ids: dict[str, str] = {}
+    mesh_keys: dict[str, str] = {}
     meshes_of: dict[str, set[str]] = {}
     for mesh in meshes:
         mesh_id, name = str(mesh.get("id", "")), str(mesh.get("name", ""))
-        ids.setdefault(name, graph.add(Node(f"mesh {mesh_id}", NodeKind.MESH, name)))
+        mesh_keys.setdefault(name, graph.add(Node(f"mesh {mesh_id}", NodeKind.MESH, name)))
         for row in members.get(mesh_id, ()):
-            key = _member(graph, row, f"mesh {mesh_id}")
+            key = _add_member(graph, row, f"mesh {mesh_id}")
             meshes_of.setdefault(key, set()).add(mesh_id)
     for key, found in meshes_of.items():
         if len(found) > 1:
@@ -115,14 +109,14 @@ def graph_of(
         )
         key, peer = graph.add(node), f"node {device.get('peer')}"
         if peer in graph.nodes:
-            graph.join(key, peer, EdgeKind.RELAYED)
+            graph.add_edge(key, peer, EdgeKind.RELAYED)
     for route in routes:
         if route.get("state") in ("chosen", "standby") and route.get("node"):
-            _route(graph, route, ids)
+            _add_route(graph, route, mesh_keys)
     return graph
 
 
-def _member(graph: Graph, row: MemberRow, mesh: str) -> str:
+def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
     key = f"node {row.get('node', '')}"
     kind = NodeKind.CLIENT if row.get("role") == "client" else NodeKind.PEER
     marks = tuple(mark for mark in ("self", "leader", "exit") if row.get(mark) is True)
@@ -134,49 +128,49 @@ def _member(graph: Graph, row: MemberRow, mesh: str) -> str:
         relay = f"node {relays[0]}"
         if relay not in graph.nodes:
             graph.add(Node(relay, NodeKind.PEER, str(via[0].get("name", "")) if via else ""))
-        graph.join(key, relay, EdgeKind.RELAYED)
+        graph.add_edge(key, relay, EdgeKind.RELAYED)
     else:
-        graph.join(mesh, key, EdgeKind.MEMBER)
+        graph.add_edge(mesh, key, EdgeKind.MEMBER)
     services = row.get("services")
     if isinstance(services, list):
         for service in services:
             if isinstance(service, dict):
                 title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
-                graph.join(
+                graph.add_edge(
                     key, graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title)), EdgeKind.ADVERTISEMENTS
                 )
     return key
 
 
-def _route(graph: Graph, route: RouteRow, ids: Mapping[str, str]) -> None:
-    """Add the bridges of one route, from mesh to mesh, and the prefix behind the last one."""
+def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> None:
+    """Add the bridges of one route, from mesh to mesh, and the prefix that the last hop advertises."""
     meshes, bridges = _texts(route.get("path")), _texts(route.get("bridges"))
     if not meshes or not bridges:
         return
     prefix = str(route.get("prefix", ""))
-    at = _mesh(graph, meshes[0], ids)
+    current_mesh = mesh_keys.get(meshes[0]) or _add_remote_mesh(graph, meshes[0])
     for index, name in enumerate(bridges):
         # Only the first bridge is known by its id. The others are told apart by name and mesh.
-        key = f"node {route.get('node')}" if index == 0 else f"bridge {name} of {at}"
+        key = f"node {route.get('node')}" if index == 0 else f"bridge {name} of {current_mesh}"
         known = key in graph.nodes
         graph.add(
             Node(key, NodeKind.PEER, name, "" if known else "alive", ("bridge",) if index + 1 < len(meshes) else ())
         )
         if index > 0 or not known:
-            graph.join(at, key, EdgeKind.BRIDGE)
+            graph.add_edge(current_mesh, key, EdgeKind.BRIDGE)
         if index + 1 < len(meshes):
-            at = _mesh(graph, meshes[index + 1], ids)
-            if (at, key, EdgeKind.MEMBER) not in graph.edges:
-                graph.join(key, at, EdgeKind.BRIDGE, str(prefix) if index + 1 == len(bridges) else "")
+            current_mesh = mesh_keys.get(meshes[index + 1]) or _add_remote_mesh(graph, meshes[index + 1])
+            if (current_mesh, key, EdgeKind.MEMBER) not in graph.edges:
+                graph.add_edge(key, current_mesh, EdgeKind.BRIDGE, str(prefix) if index + 1 == len(bridges) else "")
         else:
             if prefix == _DEFAULT:
                 graph.mark(key, "exit")
             label = "everything else" if prefix == _DEFAULT else prefix
-            graph.join(key, graph.add(Node(f"behind {prefix}", NodeKind.BEHIND, label)), EdgeKind.ADVERTISEMENTS)
+            graph.add_edge(key, graph.add(Node(f"behind {prefix}", NodeKind.PREFIX, label)), EdgeKind.ADVERTISEMENTS)
 
 
-def _mesh(graph: Graph, name: str, ids: Mapping[str, str]) -> str:
-    return ids[name] if name in ids else graph.add(Node(f"distant {name}", NodeKind.DISTANT, name))
+def _add_remote_mesh(graph: Graph, name: str) -> str:
+    return graph.add(Node(f"distant {name}", NodeKind.REMOTE_MESH, name))
 
 
 def _texts(value: Any) -> list[str]:

@@ -1,1 +1,1 @@
-"""The answers of `members` and `list-meshes`, and the state of each device's WireGuard file."""
+"""Builds the rows of `members` and `list-meshes`, and checks whether the devices' WireGuard config files are stale."""

@@ -1,4 +1,8 @@
-"""The contents that a file for a device should have now, and the reasons why an earlier file is no longer true."""
+"""Computes what a device's wg-quick config file should contain now, and why an issued file has become stale.
+
+A shared IPv4 subnet may have a mapped subnet (1:1 NAT; `range` in the JSON). A file always routes the mapped subnets.
+With the option `RANGES` it leaves out the real addresses, which could clash with the device's own LAN.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +29,7 @@ _FROM_EXPORT = "its file is from `export --static`, and may lack DNS and newer s
 
 class DeviceFiles:
     def __init__(self, view: MeshView, own: NodeKey, zone: str) -> None:
-        """`zone` is the DNS zone of this node. Those of other peers are not known."""
+        """`zone` is this node's DNS suffix. The suffixes of other peers are not known."""
         self._view = view
         self._own = own
         self._domain = f"{view.name}.{zone}"
@@ -42,69 +46,71 @@ class DeviceFiles:
             "mtu": plan.mtu,
             "domain": self._domain,
             "ipv4_network": str(view.facts.network),
-            "networks": _texts({*self._in_every_file(self._own), *self._without_range}),
-            "without_range": _texts(self._without_range),
+            "networks": _texts({*self._always_routed(self._own), *self._unmapped_subnets}),
+            "without_range": _texts(self._unmapped_subnets),
             "shared_here": _texts((*self._ipv4_shared_by(self._own), *self._ipv6_shares.get(self._own, ()))),
             "shared_elsewhere": _texts(view.routes.beyond if view.routes is not None else ()),
             "private_ipv6": _texts(self._private_ipv6()),
             "port": plan.listen_port,
         }
 
-    def outdated(self, peer: NodeKey, client: StaticClient, has_ipv4: bool) -> list[str]:
-        """The reasons why a device needs a new file. `peer` has added it."""
-        details = client.details
+    def stale_reasons(self, peer: NodeKey, device: StaticClient, has_ipv4: bool) -> list[str]:
+        """The reasons why a device needs a new file. `peer` is the peer that added the device."""
+        details = device.details
         if details is None:
             return [_FROM_EXPORT]
-        lost = "" if has_ipv4 else why_without_ipv4(self._view.facts.network, client)
-        others = () if details.file is None else self._reasons(peer, details, details.file)
-        return [lost, *others] if lost else list(others)
+        ipv4_problem = "" if has_ipv4 else why_without_ipv4(self._view.facts.network, device)
+        others = () if details.file is None else self._changes_since_issue(peer, details, details.file)
+        return [ipv4_problem, *others] if ipv4_problem else list(others)
 
-    def _reasons(self, peer: NodeKey, details: DeviceDetails, file: FileInputs) -> Iterator[str]:
+    def _changes_since_issue(self, peer: NodeKey, details: DeviceDetails, file: FileInputs) -> Iterator[str]:
         view, options = self._view, file.options or FileOptions()
         if peer == self._own and file.domain != self._domain and (not options.dns or MESH_DNS in options.dns):
             yield f"the DNS domain is now {self._domain}, not {file.domain}"
-        if not details.exit and (missing := self._missing(peer, file)):
+        if not details.exit and (missing := self._missing_routes(peer, file)):
             yield f"its file has no route to {', '.join(map(str, missing))}"
         if not options.endpoint:
-            yield from self._moved(peer, file.endpoint)
+            yield from self._endpoint_change(peer, file.endpoint)
         if spare := NodeKey(details.spare):
             if spare not in view.table:
                 yield "its spare peer is no longer a member"
                 return
             if str(view.table[spare].address) != file.spare_address:
                 yield f"its spare peer {view.display_name(spare)} has another key"
-            yield from self._moved(spare, file.spare_endpoint)
+            yield from self._endpoint_change(spare, file.spare_endpoint)
 
-    def _moved(self, peer: NodeKey, endpoint: str) -> Iterator[str]:
+    def _endpoint_change(self, peer: NodeKey, endpoint: str) -> Iterator[str]:
         member = self._view.table.get(peer)
         if member is not None and endpoint not in map(str, member.record.wireguard):
             yield f"{member.record.name} is no longer at {endpoint}"
 
-    def _missing(self, peer: NodeKey, file: FileInputs) -> list[Network]:
+    def _missing_routes(self, peer: NodeKey, file: FileInputs) -> list[Network]:
         """The networks that a new file with the same options would have, and that this file lacks."""
-        wanted, endpoints = self._in_every_file(peer), file.endpoint_addresses
-        if file.options is None:
-            wanted += self._without_range
+        wanted, endpoints = self._always_routed(peer), file.endpoint_addresses
+        if file.options is None:  # Release 4 has issued the file.
+            wanted += self._unmapped_subnets
             endpoints = tuple(endpoint.host for endpoint in self._view.table[peer].record.wireguard)
         elif RANGES not in file.options.networks:
-            wanted += (*self._without_range, *self._ipv4_shared_by(peer))
-        listed = parse_networks(file.networks)
-        return merged([each for each in apart_from(wanted, parse_networks(endpoints)) if not is_within(each, listed)])
+            wanted += (*self._unmapped_subnets, *self._ipv4_shared_by(peer))
+        allowed_ips = parse_networks(file.networks)
+        return merged(
+            [each for each in apart_from(wanted, parse_networks(endpoints)) if not is_within(each, allowed_ips)]
+        )
 
-    def _in_every_file(self, peer: NodeKey) -> list[Network]:
-        """The ranges and the IPv6 networks outside those of the meshes."""
+    def _always_routed(self, peer: NodeKey) -> list[Network]:
+        """The mapped subnets and the IPv6 prefixes, without those inside the overlay's own networks."""
         facts = self._view.facts
-        return apart_from((*facts.ranges.values(), *self._ipv6(peer)), (facts.network, _ALL_MESHES))
+        return apart_from((*facts.ranges.values(), *self._ipv6_prefixes(peer)), (facts.network, _ALL_MESHES))
 
-    def _ipv6(self, peer: NodeKey) -> list[IPv6Network]:
-        """Only this node's routes are known. The default route is left out."""
+    def _ipv6_prefixes(self, peer: NodeKey) -> list[IPv6Network]:
+        """The shared IPv6 subnets. If `peer` is this node, also its routes other than the default route."""
         routed = (route.prefix for route in self._view.chosen_routes if peer == self._own and route.prefix.prefixlen)
         return [*routed, *(prefix for shared in self._ipv6_shares.values() for prefix in shared)]
 
     def _private_ipv6(self) -> list[Network]:
         view = self._view
         advertised = view.advertisements.advertisements if view.advertisements is not None else ()
-        used = (overlay_prefix(view.id), *self._ipv6(self._own), *advertised)
+        used = (overlay_prefix(view.id), *self._ipv6_prefixes(self._own), *advertised)
         return merged([prefix for prefix in used if prefix.subnet_of(_ALL_MESHES)])
 
     def _ipv4_shared_by(self, peer: NodeKey) -> list[Network]:
@@ -112,7 +118,7 @@ class DeviceFiles:
         return apart_from((share.network for share in facts.shares.get(peer, ())), [facts.network])
 
     @cached_property
-    def _without_range(self) -> list[Network]:
+    def _unmapped_subnets(self) -> list[Network]:
         facts = self._view.facts
         shares = (share for of_member in facts.shares.values() for share in of_member)
         return apart_from((share.network for share in shares if share not in facts.ranges), [facts.network])

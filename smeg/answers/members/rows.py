@@ -1,4 +1,7 @@
-"""The rows of `members` and `list-meshes`. Their fields are declared in `smeg/commands/`."""
+"""Builds the rows of `members`, `device list` and `list-meshes`. `smeg/commands/` documents their fields.
+
+A device has a primary peer (`first_peer`), and may have a backup peer (`spare`). Every `wall` is Unix time.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +60,7 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
         "alive": view.alive_count,
         "online": view.alive_count + len(view.down),
         "devices": len(devices),
-        "devices_online": sum(_device_presence(view, peer, client) == "online" for peer, client in devices),
+        "devices_online": sum(_device_presence(view, peer, device) == "online" for peer, device in devices),
         "leader": node_id(leader) if leader is not None else None,
         "leader_name": view.display_name(leader) if leader is not None else "",
         "admins": view.admin_names,
@@ -68,10 +71,10 @@ def mesh_row(view: MeshView, own: NodeKey, names: DnsNames = NO_NAMES) -> MeshRo
 
 
 def own_offers(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[OwnOffer]:
-    """The networks that this node is set to share, and its offer to be an exit."""
+    """The subnets, and the default route of an exit node, that this node is set to advertise, and whether it does."""
     if not policy.offers:
         return []
-    published = [_offers(view, own, view.facts.shares.get(own, ())) for view in views]
+    published = [_advertisement_fields(view, own, view.facts.shares.get(own, ())) for view in views]
     active = {network for each in published for network in each["shares"]}
     active |= {str(DEFAULT) for each in published if each["exit"]}
     networks = [*sorted(str(share.network) for share in policy.shares), *map(str, sorted(policy.behind))]
@@ -93,7 +96,7 @@ def member_rows(
 
     def row(member: Member, state: MemberState) -> MemberRow:
         key, certified = member.key, member.certified
-        via, warm = _relays(view, member)
+        via, standby = _relays(view, member)
         return {
             "node": node_id(key),
             "name": member.record.name,
@@ -113,15 +116,15 @@ def member_rows(
             "self": key == own,
             "wireguard": wireguard_text(certified.wireguard),
             "via": via,
-            "warm": warm,
+            "warm": standby,
             "endpoints": [str(endpoint) for endpoint in member.record.wireguard],
             "protocol": member.record.protocol,
             "admitted_by": view.node_reference(certified.countersigner) if certified.countersigner else None,
             "expires": certified.expires,
             "rights": grant_as_json(certified.grant),
-            **_traffic(view.handshakes.get(certified.wireguard)),
+            **_traffic(view.peer_stats.get(certified.wireguard)),
             **paths.fields(key),
-            **_offers(view, key, facts.shares.get(key, ())),
+            **_advertisement_fields(view, key, facts.shares.get(key, ())),
             "tags": sorted(facts.settings.tags_of(member)) if key in view.table else [],
             **_other_addresses(view, member, facts.shown_ipv4(key), wall),
         }
@@ -131,40 +134,39 @@ def member_rows(
 
 
 def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNames = NO_NAMES) -> list[DeviceRow]:
-    """The static clients, which run no daemon."""
     facts = view.facts.at(wall)
     if not facts.devices:
         return []
     paths, files, ipv4 = PathReport(view, own), DeviceFiles(view, own, zone), facts.device_ipv4
     return [
         {
-            "name": client.name,
-            "display_name": client.display_name,
-            "options": client.file_options.fields(),
+            "name": device.name,
+            "display_name": device.display_name,
+            "options": device.file_options.fields(),
             **names.at(address),
             "address": str(address),
             "ipv4": str(ipv4[address]) if address in ipv4 else None,
-            "ipv4_problem": "" if address in ipv4 else why_without_ipv4(facts.network, client),
-            "tags": sorted(tags_of_device(client.first_peer or peer, client, facts.settings.merged_states)),
-            "state": (state := _static_client_state(view, own, peer, client.wireguard)),
+            "ipv4_problem": "" if address in ipv4 else why_without_ipv4(facts.network, device),
+            "tags": sorted(tags_of_device(device.first_peer or peer, device, facts.settings.merged_states)),
+            "state": (state := _device_state(view, own, peer, device.wireguard)),
             "condition": "unreachable" if paths.condition(peer) == "unreachable" else state,
             "via": view.display_name(peer),
             "peer": node_id(peer),
-            "first_peer": view.display_name(client.first_peer or peer),
-            "spare": view.display_name(spare) if (spare := spare_of(client, view.table)) else None,
-            "disabled": (is_disabled := client.details is not None and client.details.disabled),
-            "connected": not is_disabled and _is_connected(view, peer, client.wireguard),
-            "last_connected": (last_connected := _last_connected(view, peer, client, wall)),
-            "presence": (presence := _device_presence(view, peer, client)),
-            "last_seen": None if presence == "online" else _device_last_seen(view, peer, client, last_connected),
-            "wireguard": wireguard_text(client.wireguard),
-            "expires": client.expires,
-            "added_here": (client.first_peer or peer) == own,
-            "uses_exit": client.details is not None and client.details.exit,
-            "outdated": files.outdated(client.first_peer or peer, client, address in ipv4),
-            **_traffic(view.handshakes.get(client.wireguard)),
+            "first_peer": view.display_name(device.first_peer or peer),
+            "spare": view.display_name(spare) if (spare := spare_of(device, view.table)) else None,
+            "disabled": (is_disabled := device.details is not None and device.details.disabled),
+            "connected": not is_disabled and _is_connected(view, peer, device.wireguard),
+            "last_connected": (last_connected := _last_connected(view, peer, device, wall)),
+            "presence": (presence := _device_presence(view, peer, device)),
+            "last_seen": None if presence == "online" else _device_last_seen(view, peer, device, last_connected),
+            "wireguard": wireguard_text(device.wireguard),
+            "expires": device.expires,
+            "added_here": (device.first_peer or peer) == own,
+            "uses_exit": device.details is not None and device.details.exit,
+            "outdated": files.stale_reasons(device.first_peer or peer, device, address in ipv4),
+            **_traffic(view.peer_stats.get(device.wireguard)),
         }
-        for address, (peer, client) in facts.devices.items()
+        for address, (peer, device) in facts.devices.items()
     ]
 
 
@@ -172,44 +174,44 @@ def _is_connected(view: MeshView, peer: NodeKey, wireguard: bytes) -> bool:
     return peer not in view.pruned and sighting(view.facts.annexes, peer, wireguard).connected
 
 
-def _device_presence(view: MeshView, peer: NodeKey, client: StaticClient) -> Presence:
-    if client.details is not None and client.details.disabled:
+def _device_presence(view: MeshView, peer: NodeKey, device: StaticClient) -> Presence:
+    if device.details is not None and device.details.disabled:
         return "disabled"
     if peer in view.pruned:
         return "offline"
     is_older = peer not in view.table or view.table[peer].record.protocol < Since.DEVICE_STATUS
     if is_older or view.state_of(peer) == "unknown":
         return "unknown"
-    return "online" if _is_connected(view, peer, client.wireguard) else "offline"
+    return "online" if _is_connected(view, peer, device.wireguard) else "offline"
 
 
-def _device_last_seen(view: MeshView, peer: NodeKey, client: StaticClient, last_connected: int | None) -> int | None:
+def _device_last_seen(view: MeshView, peer: NodeKey, device: StaticClient, last_connected: int | None) -> int | None:
     """A device that was connected when its peer went offline was last seen together with the peer."""
     is_peer_silent = view.state_of(peer) in ("pruned", "unknown")
-    if is_peer_silent and sighting(view.facts.annexes, peer, client.wireguard).connected:
+    if is_peer_silent and sighting(view.facts.annexes, peer, device.wireguard).connected:
         return view.last_seen(peer)
     return last_connected
 
 
-def _last_connected(view: MeshView, peer: NodeKey, client: StaticClient, wall: int) -> int | None:
-    peers = {client.first_peer or peer, spare_of(client, view.table) or peer}
-    times = [sighting(view.facts.annexes, each, client.wireguard).at for each in peers]
-    if (tunnel := view.handshakes.get(client.wireguard)) is not None and tunnel.age is not None:
+def _last_connected(view: MeshView, peer: NodeKey, device: StaticClient, wall: int) -> int | None:
+    peers = {device.first_peer or peer, spare_of(device, view.table) or peer}
+    times = [sighting(view.facts.annexes, each, device.wireguard).at for each in peers]
+    if (tunnel := view.peer_stats.get(device.wireguard)) is not None and tunnel.age is not None:
         times.append(round(wall - tunnel.age))
     return min(max(times), wall) or None
 
 
-def _static_client_state(
+def _device_state(
     view: MeshView, own: NodeKey, peer: NodeKey, wireguard: bytes
 ) -> Literal[MemberState, "never-connected"]:
-    """Only the peer that serves a static client knows whether it has ever connected."""
-    state, handshake = view.state_of(peer), view.handshakes.get(wireguard)
+    """Only the peer that serves a device knows whether the device has ever connected."""
+    state, handshake = view.state_of(peer), view.peer_stats.get(wireguard)
     if state != "alive" or (handshake is not None and handshake.age is not None):
         return state
     return "never-connected" if peer == own else "unknown"
 
 
-def _offers(view: MeshView, key: NodeKey, ipv4_shares: Collection[Share]) -> Advertisements:
+def _advertisement_fields(view: MeshView, key: NodeKey, ipv4_shares: Collection[Share]) -> Advertisements:
     if key not in view.table or key not in view.facts.annexes:
         return {"exit": False, "shares": []}
     networks = [*(share.network for share in ipv4_shares), *ipv6_shares(view, key)]

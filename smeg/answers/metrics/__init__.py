@@ -1,1 +1,1 @@
-"""The Prometheus metrics."""
+"""Defines the Prometheus metrics (`families.py`), and writes them in the text exposition format (`exposition.py`)."""

@@ -1,7 +1,7 @@
-"""Writes metrics in the text format 0.0.4 of Prometheus (instrumenting/exposition_formats in its documentation).
+"""Writes metrics in the Prometheus text exposition format, version 0.0.4.
 
-The official client is not used, because it costs a daemon 9 MB, most of it for the servers that come with it. The tests
-parse the text with that client.
+The official client library is not used, because it adds 9 MB to a daemon, mostly for its bundled servers. The tests
+parse the output with that library.
 """
 
 from __future__ import annotations
@@ -28,8 +28,7 @@ class Family(Struct, frozen=True):
 
 
 class Histogram(Struct):
-    """The number of observed values in each bucket. A bucket has the values up to its bound and above the one
-    before."""
+    """The number of observations in each bucket. The counts are not cumulative until they are written."""
 
     bounds: Sequence[float]
     total: float = 0.0
@@ -45,7 +44,7 @@ class Histogram(Struct):
 
 
 Samples: TypeAlias = "float | Histogram | Mapping[str, Samples] | None"
-"""The values of one metric, with one level of mappings for each of its labels. None is left out."""
+"""The values of one metric, nested in one mapping for each of its labels. None is left out."""
 
 
 def exposition(family: Family, samples: Samples) -> str:

@@ -1,14 +1,13 @@
-"""Every metric: its name by the conventions of Prometheus, its meaning, and where its values come from.
+"""Defines every Prometheus metric: its name, its help text, and the function that reads its values.
 
-A new metric needs one entry in `METRICS`; `python -m tests.generated_pages` then writes it into the manual. To count
-how often something happens in a mesh, use `MeshCounters.messages` or `MeshCounters.events`: they count every message
-that Control receives, and every event of `smeg-cli watch`. A change between two snapshots needs a counter of its own,
-like `route_changes`.
+A new metric needs one entry in `METRICS`; `python -m tests.generated_pages` then adds it to the manual. To count
+something in a mesh, use `MeshCounters.messages` (every message that the Control actor receives) or
+`MeshCounters.events` (every event of `smeg-cli watch`). A change between snapshots needs its own counter, like
+`route_changes`.
 
-A label has few values, such as a mesh, a role or a reason. It is never a member or an address.
+Labels have low cardinality, such as a mesh, a role or a reason. They are never a member or an address.
 
-Every counter exists from the start, with the value 0. Prometheus takes the first value that it sees as the beginning,
-so a counter that appears later would lose its first events.
+Counters are initialised to 0, because `rate()` would miss the first increment of a series that appears later.
 """
 
 from __future__ import annotations
@@ -39,10 +38,10 @@ ALARMS = (
 )  # fmt: skip
 """The codes of problems whose counters start at 0."""
 MAX_LABEL_VALUES = 64
-"""Values of a label that other nodes can influence. Further ones are counted as `other`."""
+"""The cardinality limit for a label that other nodes can influence. Further values are counted as `other`."""
 RECENT_HANDSHAKE = 180.0
-"""Seconds for which a handshake counts as recent. WireGuard makes new keys after 120 s if anything is sent (section 6.1
-of its paper)."""
+"""Seconds for which a handshake counts as recent. An active tunnel rekeys after 120 s (WireGuard paper, section
+6.1)."""
 DROPPED = (
     "bad-channel", "bad-hello", "bad-mesh-id", "claimed-id", "datagram", "evicted", "guest-channel", "guest-rate",
     "late", "member-rate", "no-answer", "no-connection", "no-user-id", "queue-full", "receiver-rate", "server-channel",
@@ -54,17 +53,13 @@ _MESH = ("mesh",)
 
 
 class ProcessUsage(Struct, frozen=True):
-    """The resources that the process of the daemon uses, as reported by the operating system."""
-
     memory: int = 0
-    """Bytes in RAM."""
+    """Resident bytes."""
     cpu: float = 0.0
     """Seconds of CPU time."""
 
 
 class QueueStats(Struct, frozen=True):
-    """The inbox of an actor."""
-
     waiting: int
     dropped: int
 
@@ -91,7 +86,7 @@ class MeshCounters(Struct):
             case m.InterfaceApplied():
                 self.operations = message.operations
             case m.PeerStatsRead():
-                self._count_traffic(message.stats, view.handshakes)
+                self._count_traffic(message.stats, view.peer_stats)
 
     def _count_traffic(self, new: Mapping[bytes, PeerStats], old: Mapping[bytes, PeerStats]) -> None:
         """Add the bytes since the last snapshot. WireGuard's counters start again when a peer is removed and added."""
@@ -126,17 +121,16 @@ class EventCounters:
 
 
 class Readings(Struct, frozen=True):
-    """Everything from which one page of metrics is made."""
+    """The inputs for one scrape."""
 
     node: NodeKey
     status: Status
-    """The answer to `status`."""
     views: Collection[MeshView]
     counters: EventCounters
     gossip: Mapping[str, int]
-    """The counters of the transport."""
+    """The counters of the gossip transport."""
     queues: Mapping[str, QueueStats]
-    """The inboxes, by the names of their actors."""
+    """The actors' inboxes, by actor name."""
     process: ProcessUsage
 
     def by_mesh(self, read: Callable[[MeshView], Samples]) -> Samples:
@@ -160,8 +154,7 @@ def _by_channel(daemon: Readings, unit: str) -> Samples:
 
 
 def _with_prefix(daemon: Readings, prefix: str, expected: Iterable[str]) -> dict[str, int]:
-    """The counters of the transport whose names have this prefix, by the rest of their names. A counter in `expected`
-    is 0 if the transport does not have it yet."""
+    """The transport's counters that have this prefix, by the rest of their names. Those in `expected` default to 0."""
     found = {name.removeprefix(prefix): count for name, count in daemon.gossip.items() if name.startswith(prefix)}
     return dict.fromkeys(expected, 0) | found
 
@@ -173,13 +166,13 @@ def _dropped(daemon: Readings) -> Samples:
 
 
 def _sorted_handshake_ages(view: MeshView) -> list[float]:
-    return sorted(peer.age for peer in view.handshakes.values() if peer.age is not None)
+    return sorted(peer.age for peer in view.peer_stats.values() if peer.age is not None)
 
 
 def _peers_by_handshake(view: MeshView) -> Samples:
     ages = _sorted_handshake_ages(view)
     recent = sum(age <= RECENT_HANDSHAKE for age in ages)
-    return {"recent": recent, "old": len(ages) - recent, "never": len(view.handshakes) - len(ages)}
+    return {"recent": recent, "old": len(ages) - recent, "never": len(view.peer_stats) - len(ages)}
 
 
 def _handshake_ages(view: MeshView) -> Samples:

@@ -1,1 +1,1 @@
-"""The answer of `name list`, and the DNS names that other answers show."""
+"""Reports on DNS: the records for `name list`, the members' FQDNs, and names that do not resolve on this host."""

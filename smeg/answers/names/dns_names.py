@@ -1,12 +1,14 @@
-"""Finds the DNS name to show for a member or a device, such as `web.home.smeg`.
+"""Finds the FQDN to show for a member or a device, such as `web.home.smeg`.
 
-A name is shown only if it leads to that machine alone, and the daemon has checked that this host resolves its zone.
+A name is shown only if it resolves to that machine alone, and the daemon has checked that this host resolves its zone.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Mapping
 from ipaddress import IPv6Address
+
+from msgspec import Struct
 
 from smeg.answers.names.dns_records import NameServices
 from smeg.answers.shared.mesh_view import MeshView
@@ -16,29 +18,33 @@ from smeg.domains import closest
 from smeg.messages import CheckResult
 
 
-class DnsNames:
-    """`zone` is this host's `dnsZone`."""
-
-    def __init__(self, views: Collection[MeshView], zone: str, services: NameServices) -> None:
-        names = [view.name for view in views]
-        # A name that two meshes have leads to neither.
-        zones = {f"{view.name}.{zone}": view for view in views if names.count(view.name) == 1}
-        self._resolved = {each: view for each, view in zones.items() if _is_resolved(each, services)}
-        for view in self._resolved.values():
-            view.labels.set_members(view.table)
-            view.labels.set_pruned(view.pruned)
-            view.labels.devices.take(view.facts.devices)
-            view.labels.given = view.facts.settings.given_names.labels
+class DnsNames(Struct, frozen=True):
+    views_by_zone: Mapping[str, MeshView]
+    """The meshes whose zones resolve on this host."""
 
     def at(self, address: IPv6Address) -> DnsName:
-        """The field for the row of the machine with this address."""
-        for zone, view in self._resolved.items():
+        """The `dns_name` field for the row of the machine with this address. Empty if it has no such name."""
+        for zone, view in self.views_by_zone.items():
             if label := _label(view, address):
                 return {"dns_name": f"{label}.{zone}"}
         return {}
 
 
-NO_NAMES = DnsNames((), "", {})
+NO_NAMES = DnsNames({})
+
+
+def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameServices) -> DnsNames:
+    """Bring the `name_index` of each resolvable mesh up to date. `suffix` is this host's `dnsZone`."""
+    names = [view.name for view in views]
+    # A zone name that two meshes share resolves to neither.
+    zones = {f"{view.name}.{suffix}": view for view in views if names.count(view.name) == 1}
+    resolved = {zone: view for zone, view in zones.items() if _is_resolved(zone, services)}
+    for view in resolved.values():
+        view.name_index.set_members(view.table)
+        view.name_index.set_pruned(view.pruned)
+        view.name_index.devices.take(view.facts.devices)
+        view.name_index.given = view.facts.settings.given_names.labels
+    return DnsNames(resolved)
 
 
 def _is_resolved(zone: str, services: NameServices) -> bool:
@@ -49,11 +55,11 @@ def _is_resolved(zone: str, services: NameServices) -> bool:
 def _label(view: MeshView, address: IPv6Address) -> str | None:
     if (key := view.table.at(address)) is not None:
         record = view.table[key].record
-        return _first_leading_to(view, key, (record.name, record.profile.alias))
-    labels = view.labels.device_labels(address)
+        return _first_unique_label(view, key, (record.name, record.profile.alias))
+    labels = view.name_index.device_labels(address)
     # The hosts file has no names of the form DEVICE.PEER.
     return labels[0] if len(labels) == 1 else None
 
 
-def _first_leading_to(view: MeshView, key: NodeKey, labels: Iterable[str]) -> str | None:
-    return next((label for label in labels if view.labels.members_named(label) == (key,)), None)
+def _first_unique_label(view: MeshView, key: NodeKey, labels: Iterable[str]) -> str | None:
+    return next((label for label in labels if view.name_index.members_named(label) == (key,)), None)

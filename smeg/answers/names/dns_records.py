@@ -1,4 +1,7 @@
-"""The answer of `name list`, and the notes of `status` about the names that admins have given."""
+"""Reports whether each DNS record that admins have added resolves on this host, for `name list` and `status`.
+
+A record outside the mesh's zone needs a domain that the host's owner has accepted (`smeg-cli name accept`).
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ from smeg.problems.names import (
 )
 
 NameServices = Mapping[str, DnsRecordsApplied | None]
-"""The actors that make names known on this host, `hosts` and `dns`, each with its last report."""
+"""The actors that serve names on this host, `hosts` (/etc/hosts) and `dns`, each with its last report."""
 _FAILURES = {
     CheckResult.WITHOUT_FILES: ("the line `hosts` in /etc/nsswitch.conf lacks `files`", "files"),
     CheckResult.WITHOUT_DNS: ("the line `hosts` in /etc/nsswitch.conf lacks `dns`", "dns"),
@@ -39,11 +42,11 @@ _FAILURES = {
     CheckResult.NO_ANSWER: ("a lookup through its resolver got an error or no answer", "no_answer"),
     CheckResult.NOT_FOUND: ("a lookup of a name in /etc/hosts did not give its address", "hosts"),
 }
-"""The words for each result, and the name of its remedy."""
+"""For each result of a test lookup: its message, and the name of the hint variant in the `ProblemKind`."""
 
 
 class NamesReport:
-    """`zone` is this host's `dnsZone`."""
+    """`zone` is this host's `dnsZone`. `is_applied`: all `services` use the current set of accepted domains."""
 
     def __init__(
         self,
@@ -51,8 +54,8 @@ class NamesReport:
         outside: ExternalDomains,
         zone: str,
         services: NameServices,
-        is_applied: bool,
         *,
+        is_applied: bool,
         lacks_upstream: bool = False,
     ) -> None:
         self._view = view
@@ -61,7 +64,7 @@ class NamesReport:
         self._services = services
         self._is_applied = is_applied
         self._lacks_upstream = lacks_upstream
-        self._given = view.facts.settings.given_names
+        self._records = view.facts.settings.given_names
 
     def listed(self) -> NameList:
         view = self._view
@@ -69,17 +72,17 @@ class NamesReport:
         undecided = {label for report in self._services.values() if report is not None for label in report.undecided}
         return {
             "mesh": view.reference,
-            "names": [self.row(name) for name in self._given.by_key.values()],
+            "names": [self.row(name) for name in self._records.by_key.values()],
             "accepted": self._accepted(),
             "applied": self._is_applied,
-            "undecided": sorted(f"{label}.{self._zone}" for label in undecided & self._given.labels.keys()),
+            "undecided": sorted(f"{label}.{self._zone}" for label in undecided & self._records.labels.keys()),
             "older_members": sorted(each.name for each in records if each.protocol < Since.DNS_RECORDS),
             "notes": list(map(problem_row, self.notes())),
-            "warnings": list(old_version_warnings(view.facts, self._given.outside)),
+            "warnings": list(old_version_warnings(view.facts, self._records.outside)),
         }
 
     def notes(self) -> Iterator[Problem]:
-        view, states = self._view, {name: self._state(name) for name in self._given.by_key.values()}
+        view, states = self._view, {name: self._state(name) for name in self._records.by_key.values()}
         if not view.facts.settings.merged_names.is_complete:
             yield NAMES_UNREADABLE.problem(f"an admin of {view.name} has signed DNS records that this node cannot read")
         if waiting := outermost(name.base for name, state in states.items() if state == "not-accepted"):
@@ -88,7 +91,7 @@ class NamesReport:
         if missed := [full_name(name.key, self._zone) for name, state in states.items() if state == "needs-dns"]:
             reason = "its hosts file gets only exact names with private addresses"
             yield NAMES_NEED_DNS.problem(f"this host cannot resolve the names of {first_few(missed)}, because {reason}")
-        yield from self._not_found([name for name, state in states.items() if state == "not-found"])
+        yield from self._not_found_notes([name for name, state in states.items() if state == "not-found"])
         if self._lacks_upstream and (accepted := self._accepted()):
             yield UPSTREAM_UNKNOWN.problem(
                 f"public names in {first_few(accepted)} will fail once this host's resolver sends them to smeg-node, "
@@ -96,28 +99,28 @@ class NamesReport:
             )
         if view.own is not None and view.is_member:
             for label in names_of(view.table[view.own]):
-                if label in self._given.labels and self._given.labels[label].target != view.own:
+                if label in self._records.labels and self._records.labels[label].target != view.own:
                     message = f"{label}.{self._zone} does not resolve to this node, because a DNS record overrides it"
                     yield NAME_GIVEN.problem(message)
 
     def _accepted(self) -> list[str]:
         return sorted(domain for domain, mesh in self._outside.accepted.items() if mesh == self._view.id)
 
-    def _not_found(self, names: list[DnsRecord]) -> Iterator[Problem]:
+    def _not_found_notes(self, names: list[DnsRecord]) -> Iterator[Problem]:
         """One note for each kind of failure."""
         missed: dict[CheckResult, list[str]] = {}
-        of_members = _best([_checked(report, self._zone) for report in self._services.values()])
-        if of_members in _FAILURES:
-            missed[of_members] = []
+        zone_result = _best([_domain_result(report, self._zone) for report in self._services.values()])
+        if zone_result in _FAILURES:
+            missed[zone_result] = []
             names = [name for name in names if name.is_outside]
         for name in names:
-            if (result := self._result(name)) is not None:
+            if (result := self._lookup_result(name)) is not None:
                 missed.setdefault(result, []).append(full_name(name.key, self._zone))
         for result, full_names in missed.items():
-            subjects = [f"the names in {self._zone}"] if result is of_members else []
+            subjects = [f"the names in {self._zone}"] if result is zone_result else []
             subjects += [first_few(full_names)] if full_names else []
-            seen, remedy = _FAILURES[result]
-            yield NAMES_NOT_FOUND.problem(f"this host cannot resolve {' or '.join(subjects)}: {seen}", remedy)
+            cause, remedy = _FAILURES[result]
+            yield NAMES_NOT_FOUND.problem(f"this host cannot resolve {' or '.join(subjects)}: {cause}", remedy)
 
     def row(self, name: DnsRecord) -> NameRow:
         target = name.target
@@ -145,35 +148,37 @@ class NamesReport:
             return "endpoint"
         if not self._services:
             return "not-served"
-        if "dns" not in self._services and not self._fits_file(name):
+        if "dns" not in self._services and not self._fits_hosts_file(name):
             return "needs-dns"
-        result = self._result(name)
-        return "unchecked" if result is None else "active" if result is CheckResult.FOUND else "not-found"
+        result = self._lookup_result(name)
+        if result is None:
+            return "unchecked"
+        return "active" if result is CheckResult.FOUND else "not-found"
 
-    def _fits_file(self, name: DnsRecord) -> bool:
+    def _fits_hosts_file(self, name: DnsRecord) -> bool:
         address = self._view.facts.sites.address_of(name.target) if isinstance(name.target, Machine) else None
         return name.is_exact and (address is None or may_be_written(address))
 
-    def _result(self, name: DnsRecord) -> CheckResult | None:
-        """None while it is unknown whether this host finds the name."""
+    def _lookup_result(self, name: DnsRecord) -> CheckResult | None:
+        """The result of the test lookup through this host's resolver. None while it is pending."""
         results = []
         for source, report in self._services.items():
-            if source == "dns" or self._fits_file(name):
+            if source == "dns" or self._fits_hosts_file(name):
                 is_in_force = report is not None and (self._view.id, name) in report.given
                 domain = name.base if source == "dns" and name.is_outside else self._zone
-                results.append(_checked(report, domain) if is_in_force else None)
+                results.append(_domain_result(report, domain) if is_in_force else None)
         return _best(results)
 
 
-def _checked(report: DnsRecordsApplied | None, name: str) -> CheckResult | None:
-    """The result for the domain of a name. A daemon that cannot check its names has to assume that they are found."""
+def _domain_result(report: DnsRecordsApplied | None, name: str) -> CheckResult | None:
+    """The test result for the closest domain of a name. A daemon that cannot run such tests assumes success."""
     if report is None:
         return None
     return CheckResult.FOUND if report.checks is None else report.checks.get(closest(name, report.checks) or "")
 
 
 def _best(results: list[CheckResult | None]) -> CheckResult | None:
-    """One service that works is enough, and a failure counts only if all have failed."""
+    """Success if any service succeeds, and a failure only if all have failed."""
     if CheckResult.FOUND in results:
         return CheckResult.FOUND
     return results[0] if results and None not in results else None

@@ -1,4 +1,7 @@
-"""The notes of `status` and `up` about members whose short names do not lead to them on this host."""
+"""Builds the notes of `status` and `up` about members whose single-label ("short") names do not resolve on this host.
+
+A member gets its short name, such as `web`, only if that does not clash with a name that the host already resolves.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +25,12 @@ _REASONS = {
 
 
 def clashes_of_others(decided: ShortNamesDecided | None, own_name: str) -> list[ShortNameClash]:
-    """The clashes, except those of this node's own name: that means this host anyway."""
+    """The clashes, except for this node's own name, which resolves to this host anyway."""
     return [clash for clash in decided.clashes if clash.label != own_name] if decided is not None else []
 
 
 def fqdn_only_names(clashes: Iterable[ShortNameClash]) -> list[str]:
-    """The long names of the members to which no short name leads."""
+    """The FQDNs of the members that have not got their short names."""
     return sorted(clash.long for clash in clashes if clash.owner is not ShortNameOwner.MEMBER)
 
 
@@ -42,10 +45,10 @@ def short_name_notes(decided: ShortNamesDecided | None, own_name: str) -> list[P
 
 
 def unserved_short_names(decided: ShortNamesDecided | None, services: NameServices) -> Iterator[Problem]:
-    """A note if the host's resolver asks the daemon, but no actor gives short names."""
+    """A note if FQDNs resolve through the daemon, but nothing serves short names."""
     dns = services.get("dns")
-    finds_long_names = dns is not None and CheckResult.FOUND in (dns.checks or {}).values()
-    if finds_long_names and decided is None and "hosts" not in services:
+    resolves_fqdns = dns is not None and CheckResult.FOUND in (dns.checks or {}).values()
+    if resolves_fqdns and decided is None and "hosts" not in services:
         yield SHORT_NAMES_UNSERVED.problem(
             "short names do not resolve on this host: they need a hosts file, or a systemd-resolved that smeg-node "
             "has configured"
@@ -54,11 +57,11 @@ def unserved_short_names(decided: ShortNamesDecided | None, services: NameServic
 
 def _note(owner: ShortNameOwner, clashes: Collection[ShortNameClash]) -> Problem:
     labels = {clash.label for clash in clashes}
-    s, does, it = ("s", "do", "them") if len(labels) > 1 else ("", "does", "it")
+    s, does, leads, it = ("s", "do", "lead", "them") if len(labels) > 1 else ("", "does", "leads", "it")
     subject = f"the short name{s} {first_few(labels)}"
-    long = first_few(clash.long for clash in clashes)
+    fqdns = first_few(clash.long for clash in clashes)
     if owner is ShortNameOwner.MEMBER:
-        message = f"{subject} still {'lead' if s else 'leads'} to {long}, although this host's resolver knows {it} now"
+        message = f"{subject} still {leads} to {fqdns}, although this host's resolver knows {it} now"
         return SHORT_NAME_HIDES.problem(message)
     message = f"{subject} {does} not resolve to the member{s}, because {_REASONS[owner].format(it=it)}"
-    return SHORT_NAME_TAKEN.problem(message, names=long)
+    return SHORT_NAME_TAKEN.problem(message, names=fqdns)

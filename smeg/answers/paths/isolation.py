@@ -1,6 +1,6 @@
-"""The problem of a node that reaches no member: what was dialled, what came of it, and the remedy for that result.
+"""Diagnoses a node that reaches no other member: which endpoints it dialled, with what result, and how to fix that.
 
-A peer that others can dial at the address that they know has no such problem. The others may just be switched off.
+A peer that the others can dial at its known address gets a note at most, because they may just be switched off.
 """
 
 from __future__ import annotations
@@ -34,14 +34,14 @@ _REMEDIES = {
     DialResult.OTHER_NETWORK: "private",
     DialResult.NO_ROUTE: "no_route",
 }
-_FROM_A_WRONG_ADDRESS = (DialResult.REFUSED, DialResult.OTHER_NODE, DialResult.NO_ANSWER)
-"""These results also come if a host name still leads to a former address of the peer."""
-_NOT_FROM_A_PORTAL = (DialResult.SILENT, DialResult.OTHER_NETWORK, DialResult.NO_ROUTE)
+_STALE_DNS_RESULTS = (DialResult.REFUSED, DialResult.OTHER_NODE, DialResult.NO_ANSWER)
+"""These results also occur if a host name still resolves to a former address of the peer."""
+_NOT_CAUSED_BY_PORTAL = (DialResult.SILENT, DialResult.OTHER_NETWORK, DialResult.NO_ROUTE)
 """Logging in to a captive portal does not change these results."""
 
 
 def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None = None) -> list[Problem]:
-    """A problem if this node reaches no member, and the members cannot come to it."""
+    """A problem if this node reaches no member, and the members cannot connect to it either."""
     table = view.members.with_hidden if view.members is not None else view.table
     member = table.get(own)
     if member is None:
@@ -61,30 +61,30 @@ def isolation_problems(view: MeshView, own: NodeKey, policy: RoutePolicy | None 
             f"no member of {view.name} answers, and {moved if lost else 'this node accepts no incoming connections'}"
         )
         return [NO_PEER.problem(message, "moved" if lost else "not_dialled")]
-    dialled = sorted((each for each in view.dialled if each.peer in table), key=_most_telling)
-    tried = _what_was_tried(view, dialled) or first_few(map(view.display_name, peers))
+    dialled = sorted((each for each in view.dialled if each.peer in table), key=_result_rank)
+    tried = _describe_attempts(view, dialled) or first_few(map(view.display_name, peers))
     message = f"no peer of {view.name} answers: {tried}" + (f"; {moved}" if lost else "")
     if not dialled:
         return [NO_PEER.problem(message)]
     hint = _remedy(view, table, dialled)
-    if dialled[0].result not in _NOT_FROM_A_PORTAL and (exits := _blocking_exits(view, own, policy)):
+    if dialled[0].result not in _NOT_CAUSED_BY_PORTAL and (exits := _blocking_exits(view, own, policy)):
         hint = NO_PEER.hint("portal", exit=first_few(exits), then=hint)
     return [replace(NO_PEER.problem(message), hint=hint)]
 
 
 def isolation_note(view: MeshView) -> Problem:
-    """The note of a peer that hears nobody, although the members could come to it."""
+    """The note for a peer that hears no member, although they could connect to it."""
     message = f"no other member of {view.name} answers"
     expected = (each for each in view.dialled if each.peer in view.table and view.table[each.peer].record.diallable)
-    dialled = sorted(expected, key=_most_telling)
+    dialled = sorted(expected, key=_result_rank)
     if not dialled:
         return ALONE.problem(message)
-    note = ALONE.problem(f"{message}: {_what_was_tried(view, dialled)}")
+    note = ALONE.problem(f"{message}: {_describe_attempts(view, dialled)}")
     return replace(note, hint=_remedy(view, view.table, dialled))
 
 
 def with_dialled_endpoints(found: Sequence[Problem]) -> list[Problem]:
-    """`no-default-route` is shown in place of `no-peer`, so it has to say which endpoints were dialled."""
+    """Append the message of `no-peer` to `no-default-route`, because `status` shows only the latter."""
     tried = "".join(f"; {each.message}" for each in found if each.code == NO_PEER.code)
     return [
         replace(each, message=each.message + tried) if each.code == NO_DEFAULT_ROUTE.code else each for each in found
@@ -93,7 +93,7 @@ def with_dialled_endpoints(found: Sequence[Problem]) -> list[Problem]:
 
 def _lost_addresses(view: MeshView, own: Member) -> list[str]:
     """The addresses that this node published when it last heard a member, and no longer has. IPv6 addresses often
-    change, and count only if it had no others."""
+    change, so they count only if it had no IPv4 address."""
     if view.last_contact is not None:
         known_at = view.last_contact.endpoints
     else:
@@ -106,11 +106,12 @@ def _lost_addresses(view: MeshView, own: Member) -> list[str]:
     return sorted(relied_on - present)
 
 
-def _most_telling(dialled: DialledEndpoint) -> int:
+def _result_rank(dialled: DialledEndpoint) -> int:
+    """`DialResult` lists the most informative results first."""
     return list(DialResult).index(dialled.result)
 
 
-def _what_was_tried(view: MeshView, dialled: Sequence[DialledEndpoint]) -> str:
+def _describe_attempts(view: MeshView, dialled: Sequence[DialledEndpoint]) -> str:
     peers = list(dict.fromkeys(each.peer for each in dialled))
     texts = [f"{view.display_name(peer)} {describe_dial_results(dialled, peer)}" for peer in peers[:MAX_NAMED]]
     return ", ".join(texts) + (", and others" if len(peers) > MAX_NAMED else "")
@@ -119,20 +120,20 @@ def _what_was_tried(view: MeshView, dialled: Sequence[DialledEndpoint]) -> str:
 def describe_dial_results(dialled: Sequence[DialledEndpoint], peer: NodeKey) -> str:
     """For example `at 203.0.113.7:51800 (refused) and at [2001:db8::7]:51800 (no route)`. Empty if the peer was not
     dialled."""
-    return " and ".join(_place_and_result(each) for each in dialled if each.peer == peer)
+    return " and ".join(_describe_attempt(each) for each in dialled if each.peer == peer)
 
 
-def _place_and_result(dialled: DialledEndpoint) -> str:
+def _describe_attempt(dialled: DialledEndpoint) -> str:
     address = f"{dialled.address}, the address of " if dialled.address else ""
     return f"at {address}{dialled.endpoint} ({dialled.result.value})"
 
 
 def _remedy(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) -> str:
-    """The remedy for the result that says most."""
+    """The hint for the first, most informative result."""
     first = dialled[0]
     remedy, endpoint, record = _REMEDIES[first.result], first.endpoint, table[first.peer].record
     if first.result in (DialResult.NO_ANSWER, DialResult.OTHER_NETWORK):
-        remedy, endpoint = _remedy_for_silence(record, dialled)
+        remedy, endpoint = _remedy_for_timeout(record, dialled)
     tunnel_port = record.wireguard[0].port if record.wireguard else DEFAULT_WIREGUARD_PORT
     hint = NO_PEER.hint(
         remedy,
@@ -142,13 +143,13 @@ def _remedy(view: MeshView, table: Members, dialled: Sequence[DialledEndpoint]) 
         port=endpoint.port,
         ports=in_words(inviter_ports(endpoint.port, tunnel_port)),
     )
-    if first.address and is_host_name(first.endpoint.host) and first.result in _FROM_A_WRONG_ADDRESS:
+    if first.address and is_host_name(first.endpoint.host) and first.result in _STALE_DNS_RESULTS:
         return NO_PEER.hint("old_address", name=record.name, address=first.address, host=first.endpoint.host, then=hint)
     return hint
 
 
-def _remedy_for_silence(peer: Record, dialled: Sequence[DialledEndpoint]) -> tuple[str, Endpoint]:
-    """The remedy, and the endpoint that it is about. A private address counts as the cause only if the peer has no
+def _remedy_for_timeout(peer: Record, dialled: Sequence[DialledEndpoint]) -> tuple[str, Endpoint]:
+    """The name of the hint, and the endpoint that it is about. A private address is blamed only if the peer has no
     public address to which this host has a route."""
     first = dialled[0].endpoint
     without_route = {each.endpoint for each in dialled if each.result is DialResult.NO_ROUTE} - {first}
@@ -159,5 +160,6 @@ def _remedy_for_silence(peer: Record, dialled: Sequence[DialledEndpoint]) -> tup
 
 
 def _blocking_exits(view: MeshView, own: NodeKey, policy: RoutePolicy | None) -> list[str]:
-    """The exits of this mesh without which this host has no internet."""
+    """The exit nodes of this mesh for which the kill switch blocks this host's internet, and so a portal's login
+    page."""
     return [] if policy is None or policy.or_direct or policy.paused_until else names_of_used_exits(view, own, policy)

@@ -1,7 +1,7 @@
-"""The table of paths: for each member of a mesh the path that packets take to it, since when, why, and how good it is.
+"""Describes the path to each member: direct, relayed or over TCP, since when, why, and with which RTT and loss.
 
-`members`, `why`, `status`, the web page, the metrics and the log all show these words for the values of
-`smeg/paths/choice.py`.
+`smeg/paths/choice.py` chooses the paths. `members`, `why`, `status`, the web UI, the metrics and the log all use these
+descriptions. A tunnel is called silent if WireGuard sends through it and gets no response.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ from smeg.paths.view import View
 
 KINDS: tuple[PathKind, ...] = ("direct", "relay", "tcp", "none")
 _KIND_OF: Mapping[PathType, PathKind] = {
-    PathType.PUBLISHED: "direct", PathType.THROUGH_NAT: "direct", PathType.RELAY: "relay", PathType.THIRD_PEER: "relay", PathType.TCP: "tcp",
+    PathType.PUBLISHED: "direct", PathType.THROUGH_NAT: "direct", PathType.RELAY: "relay",
+    PathType.THIRD_PEER: "relay", PathType.TCP: "tcp",
 }  # fmt: skip
+_Endpoints = Mapping[bytes, Endpoint | None]
 STARTUP_GRACE_SECONDS = 10
-"""Seconds after a start in which a missing handshake is no sign of a fault. Other hosts may be booting, too."""
+"""For this long after a start, a missing handshake is not a fault. Other hosts may be booting too."""
 
 
 class PathReport:
-    """The paths to the members of one mesh."""
-
     def __init__(self, view: MeshView, own: NodeKey, now: float = 0.0, wall: int = 0) -> None:
-        """`now` is in monotonic seconds, `wall` in seconds since 1970."""
+        """`own` is this node. `now` is monotonic seconds, `wall` is Unix time."""
         self._view = view
         self._own = own
         self._now = now
@@ -47,21 +47,23 @@ class PathReport:
         """The paths to all other members."""
         return {key: self.path(key) for key in self._view.table.table if key != self._own}
 
-    def updated(self) -> dict[NodeKey, Path]:
-        """Like `all`, for the history. A change that concerns only some clients leaves the other paths as they are."""
-        history, mesh, endpoints = self._view.history, self._mesh, _reached_endpoints(self._view.handshakes)
-        last, history.inputs = history.inputs, (mesh, endpoints)
-        if (
-            last is None
-            or last[0].members is not mesh.members
-            or (last[0].pruned, last[0].down) != (mesh.pruned, mesh.down)
-        ):
+    def update_history(self) -> list[NodeKey]:
+        """Store the current paths in the mesh's history, and return the members whose paths have changed."""
+        history, endpoints = self._view.history, _reached_endpoints(self._view.peer_stats)
+        paths = self.all() if history.inputs is None else self._recompute(*history.inputs, endpoints)
+        history.inputs = self._mesh, endpoints
+        return history.record_paths(paths, self._wall, self._now)
+
+    def _recompute(self, old: View, old_endpoints: _Endpoints, endpoints: _Endpoints) -> dict[NodeKey, Path]:
+        """Like `all`, but reuses the stored paths if only clients have changed: a client relays for nobody."""
+        mesh, stored = self._mesh, self._view.history.paths
+        if old.members is not mesh.members or (old.pruned, old.down) != (mesh.pruned, mesh.down):
             return self.all()
-        moved = (mesh.members.with_wireguard(key) for key, _ in last[1].items() ^ endpoints.items())
-        changed = changed_keys(last[0].states, mesh.states) | {member.key for member in moved if member is not None}
+        moved = (mesh.members.with_wireguard(key) for key, _ in old_endpoints.items() ^ endpoints.items())
+        changed = changed_keys(old.states, mesh.states) | {member.key for member in moved if member is not None}
         if any(map(mesh.members.rings.is_peer, changed)):
             return self.all()
-        return {**history.paths, **{key: self.path(key) for key in changed if key in history.paths}}
+        return {**stored, **{key: self.path(key) for key in changed if key in stored}}
 
     def chosen(self, member: NodeKey) -> ChosenPath:
         view, mesh = self._view, self._mesh
@@ -79,12 +81,12 @@ class PathReport:
     def condition(self, member: NodeKey) -> Condition:
         """The state of a member, but `unreachable` if it is alive and there is no path to it."""
         state = self._view.state_of(member)
-        # A node that is no member itself has no paths at all, and a problem that says so.
+        # A node that is not a member itself has no paths at all, which a separate problem reports.
         is_cut_off = state == "alive" and self._own in self._view.table and self.path(member).kind == "none"
         return "unreachable" if is_cut_off else state
 
     def silent_member(self, member: NodeKey) -> NodeKey:
-        """The end of the tunnel in which the packets for a member are lost: its relay, or else the member itself."""
+        """The far end of the tunnel that loses the packets for a member: its relay, or else the member itself."""
         chosen = self.chosen(member)
         return chosen.next_hop if chosen.reason is Reason.NEXT_HOP_SILENT and chosen.next_hop is not None else member
 
@@ -125,7 +127,8 @@ class PathReport:
         return f"{text}: {reason}" if reason else text
 
     def fields(self, member: NodeKey) -> PathFields:
-        """The path to a member, its age and the reason for it, and its quality while it is in use."""
+        """The response fields for the path to a member: its kind, reason and age, and its RTT and loss if it is in
+        use."""
         path, view = self.path(member), self._view
         reason = self.reason(member)
         fields: PathFields = {"path": path.kind, "tried": []}
@@ -165,7 +168,7 @@ class PathReport:
             fields["preshared_key_age"] = round(max(0.0, self._now - key.since))
 
     def count_by_kind(self) -> dict[str, int]:
-        """The number of living members for each kind of path."""
+        """The number of live members for each kind of path."""
         found = Counter(path.kind for key, path in self.all().items() if key not in self._view.pruned)
         return {kind: found[kind] for kind in KINDS}
 
@@ -175,11 +178,10 @@ class PathReport:
 
     def _endpoint(self, member: NodeKey) -> Endpoint | None:
         """The endpoint at which WireGuard has reached a member."""
-        handshake = self._view.handshakes.get(self._view.table[member].certified.wireguard)
+        handshake = self._view.peer_stats.get(self._view.table[member].certified.wireguard)
         return handshake.endpoint if handshake is not None and handshake.age is not None else None
 
     def _why_silent(self, key: NodeKey) -> str:
-        """Why a tunnel does not answer."""
         view, name = self._view, self._view.display_name(key)
         state = view.state_of(key)
         if state == "daemon-down":
@@ -209,7 +211,7 @@ class PathReport:
 
         used = self._endpoint(key) if key not in view.silent_tunnels else None
         if used is not None and self.chosen(key).kind is not PathType.TCP:
-            add(used, "wireguard", "answered", view.handshakes[member.certified.wireguard].age)
+            add(used, "wireguard", "answered", view.peer_stats[member.certified.wireguard].age)
         failed = view.history.wireguard.get(key, {})
         for endpoint, attempt in failed.items():
             if endpoint != used:
@@ -225,7 +227,7 @@ class PathReport:
 def affects_paths(message: Message, view: MeshView) -> bool:
     """Whether this message may change the path to a member. `view` is the mesh before the message."""
     if isinstance(message, m.PeerStatsRead):
-        return _reached_endpoints(message.stats) != _reached_endpoints(view.handshakes)
+        return _reached_endpoints(message.stats) != _reached_endpoints(view.peer_stats)
     if isinstance(message, m.LivenessChanged):
         # The tunnel of a member that returns may work already, so that no other message follows.
         return not view.pruned <= message.pruned
@@ -254,7 +256,7 @@ def _silence_reason(view: MeshView, key: NodeKey, now: float) -> str:
 
 
 def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:
-    """Whether gossip has also failed at all endpoints of the member since its tunnel stopped answering."""
+    """Whether gossip has also failed at all endpoints of the member since its tunnel stopped responding."""
     member, since = view.table[key], view.history.changed_at.get(key, 0)
     failed = view.history.gossip.get(member.certified.curve, {})
     endpoints = member.record.gossip

@@ -1,8 +1,9 @@
-"""The answer of `plan`: how an interface is configured, and what would change, now or if some nodes were gone."""
+"""Builds the response to `plan`: the interface's configuration, and the changes that are due or that failures would
+cause."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from smeg import messages as m
 from smeg.answers.shared.mesh_view import MeshView
@@ -32,7 +33,7 @@ from smeg.replacing import replace
 
 def describe_interface(view: MeshView, operations: list[OperationRow]) -> InterfacePlan:
     """The interface as `wg showconf` shows it, with the names of the members. Raises `LocalError`."""
-    plan, names, routes = applied_plan(view), _names(view), view.routes
+    plan, names, routes = applied_plan(view), _names_by_wireguard_key(view), view.routes
     described: InterfacePlan = {
         "mesh": view.reference,
         "interface": view.interface,
@@ -62,8 +63,8 @@ def describe_interface(view: MeshView, operations: list[OperationRow]) -> Interf
 def pending_operations(
     view: MeshView, own: NodeKey, routes: m.RoutesChanged | None, without: frozenset[NodeKey], keepalive: int
 ) -> list[OperationRow]:
-    """The operations that these routes would cause on the interface, if the nodes in `without` were gone. Raises
-    `LocalError`."""
+    """The operations that would bring the interface to its desired state with these routes, if the nodes in `without`
+    had failed. Raises `LocalError`."""
     applied = applied_plan(view)
     inputs = View(view.id, own, view.table, view.pruned | without, (), applied.listen_port, applied.mtu, keepalive)
     inputs = replace(inputs, rekeyed=_rekeyed(view, own, applied))
@@ -79,19 +80,19 @@ def pending_operations(
     if desired is None:
         return []
     endpoints = {key: peer.endpoint for key, peer in desired.peers.items() if peer.endpoint}
-    names = _names(view)
+    names = _names_by_wireguard_key(view)
     return [_operation_row(operation, applied, names) for operation in difference(applied, desired, endpoints)]
 
 
 def applied_plan(view: MeshView) -> InterfaceState:
-    """Raises `LocalError`."""
+    """The configuration that the interface has now. Raises `LocalError` if it is not set up yet."""
     if view.plan is None:
         raise LocalError("no-plan", f"the interface of {view.name} is not set up yet", "see `smeg-cli status`")
     return view.plan
 
 
 def _rekeyed(view: MeshView, own: NodeKey, applied: InterfaceState) -> frozenset[NodeKey]:
-    """The members whose former keys are still in use."""
+    """The members that have rotated their WireGuard key, and whose former key is still in use."""
     formers = ((key, former) for key in view.table.rekeyed if (former := view.table[key].certified.former) is not None)
     keeps_own_key = overlay_prefix(view.id) in applied.own_routes
     return frozenset(
@@ -99,8 +100,7 @@ def _rekeyed(view: MeshView, own: NodeKey, applied: InterfaceState) -> frozenset
     )
 
 
-def _names(view: MeshView) -> dict[bytes, str]:
-    """The name of the member for each WireGuard key."""
+def _names_by_wireguard_key(view: MeshView) -> dict[bytes, str]:
     members = view.table.values()
     formers = ((member, member.certified.former) for member in members)
     return {
@@ -110,7 +110,8 @@ def _names(view: MeshView) -> dict[bytes, str]:
 
 
 def _operation_row(operation: Operation, applied: InterfaceState, names: Mapping[bytes, str]) -> OperationRow:
-    """One operation: its kind, its subject, and the prefixes that are gained and lost."""
+    """The row for one operation: its kind, its subject, and the prefixes that it adds (`gains`) and removes
+    (`loses`)."""
     match operation:
         case SetInterface(listen_port, mtu):
             return _change("set-interface", f"port {listen_port}, MTU {mtu}")
@@ -134,7 +135,5 @@ def _operation_row(operation: Operation, applied: InterfaceState, names: Mapping
             return _change(kind, names.get(peer.public_key) or wireguard_text(peer.public_key), gains, loses)
 
 
-def _change(
-    operation: str, subject: str, gains: list[str] | None = None, loses: list[str] | None = None
-) -> OperationRow:
-    return {"operation": operation, "subject": subject, "gains": gains or [], "loses": loses or []}
+def _change(operation: str, subject: str, gains: Iterable[str] = (), loses: Iterable[str] = ()) -> OperationRow:
+    return {"operation": operation, "subject": subject, "gains": list(gains), "loses": list(loses)}

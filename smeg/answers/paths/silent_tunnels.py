@@ -1,7 +1,7 @@
-"""Says why a tunnel is silent, and what to do about it. A cause is named only if a test handshake has shown it.
+"""Explains why a tunnel gets no response, and how to fix it. A cause is named only if a test handshake has shown it.
 
-A tunnel also falls silent when one end goes to sleep, and takes a moment to work again afterwards. So `status` reports
-the trouble of a tunnel only when the trouble is confirmed.
+A tunnel also stops responding when one end suspends, and needs a moment to recover afterwards. So `status` reports a
+failure only after it has lasted for a while.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from smeg.model.tunnels.path_state import AT_REST, Cause, Diagnosis
 from smeg.problems.kind import USUAL, ProblemKind
 
 DIAGNOSED_SECONDS = 3.0
-"""The time for which a trouble has to last if a test has found its cause."""
+"""How long a failure has to last before it is reported, if a test has found its cause."""
 UNDIAGNOSED_SECONDS = 20.0
-"""The same without a cause. By then a member that has gone to sleep is pruned, and UDP has had two more tries."""
+"""The same without a cause. By then a suspended member has been pruned, and UDP has been retried twice."""
 _INCONCLUSIVE = (Cause.ANSWERED, Cause.NO_REPORT)
-"""The tunnel may be about to work, or the member may be gone."""
-_FINDINGS: Mapping[Cause, tuple[str, str]] = {
+"""With these results, the tunnel may be about to recover, or the member may be offline."""
+_CAUSES: Mapping[Cause, tuple[str, str]] = {
     Cause.PORT_CLOSED: (
         "this host's packets do not arrive at UDP port {port} of {name}, although they reach another member",
         "port",
@@ -44,12 +44,12 @@ _FINDINGS: Mapping[Cause, tuple[str, str]] = {
     Cause.UNWATCHED: ("locating the packet loss needs the capability NET_RAW on both hosts", USUAL),
     Cause.NO_REPORT: ("{name} has not answered by gossip either, so the cause is not known", USUAL),
 }
-"""The words for each cause, and the name of its remedy."""
+"""For each cause: its message, and the name of the hint variant in the `ProblemKind`."""
 
 
 def is_confirmed(view: MeshView, member: NodeKey, now: float, tested: NodeKey) -> bool:
-    """Whether the trouble with the path to a member is real. `tested` is the end of the troubled tunnel: the member or
-    its relay. A cause shows that this end has answered by gossip while its tunnel has not."""
+    """Whether the failure of the path to a member has lasted long enough to report. `tested` is the far end of the
+    failing tunnel: the member or its relay. A known cause proves that this end still responds to gossip."""
     diagnosis = _diagnosis(view, tested)
     has_cause = diagnosis is not None and diagnosis.cause not in _INCONCLUSIVE
     seconds = min(view.history.seconds_unchanged(key, now) for key in (member, tested))
@@ -57,16 +57,16 @@ def is_confirmed(view: MeshView, member: NodeKey, now: float, tested: NodeKey) -
 
 
 def is_silent_by_gossip(view: MeshView, member: NodeKey) -> bool:
-    """Whether a member has not taken part in the test of its tunnel. A metered client can be asleep for minutes before
-    it is pruned."""
+    """Whether a member has not taken part in the test of its tunnel either. It may be a suspended client on a metered
+    connection, which is pruned only after minutes."""
     return _diagnosis(view, member) == Diagnosis(Cause.NO_REPORT)
 
 
 def cause_clause(view: MeshView, member: NodeKey) -> str:
-    """What is known about the cause, as a clause to append. Empty until the tunnel has been tested."""
+    """The cause, as a clause to append to a message. Empty until the tunnel has been tested."""
     name, diagnosis = view.display_name(member), _diagnosis(view, member)
     if diagnosis is not None:
-        words, _ = _FINDINGS[diagnosis.cause]
+        words, _ = _CAUSES[diagnosis.cause]
         return ": " + words.format(name=name, port=_port(view, member), seconds=diagnosis.seconds_behind)
     if view.table[member].record.protocol < Since.TUNNEL_TESTS:
         return f": {name} runs an older release, which cannot tell whether packets arrive there"
@@ -76,13 +76,13 @@ def cause_clause(view: MeshView, member: NodeKey) -> str:
 def diagnosed_problem(kind: ProblemKind, message: str, view: MeshView, member: NodeKey) -> Problem:
     """A problem or a note about a member's tunnel, with the cause and the remedy for that cause."""
     diagnosis = _diagnosis(view, member)
-    remedy = USUAL if diagnosis is None else _FINDINGS[diagnosis.cause][1]
-    facts = {"name": view.display_name(member), "port": _port(view, member)}
-    return kind.problem(message + cause_clause(view, member), remedy, **facts)
+    remedy = USUAL if diagnosis is None else _CAUSES[diagnosis.cause][1]
+    fields = {"name": view.display_name(member), "port": _port(view, member)}
+    return kind.problem(message + cause_clause(view, member), remedy, **fields)
 
 
 def best_diagnosed(view: MeshView, members: list[NodeKey]) -> NodeKey:
-    """The member about whose tunnel most is known."""
+    """The member whose tunnel has the most specific diagnosis."""
     ranks = {key: found.cause.value for key in members if (found := _diagnosis(view, key)) is not None}
     return min(members, key=lambda key: (key not in ranks, ranks.get(key), view.display_name(key)))
 

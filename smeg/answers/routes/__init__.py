@@ -1,1 +1,1 @@
-"""The answers of `routes`, `exits` and `shares`."""
+"""Lists the routes, exit nodes and shared subnets for `smeg-cli routes`, `exits` and `shares`."""

@@ -1,4 +1,7 @@
-"""The answer of `exit_list`: the members that offer to be an exit, and what this node does with them."""
+"""Lists the exit nodes for `smeg-cli exits` and `status`, and which of them this node uses.
+
+An exit node can itself use an exit node. It publishes its upstream choice as an `ExitChain`, so that loops are avoided.
+"""
 
 from __future__ import annotations
 
@@ -24,19 +27,19 @@ def exit_list(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) ->
     chains = {view.id: _chains(view) for view in views}
     return {
         "uses": policy.uses_exit,
-        "uses_exits": sorted({each for view in views for each in _used_here(view, chains[view.id], own, policy)}),
+        "uses_exits": sorted({each for view in views for each in _own_upstreams(view, chains[view.id], own, policy)}),
         "paused_until": policy.paused_until or None,
         "or_direct": policy.or_direct,
         "local_names": policy.local_names,
         "offers": policy.is_exit,
-        "exits": [row for view in views for row in _exits(view, chains[view.id], own, _routed_to(view))],
-        "withheld": [row for view in views for row in _withheld(view, chains[view.id], own)],
+        "exits": [row for view in views for row in _exit_rows(view, chains[view.id], own, _routed_to(view))],
+        "withheld": [row for view in views for row in _withdrawn_rows(view, chains[view.id], own)],
         "meshes": [{**view.reference, "may_offer": own in view.table and _may_be_exit(view, own)} for view in views],
     }
 
 
 def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> ExitStatus | None:
-    """None if this node is not set to use an exit."""
+    """None if this node is not set to use an exit node."""
     if not policy.uses_exit and not policy.paused_until:
         return None
     used = {view.display_name(each) for view in views for each in _routed_to(view)}
@@ -48,14 +51,14 @@ def exit_status(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) 
 
 
 def names_of_used_exits(view: MeshView, own: NodeKey, policy: RoutePolicy) -> list[str]:
-    """The exits of a mesh that this node is set to use, whether they are alive or not."""
+    """The exit nodes of a mesh that this node is set to use, whether they are alive or not."""
     chains = _chains(view)
     names = {node_id(key): view.display_name(key) for key in chains}
-    return [names.get(each, each) for each in _used_here(view, chains, own, policy)]
+    return [names.get(each, each) for each in _own_upstreams(view, chains, own, policy)]
 
 
 def _chains(view: MeshView) -> Chains:
-    """The chain of each member that is set to be an exit."""
+    """The upstream choice of each exit node, including those that have withdrawn their default route."""
     annexes = view.facts.annexes
     keys = {each.node for each in withheld_in(view) if each.prefix == DEFAULT}
     keys |= {key for key in annexes.keys() & view.table.keys() if offers_exit(view, key)}
@@ -63,31 +66,37 @@ def _chains(view: MeshView) -> Chains:
 
 
 def _routed_to(view: MeshView) -> set[NodeKey]:
-    """The exits that get the default route, or a part of it."""
+    """The exit nodes that are next hops for the default route, or for a part of it."""
     return {route.via for route in view.chosen_routes if is_part_of_default(route.prefix)}
 
 
-def _exits(view: MeshView, chains: Chains, own: NodeKey, used: Collection[NodeKey]) -> Iterator[ExitRow]:
+def _exit_rows(view: MeshView, chains: Chains, own: NodeKey, used: Collection[NodeKey]) -> Iterator[ExitRow]:
     for key in chains:
         if key != own and offers_exit(view, key):
             has_ipv4 = ipv4.LABEL in view.facts.annexes[key]
-            yield {**view.advertiser(key, own), "used": key in used, "ipv4": has_ipv4, "uses": _used_by(key, chains)}
+            yield {
+                **view.advertiser(key, own),
+                "used": key in used,
+                "ipv4": has_ipv4,
+                "uses": _upstreams_of(key, chains),
+            }
 
 
-def _withheld(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[WithheldExit]:
+def _withdrawn_rows(view: MeshView, chains: Chains, own: NodeKey) -> Iterator[WithheldExit]:
     for each in withheld_in(view):
         if each.prefix == DEFAULT and not each.is_last_resort:
-            yield {**view.advertiser(each.node, own), "reason": each.reason, "uses": _used_by(each.node, chains)}
+            yield {**view.advertiser(each.node, own), "reason": each.reason, "uses": _upstreams_of(each.node, chains)}
 
 
-def _used_by(key: NodeKey, chains: Chains) -> list[str]:
+def _upstreams_of(key: NodeKey, chains: Chains) -> list[str]:
+    """The ids of the exit nodes that an exit node is set to use."""
     chain, user = chains[key], node_id(key)
     if chain.named or not chain.is_open:
         return list(chain.named)
     return [node_id(other) for other, each in chains.items() if each.may_be_used_by(user, uses_any=True)]
 
 
-def _used_here(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePolicy) -> list[str]:
+def _own_upstreams(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePolicy) -> list[str]:
     settings = policy.of(view.id, view.name)
     if not (policy.uses_exit and settings.accept_defaults):
         return []
@@ -102,7 +111,7 @@ def _used_here(view: MeshView, chains: Chains, own: NodeKey, policy: RoutePolicy
 
 
 def offers_exit(view: MeshView, key: NodeKey) -> bool:
-    """`key` is a member that has annexes."""
+    """Whether a member advertises the default route, and is allowed to. `key` must be a member with annexes."""
     return _may_be_exit(view, key) and DEFAULT in advertised(view.facts.annexes[key])
 
 

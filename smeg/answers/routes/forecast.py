@@ -1,7 +1,7 @@
-"""The routes that the routing table would choose from the present state, or if some nodes were gone.
+"""Dry-runs route selection on the cached state, optionally as if some nodes had failed.
 
-They are computed again for each question, by the same code as in the daemon. The daemon's own table also remembers
-earlier states, so it can differ: after it has lost a route, it waits for a second before it uses a longer one.
+Each call builds a new routing table with the daemon's own code. The daemon's table also has history, so it can differ:
+after losing a route, it waits for a second (hold-down) before it uses a longer one.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ class Forecast(Struct, frozen=True):
 def forecast(
     own: NodeKey, policy: RoutePolicy, views: Mapping[str, MeshView], without: Collection[NodeKey], wall: int
 ) -> Forecast:
-    """`wall` is in seconds since 1970."""
+    """`without` are the nodes to treat as failed. `wall` is Unix time."""
     table = RoutingTable(own, policy, lambda: wall)
     for view in views.values():
         for message in _snapshots(view, frozenset(without)):
@@ -41,5 +41,5 @@ def forecast(
 def _snapshots(view: MeshView, without: frozenset[NodeKey]) -> list[Message]:
     liveness = view.liveness or m.LivenessChanged(view.id, None, frozenset())
     liveness = replace(liveness, pruned=liveness.pruned | without)
-    snapshots = (view.started, view.snapshot, view.admitted)
+    snapshots = (view.started, view.snapshot, view.own_certificates)
     return [liveness, *(message for message in snapshots if message is not None)]

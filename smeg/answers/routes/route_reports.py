@@ -1,7 +1,7 @@
-"""The answer of `routes`: the routes that members advertise, the ones that are in use, and why those were chosen.
+"""Lists the advertised routes for `smeg-cli routes`: which are in use, and why those were chosen.
 
-It is a pure function of the newest snapshots and of a `forecast`. The forecast gives the reasons. If it differs from
-the configuration of the interface, the interface counts. The field `path` lists the meshes that a route crosses.
+The reasons come from a dry run of route selection (`Forecast`), and the routes in use from the daemon's snapshots,
+which win if the two differ. In a row, `path` lists the meshes that a route crosses, and `rule` is the reason in words.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ class RouteReports(Struct, frozen=True):
     """By mesh id."""
     forecast: Forecast
     wall: int
-    """In seconds since 1970."""
+    """Unix time."""
     _routes_by_prefix: dict[str, dict[IPv6Network, list[Route]]] = field(default_factory=dict)
-    """The routes that lead to each advertised prefix, by mesh id and prefix."""
+    """A cache for `_chosen`, by mesh id and advertised prefix."""
 
     def routes(self, only: MeshView | None) -> RouteList:
         """A row for each route that members advertise, and for each prefix that this node advertises itself."""
@@ -66,8 +66,8 @@ class RouteReports(Struct, frozen=True):
         self, prefix: IPv6Network, candidate: CandidateRoute, candidates: list[CandidateRoute]
     ) -> RouteRow:
         view = self.views[candidate.mesh]
-        parts = [route.prefix for route in self._chosen(view, prefix) if route.via == candidate.via]
-        state, rule = self.state_and_rule(candidate, candidates, bool(parts))
+        installed = [route.prefix for route in self._chosen(view, prefix) if route.via == candidate.via]
+        state, rule = self.state_and_rule(candidate, candidates, is_used=bool(installed))
         return {
             "mesh": view.name,
             "prefix": str(prefix),
@@ -76,12 +76,12 @@ class RouteReports(Struct, frozen=True):
             "path": [view.name, *(self.mesh_name(hop) for hop in reversed(candidate.route.hops) if hop.mesh)],
             "bridges": [self.bridge_name(view, hop) for hop in reversed(candidate.route.hops)],
             "state": state,
-            "parts": [str(part) for part in parts],
+            "parts": [str(each) for each in installed],
             "rule": rule,
         }
 
     def state_and_rule(
-        self, candidate: CandidateRoute, candidates: list[CandidateRoute], is_used: bool
+        self, candidate: CandidateRoute, candidates: list[CandidateRoute], *, is_used: bool
     ) -> tuple[str, str]:
         """The state of one of the routes to a prefix, and the reason for it in words."""
         shortest = min(len(other.route.hops) for other in candidates)
@@ -100,8 +100,8 @@ class RouteReports(Struct, frozen=True):
         assert view.advertisements is not None
         for prefix, advertisement in sorted(view.advertisements.advertisements.items()):
             meshes = [self.mesh_name(hop) for hop in reversed(advertisement.routes[0].hops) if hop.mesh]
-            behind = f"behind {advertisement.routes[0].hops[0].name}" if not advertisement.overlay else ""
-            yield {"mesh": view.name, "prefix": str(prefix), "path": meshes, "behind": behind}
+            origin = f"behind {advertisement.routes[0].hops[0].name}" if not advertisement.overlay else ""
+            yield {"mesh": view.name, "prefix": str(prefix), "path": meshes, "behind": origin}
 
     def ranked(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All routes to a prefix, the shorter ones first, then by mesh and member."""
@@ -109,13 +109,13 @@ class RouteReports(Struct, frozen=True):
         return sorted(found, key=lambda candidate: (len(candidate.route.hops), candidate.mesh, candidate.via))
 
     def _chosen(self, view: MeshView, prefix: IPv6Network) -> list[Route]:
-        """The routes of a mesh that lead to a prefix, or to parts of it."""
+        """The installed routes of a mesh for a prefix. Load balancing splits a prefix into more specific routes."""
         if view.id not in self._routes_by_prefix:
             self._routes_by_prefix[view.id] = self._by_prefix(view.chosen_routes)
         return self._routes_by_prefix[view.id].get(prefix, [])
 
     def _by_prefix(self, routes: Iterable[Route]) -> dict[IPv6Network, list[Route]]:
-        """The routes, each under the longest advertised prefix that contains it."""
+        """Group the routes by the longest advertised prefix that contains them."""
         advertised = set(self.forecast.table.path_vector.prefixes())
         lengths = sorted({prefix.prefixlen for prefix in advertised}, reverse=True)
         found: dict[IPv6Network, list[Route]] = {}

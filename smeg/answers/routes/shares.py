@@ -1,4 +1,7 @@
-"""The answer of `shares`: the networks behind members that this node can reach."""
+"""Lists the subnets that members share as subnet routers, for `smeg-cli shares`.
+
+In a row, `range` is the mapped subnet (1:1 NAT), and `withheld` lists the subnets that are withdrawn for now.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ from smeg.routing.advertisement_labels import originated_networks
 def share_list(
     views: Collection[MeshView], own: NodeKey, policy: RoutePolicy, networks: Collection[str] | None
 ) -> ShareList:
-    """Raises `LocalError` if one of `networks` is invalid."""
+    """Each mesh's row also says whether this node may share `networks`. Raises `LocalError` if one is invalid."""
     wanted = [read_network(each) for each in networks or ()]
     meshes: list[MeshOfShare] = [
         {
@@ -54,7 +57,7 @@ def _may_share(view: MeshView, own: NodeKey, networks: Collection[IPv4Network | 
 
 
 def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRow]:
-    """Of an IPv6 network, only its own member knows whether it goes both ways."""
+    """`both_ways` (the subnet may open connections into the mesh) is not published for other members' IPv6 subnets."""
     imports = policy.of(view.id, view.name).imports
     annexes, routes = view.facts.annexes, view.routes
     used = {(ipv4.unmapped(route.prefix), route.via) for route in routes.ipv4} if routes is not None else set()
@@ -62,14 +65,14 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
     for key in sorted(annexes.keys() & view.table.keys()):
         member = view.advertiser(key, own)
         for share in view.facts.shares.get(key, ()):
-            part = view.facts.ranges.get(share)
+            mapped = view.facts.ranges.get(share)
             yield {
                 "network": str(share.network),
                 **member,
-                "range": str(part or ""),
+                "range": str(mapped or ""),
                 "site": share.site,
                 "translated": share.translated,
-                "used": (share.network, key) in used or (part, key) in used,
+                "used": (share.network, key) in used or (mapped, key) in used,
                 "both_ways": share.both_ways,
                 "declined": key != own and not imports.passes(share.network),
             }
@@ -87,6 +90,6 @@ def _rows(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[ShareRo
 
 
 def ipv6_shares(view: MeshView, key: NodeKey) -> list[IPv6Network]:
-    """The IPv6 networks that a member shares, as far as its certificate allows them. The member has annexes."""
+    """The IPv6 subnets that a member shares, as far as its certificate allows. `key` must be a member with annexes."""
     grant = view.table[key].certified.grant
     return [prefix for prefix in originated_networks(key, view.facts.annexes[key]) if may_advertise(grant, prefix)]

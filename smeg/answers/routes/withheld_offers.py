@@ -1,4 +1,7 @@
-"""Tells the users of an exit or a shared network why its member does not offer it at the moment."""
+"""Explains why an exit node or a subnet router withholds a route that it is configured to advertise (an "offer").
+
+Such a member publishes its reason, for example a lost uplink, in an annex.
+"""
 
 from __future__ import annotations
 
@@ -28,14 +31,14 @@ MAX_NOTES = 8
 class WithheldOffer(Struct, frozen=True):
     node: NodeKey
     prefix: IPv6Network
-    """A mapped prefix for an IPv4 network, and `DEFAULT` for the exit."""
+    """`DEFAULT` for an exit node. An IPv4 subnet is an IPv4-mapped IPv6 prefix."""
     reason: str
     is_last_resort: bool = False
-    """Whether this is an impaired exit, which is still advertised."""
+    """Whether this is a degraded exit node, which still advertises the route but is avoided."""
 
 
 def withheld_in(view: MeshView) -> list[WithheldOffer]:
-    """The offers that members withhold, those of this node included. A dead member's reasons are outdated."""
+    """The routes that members withhold, including this node. Pruned members are skipped: their reasons are stale."""
     return [
         WithheldOffer(node, prefix, reason, prefix == DEFAULT and DEFAULT in advertised(view.facts.annexes[node]))
         for node, offers in withheld_offers(view.table, view.facts.annexes).items()
@@ -45,11 +48,11 @@ def withheld_in(view: MeshView) -> list[WithheldOffer]:
 
 
 def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolicy) -> list[Problem]:
-    """A note for each member and reason, about the offers that this node would use or make."""
+    """A note for each member and reason, about the routes that this node would use or advertise."""
     notes = []
     for view in views:
         groups: dict[tuple[NodeKey, str], list[str]] = {}
-        for each in _of_concern(view, own, policy):
+        for each in _relevant_offers(view, own, policy):
             if not each.is_last_resort:
                 what = "exit node service" if each.prefix == DEFAULT else str(unmapped(each.prefix))
                 groups.setdefault((each.node, each.reason), []).append(what)
@@ -66,20 +69,20 @@ def withheld_notes(views: Collection[MeshView], own: NodeKey, policy: RoutePolic
 def with_withdrawal_reasons(
     problem: Problem, views: Collection[MeshView], own: NodeKey, policy: RoutePolicy
 ) -> Problem:
-    """If the problem is that there is no exit, add the reasons of the exits that have withdrawn."""
+    """If the problem is that no exit node is available, append the reasons of those that have withdrawn."""
     if problem.code != EXIT_GONE.code:
         return problem
     reasons = {
         f"; {view.display_name(each.node)} has withdrawn: {each.reason}"
         for view in views
-        for each in _of_concern(view, own, policy)
+        for each in _relevant_offers(view, own, policy)
         if each.prefix == DEFAULT and each.node != own
     }
     return replace(problem, message=problem.message + "".join(sorted(reasons)[:MAX_NAMED]))
 
 
 def why_withheld(views: Collection[MeshView], to: IPv6Address) -> str:
-    """Why the network with this address is not offered; empty if none is withheld. An IPv4 address is mapped."""
+    """Why the subnet with this (IPv4-mapped) address is not advertised. Empty if none is withheld."""
     found = (
         f"{view.display_name(each.node)} does not offer {unmapped(each.prefix)} at the moment: {each.reason}"
         for view in views
@@ -89,7 +92,7 @@ def why_withheld(views: Collection[MeshView], to: IPv6Address) -> str:
     return next(found, "")
 
 
-def _of_concern(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[WithheldOffer]:
+def _relevant_offers(view: MeshView, own: NodeKey, policy: RoutePolicy) -> Iterator[WithheldOffer]:
     settings = policy.of(view.id, view.name)
     for each in withheld_in(view):
         if each.prefix == DEFAULT:

@@ -1,1 +1,1 @@
-"""The snapshot of a mesh (`mesh_view.py`) and the helpers that all answers use."""
+"""Holds what all responses share: the cached state of a mesh (`mesh_view.py`), name lookup, and text helpers."""

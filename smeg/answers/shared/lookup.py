@@ -1,7 +1,7 @@
-"""Finds what a typed name leads to: a member, a device, or the target of a name that an admin has given.
+"""Resolves a name on the command line to a member, a device, or the target of a DNS record that an admin has added.
 
-The order is that of DNS: an id, a given name, a member, a device, and last a wildcard or a forwarded domain. A name
-outside the zone of its mesh has an address only if this host has accepted the domain.
+The precedence is that of the DNS server: node id, exact record, member, device, and last a wildcard or split DNS
+domain. A record outside its mesh's zone resolves only if this host has accepted its domain (`smeg-cli name accept`).
 """
 
 from __future__ import annotations
@@ -42,10 +42,11 @@ class Lookup(Struct, frozen=True):
     outside: ExternalDomains
     zone: str
     wall: int
-    """In seconds since 1970."""
+    """Unix time."""
 
-    def given(self, text: str) -> RecordMatch | None:
-        """The given name that a text means. None if it means something else, or nothing. Raises `LocalError`."""
+    def find_record(self, text: str) -> RecordMatch | None:
+        """The DNS record that matches a text. None if there is none, or a host takes precedence. Raises
+        `LocalError`."""
         matches = [each for each in self._matches(text) if not self._is_overridden(each, text)]
         accepted = [each for each in matches if self._is_accepted(each)]
         if len(accepted) > 1:
@@ -54,24 +55,25 @@ class Lookup(Struct, frozen=True):
         return next(iter(accepted or matches), None)
 
     def resolve_record(self, text: str) -> str:
-        """For a given name, the address or the full name of its target. Otherwise the text. Raises `LocalError`."""
-        given = self.given(text)
-        if given is None:
+        """If the text matches a DNS record, the address or FQDN of its target. Otherwise the text. Raises
+        `LocalError`."""
+        match = self.find_record(text)
+        if match is None:
             return text
-        target = self.target(given)
+        target = self.target(match)
         if isinstance(target, IPv4Address):
             return str(target)
-        return f"{node_id(target)}.{given.view.name}.{self.zone}"
+        return f"{node_id(target)}.{match.view.name}.{self.zone}"
 
-    def target(self, given: RecordMatch) -> NodeKey | IPv4Address:
-        """The member, or the address at which this host reaches the machine. Raises `LocalError` if there is none."""
-        view, target, name = given.view, given.name.target, self._full_name(given)
-        if given.name.is_forwarded:
+    def target(self, match: RecordMatch) -> NodeKey | IPv4Address:
+        """The record's target: a member, or the address of a host in a shared subnet. Raises `LocalError`."""
+        view, target, name = match.view, match.name.target, self._full_name(match)
+        if match.name.is_forwarded:
             message = f"only the DNS server of {name} knows the addresses in that domain"
             raise LocalError("unknown-node", message, "look the name up with `getent hosts NAME`, and use the address")
-        if not self._is_accepted(given):
+        if not self._is_accepted(match):
             message = f"{name} is a name of {view.name} in a domain that this host has not accepted"
-            raise LocalError("unknown-node", message, f"run `sudo smeg-cli name accept {view.name} {given.name.base}`")
+            raise LocalError("unknown-node", message, f"run `sudo smeg-cli name accept {view.name} {match.name.base}`")
         if not isinstance(target, Machine):
             if target in view.table:
                 return target
@@ -106,27 +108,27 @@ class Lookup(Struct, frozen=True):
                 if (name := view.facts.settings.given_names.covering(key)) is not None:
                     yield RecordMatch(view, name)
 
-    def _is_accepted(self, given: RecordMatch) -> bool:
-        return not given.name.is_outside or self.outside.mesh_of(given.name.base) == given.view.id
+    def _is_accepted(self, match: RecordMatch) -> bool:
+        return not match.name.is_outside or self.outside.mesh_of(match.name.base) == match.view.id
 
-    def _is_overridden(self, given: RecordMatch, text: str) -> bool:
-        """Whether the text means a member or a device instead. The admins of one mesh cannot take a name away from the
-        members of another mesh."""
-        key = given.name.key
-        if len(key) >= SHORT_ID_LENGTH and any(node_id(each).startswith(key) for each in given.view.table):
+    def _is_overridden(self, match: RecordMatch, text: str) -> bool:
+        """Whether a member or a device takes precedence over the record. A record in one mesh never shadows the members
+        of another mesh."""
+        key = match.name.key
+        if len(key) >= SHORT_ID_LENGTH and any(node_id(each).startswith(key) for each in match.view.table):
             return True
-        comes_first = given.name.is_exact and self._is_accepted(given)
-        rivals = {mesh: view for mesh, view in self.views.items() if not (comes_first and view is given.view)}
+        comes_first = match.name.is_exact and self._is_accepted(match)
+        searched = {mesh: view for mesh, view in self.views.items() if not (comes_first and view is match.view)}
         try:
-            host = find_host(rivals, text, self.wall)
+            host = find_host(searched, text, self.wall)
         except LocalError as error:
             return error.problem.code == "ambiguous-node"
         member = host.view.table.at(host.address)
-        # A short text may be the beginning of an id by chance.
+        # A short text that only happens to be a prefix of the member's id does not override the record.
         return member is None or not node_id(member).startswith(text)
 
-    def _full_name(self, given: RecordMatch) -> str:
-        return full_name(given.name.key, f"{given.view.name}.{self.zone}")
+    def _full_name(self, match: RecordMatch) -> str:
+        return full_name(match.name.key, f"{match.view.name}.{self.zone}")
 
 
 def find_host(views: Views, text: str, wall: int) -> Host:
@@ -140,8 +142,7 @@ def find_host(views: Views, text: str, wall: int) -> Host:
 
 
 def _split_zone(views: Views, text: str) -> tuple[Views, str]:
-    """The meshes in which to look for a name, and the name without its zone. A name from DNS or /etc/hosts, such as
-    web.home.smeg, names its mesh."""
+    """Split an FQDN such as web.home.smeg into the meshes to search and the bare name. Other text searches all."""
     labels = text.rstrip(".").split(".")
     for end, mesh in enumerate(map(label_or_text, labels[1:-1]), 1):
         found = {view.id: view for view in views.values() if mesh in (view.name, view.id)}

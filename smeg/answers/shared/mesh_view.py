@@ -1,6 +1,6 @@
-"""The state of one mesh, from the newest snapshot of each of its actors. Answers are made from it.
+"""Caches the newest snapshot from each actor of one mesh, so that responses can be built without asking the actors.
 
-To show a new snapshot, give it a field and a case in `MeshView.update`, and add Control to its receivers in
+To use a new snapshot, give it a field and a case in `MeshView.update`, and add the Control actor to its receivers in
 `actors/runtimes/wiring.py`.
 """
 
@@ -47,7 +47,7 @@ from smeg.replacing import replace
 
 V = TypeVar("V")
 SHORT_ID_LENGTH = 12
-"""Characters of an id that are shown if there is no name."""
+"""The number of characters of an id that are shown if there is no name."""
 
 
 class MeshView(Struct):
@@ -62,9 +62,9 @@ class MeshView(Struct):
     interface_reported: bool = False
     """Whether the WireGuard device actor has set up the interface since its start, or has failed to."""
     has_contact: bool = True
-    """False from a start until another member is heard. Until then nothing is known about the others."""
+    """False from the daemon's start until another member is heard. Until then the others' liveness is unknown."""
     loaded_at: int | None = None
-    """When the other members were read from the disk, in seconds since 1970. None if the mesh was created or joined."""
+    """When the other members were read from disk, in Unix time. None if the mesh was created or joined in this run."""
     interface: str = ""
     backend: str = ""
     address: str = ""
@@ -74,47 +74,46 @@ class MeshView(Struct):
     admin_count: int = 1
     liveness: m.LivenessChanged | None = None
     dead_since: Mapping[NodeKey, int] = field(default_factory=dict)
-    """Since when each pruned member is dead, in seconds since 1970."""
+    """Since when each pruned member has been dead, in Unix time."""
     witnessed_deaths: frozenset[bytes] = frozenset()
-    """See `DeadSinceChanged.witnessed`."""
+    """The key prefixes of the members whose time of failure was observed, and is not just an upper bound."""
     snapshot: m.FactsChanged | None = None
-    """The message that has brought the facts and `members`."""
-    admitted: m.OwnCertificates | None = None
+    """The newest state that is derived from the mesh's signed documents. See `facts`."""
+    own_certificates: m.OwnCertificates | None = None
     digest: bytes = b""
-    """The digest of the replica."""
-    agreed: m.ReplicasCompared | None = None
-    """The watched members whose replicas are equal to this node's, and the others."""
+    """The root digest of this node's replica."""
+    comparison: m.ReplicasCompared | None = None
+    """Which of the monitored members have the same digest as this node."""
     advertisements: m.AdvertisementsChanged | None = None
     routes: m.RoutesChanged | None = None
     plan: InterfaceState | None = None
-    """The configuration that the interface has."""
+    """The configuration that was last applied to the WireGuard interface."""
     busy_port: int = 0
-    """The UDP port of the mesh, if another program uses it. Otherwise 0."""
-    handshakes: dict[bytes, PeerStats] = field(default_factory=dict)
+    """The mesh's usual UDP port, if another process has taken it. Otherwise 0."""
+    peer_stats: dict[bytes, PeerStats] = field(default_factory=dict)
     """The last handshake, the endpoint and the traffic of each tunnel, by the WireGuard key of its other end."""
     path_states: Mapping[NodeKey, PathState] = field(default_factory=dict)
-    """Members at rest are missing."""
+    """Has no entry for a member whose path needs no attention."""
     role_reason: str = ""
     """The reason for this node's role, if its record does not contain it."""
     history: PathHistory = field(default_factory=PathHistory)
-    gone: FormerMembers = field(default_factory=FormerMembers)
+    former_members: FormerMembers = field(default_factory=FormerMembers)
     preshared: m.PresharedKeys = field(default_factory=lambda: m.PresharedKeys(""))
     found_at: Mapping[bytes, Endpoint] = field(default_factory=dict)
-    """The endpoints at which short codes of members were answered, by CURVE key."""
+    """The endpoints at which members have served an invitation code, by CurveZMQ key."""
     path_quality: Mapping[NodeKey, Quality] = field(default_factory=dict)
     """The quality of the paths to members with which this host exchanges packets."""
     hears_nobody: bool = False
     dialled: tuple[m.DialledEndpoint, ...] = ()
-    """The results of dialling peers while this node hears nobody."""
+    """The results of dialling peers while this node hears no member."""
     last_contact: m.FirstContact | None = None
     wireguard_version: str = ""
     is_overloaded: bool = False
-    labels: MeshNames = field(default_factory=MeshNames)
-    """`DnsNames` updates this index when an answer needs it."""
+    name_index: MeshNames = field(default_factory=MeshNames)
+    """A cache of the DNS labels, which `smeg/answers/names/dns_names.py` refreshes on demand."""
 
     def update(self, message: Message, node: NodeKey, wall: int = 0, now: float = 0.0) -> None:
-        """Store a snapshot of this mesh. `node` is this node. `wall` is in seconds since 1970, `now` in monotonic
-        seconds."""
+        """Store a snapshot of this mesh. `node` is this node. `wall` is Unix time, `now` is monotonic seconds."""
         self.history.update(message, wall, now)
         match message:
             case m.MeshAnnounced():
@@ -136,9 +135,9 @@ class MeshView(Struct):
                 self.address = message.address
                 self.interface = message.interface
             case m.MembersChanged():
-                self.gone.remember(self.table, message.gone)
+                self.former_members.remember(self.table, message.gone)
                 self.members = message
-                self._note_loaded(node, wall)
+                self._on_members_loaded(node, wall)
                 self.own = node
                 own = message.members.get(node)
                 self.is_member = own is not None
@@ -151,7 +150,7 @@ class MeshView(Struct):
                 self.snapshot = message
                 self.admin_count = len({admin.key for admin in message.authority.admins})
             case m.OwnCertificates():
-                self.admitted = message
+                self.own_certificates = message
             case m.AdvertisementsChanged():
                 self.advertisements = message
             case m.RoutesChanged():
@@ -161,7 +160,7 @@ class MeshView(Struct):
             case m.DigestChanged():
                 self.digest = message.root
             case m.ReplicasCompared():
-                self.agreed = message
+                self.comparison = message
             case m.EpochSeen():
                 self.epoch = message.epoch
             case m.InterfaceReady():
@@ -175,7 +174,7 @@ class MeshView(Struct):
             case m.InterfaceFailed():
                 self.interface_reported = True
             case m.PeerStatsRead():
-                self.handshakes = dict(message.stats)
+                self.peer_stats = dict(message.stats)
             case m.PathStates():
                 self.path_states = message.states
             case m.PresharedKeys():
@@ -185,9 +184,9 @@ class MeshView(Struct):
             case m.PathsMeasured():
                 self.path_quality = message.paths
 
-    def _note_loaded(self, node: NodeKey, wall: int) -> None:
+    def _on_members_loaded(self, node: NodeKey, wall: int) -> None:
         if len(self.table) == 1 and node in self.table:
-            # There is nobody to hear, and this node can learn of a newcomer only by contact.
+            # The only member has nobody to hear from, so its view is complete.
             self.has_contact = True
         elif self.table and not self.has_contact and self.loaded_at is None:
             self.loaded_at = wall
@@ -211,7 +210,7 @@ class MeshView(Struct):
 
     @property
     def table(self) -> Members:
-        """The members. Empty while they are not known."""
+        """The member table. Empty while the members are not known."""
         return self.members.members if self.members is not None else Members()
 
     @property
@@ -220,18 +219,18 @@ class MeshView(Struct):
 
     @property
     def rules_trial_until(self) -> int:
-        """When the rules on trial end, in seconds since 1970. 0 if there are none."""
+        """When unconfirmed access rules roll back (commit-confirmed), in Unix time. 0 if there are none."""
         rules = self.facts.settings.rules.setting
         return summary(rules).until if rules is not None else 0
 
     @property
     def silent_tunnels(self) -> dict[NodeKey, m.Silence]:
-        """Members whose tunnels do not answer without a relay."""
+        """The members whose direct tunnels get no response."""
         return {key: state.silence for key, state in self.path_states.items() if state.silence is not None}
 
     @property
     def pruned(self) -> frozenset[NodeKey]:
-        """Includes the hidden members, which are not in `table`."""
+        """Includes ephemeral members that have been offline long enough to be hidden from `table`."""
         return self.liveness.pruned if self.liveness is not None else frozenset()
 
     @property
@@ -240,7 +239,7 @@ class MeshView(Struct):
 
     @property
     def down(self) -> frozenset[NodeKey]:
-        """The members whose hosts answer, but whose daemons do not."""
+        """The members whose hosts respond, but whose daemons do not."""
         return self.liveness.down if self.liveness is not None else frozenset()
 
     @property
@@ -257,7 +256,7 @@ class MeshView(Struct):
         return "alive" if self.has_contact or key == self.own else "unknown"
 
     def last_seen(self, key: NodeKey) -> int | None:
-        """When a pruned member was last seen alive, in seconds since 1970. None if this node does not know."""
+        """When a pruned member was last seen alive, in Unix time. None if the time of its failure was not observed."""
         return self.dead_since.get(key) if key in self.pruned and key[:PREFIX_BYTES] in self.witnessed_deaths else None
 
     @property
@@ -266,7 +265,7 @@ class MeshView(Struct):
         return len(self.table) - len(self.shown_pruned) - len(self.down) if self.has_contact else int(self.is_member)
 
     def member_states(self) -> Iterator[tuple[Member, MemberState]]:
-        """Each member with its state, including the quarantined ones."""
+        """Each member with its state, including those that are quarantined because their token was overused."""
         for member in self.table.values():
             yield member, self.state_of(member.key)
         for member in self.quarantined:
@@ -291,21 +290,21 @@ class MeshView(Struct):
 
     @property
     def reference(self) -> MeshName:
-        """The fields by which an answer refers to this mesh."""
+        """The fields by which a response refers to this mesh."""
         return {"name": self.name, "id": self.id}
 
     def node_reference(self, key: NodeKey) -> NodeName:
-        """The fields by which an answer refers to a node."""
+        """The fields by which a response refers to a node."""
         return {"node": node_id(key), "name": self.display_name(key)}
 
     def advertiser(self, key: NodeKey, own: NodeKey) -> Advertiser:
-        """The fields about a member that is an exit or shares a network. If only its daemon is down, it still forwards
-        packets, so it counts as alive."""
+        """The response fields for an exit node or subnet router. It counts as alive if only its daemon is down, because
+        it still forwards packets."""
         state = "self" if key == own else self.state_of(key)
         return {**self.node_reference(key), "mesh": self.name, "state": "alive" if state == "daemon-down" else state}
 
     def record_name(self, key: NodeKey) -> str:
-        """The name that a member has given itself. Empty if it is no member."""
+        """The name in a member's own record. Empty if the node is not a member."""
         return self.table[key].record.name if key in self.table else ""
 
     @property
@@ -320,19 +319,19 @@ class MeshView(Struct):
         return sorted(map(self.display_name, keys - self.pruned - self.down or keys))
 
     def with_admin_hint(self, problem: Problem) -> Problem:
-        """A problem in this mesh, with a hint that says which admin it means."""
+        """The problem, with the names of this mesh's admins inserted into its hint."""
         if "an admin" not in problem.hint:
             return problem
         return replace(problem, hint=with_admin_hint(problem.hint, self.admin_names))
 
     def display_name(self, key: NodeKey) -> str:
-        """The name of a member. For other nodes, the beginning of the id."""
+        """The name of a member, or the short id of any other node."""
         member = self.table.get(key)
         return member.record.name if member is not None else node_id(key)[:SHORT_ID_LENGTH]
 
 
 def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
-    """Find a mesh by its name, its id or a unique beginning of either. Raises `LocalError`."""
+    """Find a mesh by its name, its id or a unique prefix of either. Both dicts are by mesh id. Raises `LocalError`."""
     text = label_or_text(text)
     exact = Naming((Named(mesh, mesh, (name,)) for mesh, name in names.items()), SHORT_ID_LENGTH).meanings(text)
     found = exact or [mesh for mesh, name in names.items() if text and (mesh.startswith(text) or name.startswith(text))]
@@ -354,22 +353,22 @@ def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
 
 
 def find_memberships(views: Mapping[str, MeshView], text: str) -> list[tuple[MeshView, NodeKey]]:
-    """Find a node by its name, its id or a unique beginning of the id. Returns it with each mesh that it is a member
-    of. If several nodes have the name, the living one that had it first counts, as in DNS. Raises `LocalError`."""
-    everybody = {key: member for view in views.values() for key, member in view.table.items()}
+    """Find a node by its name, its id or a unique prefix of the id, and return it with each of its meshes. As in DNS, a
+    duplicate name means the live node that had it first. Raises `LocalError`."""
+    members = {key: member for view in views.values() for key, member in view.table.items()}
     dead = {key for view in views.values() for key in view.pruned}
-    gone = {key for view in views.values() for key in view.gone.nodes()} - everybody.keys()
+    gone = {key for view in views.values() for key in view.former_members.nodes()} - members.keys()
     former = (Named(key, node_id(key), rank=1) for key in gone)
-    found = Naming((*named_members(everybody), *former)).meanings(text)
-    matches = {key: everybody[key] for key in found if key in everybody}
+    found = Naming((*named_members(members), *former)).meanings(text)
+    matches = {key: members[key] for key in found if key in members}
     if not matches:
         no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"
-        names = [name for member in everybody.values() for name in names_of(member)]
+        names = [name for member in members.values() for name in names_of(member)]
         names += [device.name for view in views.values() for _, device in view.facts.devices.values()]
-        unknown = unknown_node(text, names=names) if everybody else unknown_node(text, no_mesh)
-        raise next(filter(None, (view.gone.explain(text, view.name) for view in views.values())), unknown)
+        unknown = unknown_node(text, names=names) if members else unknown_node(text, no_mesh)
+        raise next(filter(None, (view.former_members.explain(text, view.name) for view in views.values())), unknown)
     living = {key: member for key, member in matches.items() if key not in dead}
-    key, *others = first = name_keepers(everybody, living or matches)
-    if others:
-        raise ambiguous(text, [describe_member(matches[each], each in dead) for each in first])
-    return [(view, key) for view in views.values() if key in view.table]
+    holders = name_keepers(members, living or matches)
+    if len(holders) > 1:
+        raise ambiguous(text, [describe_member(matches[each], each in dead) for each in holders])
+    return [(view, holders[0]) for view in views.values() if holders[0] in view.table]

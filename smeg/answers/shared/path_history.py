@@ -1,4 +1,8 @@
-"""Remembers the path to each member, when it changed, and which endpoints were tried without success."""
+"""Tracks the path to each member, when it last changed, and which endpoints were tried without success.
+
+Throughout, `wall` is Unix time and `now` is monotonic seconds. A member is absent if it is pruned or its daemon is
+down.
+"""
 
 from __future__ import annotations
 
@@ -18,27 +22,25 @@ from smeg.paths.view import View
 K = TypeVar("K")
 V = TypeVar("V")
 ABSENT_SECONDS = 3.0
-"""A member that was taken for dead only because a connection had to be made again is back within this time."""
+"""Debounces absence: a member that was only reconnecting is back within this time."""
 MAX_MEMBERS = 1024
 MAX_ENDPOINTS = 16
-"""The limit for each member."""
+"""The number of failed endpoints that are kept for each member."""
 
 
 class Path(Struct, frozen=True):
     """The path that packets take to a member."""
 
     kind: PathKind
-    """`self`, `direct`, `relay`, `tcp` or `none`."""
     next_hop: NodeKey | None
-    """The neighbour to which the packets are sent: the member itself or a relay. None if they are not sent at all,
-    because the member is dead, or no relay is alive."""
+    """The member itself or a relay. None if the packets are dropped, because the member or every relay has failed."""
 
 
 class Attempt(Struct, frozen=True):
     """The last failed attempt at an endpoint."""
 
     at: int
-    """In seconds since 1970."""
+    """Unix time."""
     result: str
 
 
@@ -46,29 +48,26 @@ Attempts = dict[Endpoint, Attempt]
 
 
 class PathHistory:
-    """The history of one mesh."""
-
     def __init__(self) -> None:
         self.changed_at: dict[NodeKey, int] = {}
-        """When the path to a member changed last, in seconds since 1970."""
+        """When the path to each member last changed, in Unix time."""
         self._unchanged_since: dict[NodeKey, float] = {}
-        """When the kind of the path to a member has changed, or the member has returned, in monotonic seconds."""
+        """When each path last changed its kind, or its member returned, in monotonic seconds."""
         self._interrupted_at = -inf
-        """When this host has last slept, moved, or begun to hear other members again."""
+        """When this host last resumed from suspend, changed networks, or regained contact with the mesh."""
         self._absent: frozenset[NodeKey] = frozenset()
         self._gone_at: dict[NodeKey, float] = {}
-        """When members became absent, if that was just now."""
+        """When members became absent, for those within `ABSENT_SECONDS`."""
         self._hears_nobody = False
         self.wireguard: dict[NodeKey, Attempts] = {}
         self.gossip: dict[bytes, Attempts] = {}
-        """By the CURVE key of the member."""
+        """The failed gossip connections, by the member's CurveZMQ key."""
         self._silent: Mapping[NodeKey, m.Silence] = {}
         self.paths: Mapping[NodeKey, Path] = {}
         self.inputs: tuple[View, Mapping[bytes, Endpoint | None]] | None = None
-        """The mesh and the reached endpoints from which the `paths` follow."""
+        """The mesh state and the handshake endpoints from which `paths` was computed, for incremental updates."""
 
     def update(self, message: Message, wall: int, now: float = 0.0) -> None:
-        """`wall` is in seconds since 1970, `now` in monotonic seconds."""
         match message:
             case m.SleptOrMoved():
                 self._interrupted_at = now
@@ -96,20 +95,20 @@ class PathHistory:
                 _record(self.gossip, message.curve, message.endpoint, Attempt(wall, message.reason))
 
     def seconds_online(self, now: float) -> float:
-        """The time since this host has last slept, moved, or begun to hear other members again."""
+        """The time since this host last resumed from suspend, changed networks, or regained contact with the mesh."""
         return now - self._interrupted_at
 
     def stays_absent(self, member: NodeKey, now: float) -> bool:
-        """Whether a member has been pruned or down for more than a moment."""
+        """Whether a member has been absent for at least `ABSENT_SECONDS`."""
         return member in self._absent and now >= self._gone_at.get(member, -inf) + ABSENT_SECONDS
 
     def seconds_unchanged(self, member: NodeKey, now: float) -> float:
         """For how long the path to a member has been of its present kind, while both ends were awake and online."""
         return now - max(self._interrupted_at, self._unchanged_since.get(member, -inf))
 
-    def compare(self, paths: Mapping[NodeKey, Path], wall: int, now: float = 0.0) -> list[NodeKey]:
-        """Store the present paths. Returns the members whose paths have changed. Members that have died or are back are
-        left out, because other events report them."""
+    def record_paths(self, paths: Mapping[NodeKey, Path], wall: int, now: float = 0.0) -> list[NodeKey]:
+        """Store the current paths, and return the members whose paths have changed. Members that have failed or
+        returned are left out, because other events report them."""
         before, self.paths = self.paths, paths
         changed = [key for key, path in paths.items() if before.get(key, path) != path]
         for key in changed:
@@ -126,7 +125,7 @@ def _record(known: dict[K, Attempts], key: K, endpoint: Endpoint, attempt: Attem
 
 
 def _set_newest(values: dict[K, V], key: K, value: V, limit: int = MAX_MEMBERS) -> None:
-    """Put a value at the end. If there are too many values, the oldest is removed."""
+    """Insert a value as the newest entry, and evict the oldest entry if there are more than `limit`."""
     values.pop(key, None)
     values[key] = value
     if len(values) > limit:

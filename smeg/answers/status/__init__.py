@@ -1,1 +1,1 @@
-"""The problems and notes of `status`, and the answer of `converge`."""
+"""Finds the problems and notes of `smeg-cli status`, and checks replica convergence for `converge`."""

@@ -1,8 +1,8 @@
-"""The answer of `converge`: whether the other members have everything that this node has.
+"""Compares replica digests to tell whether the other members have all of this node's changes (`smeg-cli converge`).
 
-A node knows the digests of the members that it watches: eight on the rings, or the two peers of a client. A digest
-covers everything, so an equal one proves that the member has seen every change. In a larger mesh, the rest of the
-members is not known. They get every change by the same flood, and repair brings what the flood misses.
+A node knows only the digests of the members that it monitors: eight on the hash rings, or a client's two peers. A
+digest covers the whole replica, so an equal one proves that the member has every change. The other members of a larger
+mesh are not checked. They get each change by the same gossip, and anti-entropy repairs what that misses.
 """
 
 from __future__ import annotations
@@ -15,18 +15,18 @@ from smeg.documents.keys import NodeKey
 def convergence(view: MeshView, own: NodeKey) -> Convergence:
     offline = view.liveness.offline if view.liveness is not None else frozenset()
     alive = {key for key in view.table if key != own and key not in offline}
-    agreed = view.agreed
-    watched = (agreed.agreeing | agreed.others) & alive if agreed is not None else frozenset()
+    comparison = view.comparison
+    monitored = (comparison.agreeing | comparison.others) & alive if comparison is not None else frozenset()
     # Digests that were compared with an earlier state of this node prove nothing about the present one.
-    agreeing = agreed.agreeing & alive if agreed is not None and agreed.root == view.digest else frozenset()
-    behind = sorted(watched - agreeing)
+    agreeing = comparison.agreeing & alive if comparison is not None and comparison.root == view.digest else frozenset()
+    behind = sorted(monitored - agreeing)
     return {
         "mesh": view.reference,
         "digest": view.digest.hex(),
-        "converged": not behind and (bool(watched) or not alive),
+        "converged": not behind and (bool(monitored) or not alive),
         "agreeing": len(agreeing),
-        "heard": len(watched),
+        "heard": len(monitored),
         "alive": len(alive),
-        "whole": len(watched) == len(alive),
+        "whole": len(monitored) == len(alive),
         "lacking": [view.node_reference(key) for key in behind],
     }

@@ -1,4 +1,5 @@
-"""The notes of `status` and `doctor`: facts that the owner of a node should know, but that leave it healthy."""
+"""Builds the notes of `status` and `doctor`: warnings that a node's owner should see, but that leave the node
+healthy."""
 
 from __future__ import annotations
 
@@ -31,7 +32,7 @@ from smeg.problems.tunnels import NO_ML_KEM, NOT_REACHED, RELAYS_CAN_READ, SMALL
 def general_notes(
     views: Collection[MeshView], node: NodeKey, keys: KeysWithoutBackup, policy: RoutePolicy
 ) -> list[Problem]:
-    """`keys` are the keys that exist in no backup."""
+    """`keys` are the admin and root keys that have no backup."""
     notes = [*_keys_without_backup(views, keys), *_ipv6_only_exits(views, policy), *_paused_exit(policy)]
     if any(view.preshared.no_key_reason is NoKeyReason.UNSUPPORTED for view in views):
         notes.append(_NO_ML_KEM)
@@ -42,14 +43,14 @@ def general_notes(
         notes += _port_busy(view)
         notes += duplicate_name_notes(view, node)
         notes += _rules_on_trial(view)
-        notes += _past_is_kept(view)
+        notes += _blocked_garbage_collection(view)
         notes += _older_versions(view)
     return notes
 
 
 def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
-    """A note about living members that packets do not reach: clients, and peers behind relays. A peer whose own tunnel
-    is silent is a problem instead (`path_problems`)."""
+    """A note about live members that packets do not reach: clients, and peers behind relays. A peer whose direct tunnel
+    gets no response is a problem instead (`path_problems`)."""
     silent = view.silent_tunnels.keys()
     behind_relays = {key for key, state in view.path_states.items() if state.is_silent_through_relay}
     if view.hears_nobody or not (silent | behind_relays) - view.pruned:
@@ -70,7 +71,7 @@ def unreachable_member_notes(view: MeshView, node: NodeKey, now: float) -> list[
 
 
 def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Problem]:
-    """Notes if packets go over TCP because UDP is blocked, or lets only small packets through."""
+    """Notes about tunnels that run over TCP, because UDP is blocked or its path MTU is too small."""
     paths = PathReport(view, node)
     reasons = {
         key: paths.chosen(key).reason
@@ -78,22 +79,22 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
         if state.tcp and (state.agreement.is_udp_mtu_low or is_confirmed(view, key, now, key))
     }
     found = []
-    narrow = [key for key in reasons if reasons[key] is Reason.UDP_TOO_NARROW]
-    measured = [key for key in narrow if view.path_states[key].agreement.is_udp_mtu_low]
-    if small := _names(view, measured):
-        message = f"the path MTU for UDP between this host and {small} is too small; using TCP, which is slower"
+    low_mtu = [key for key in reasons if reasons[key] is Reason.UDP_TOO_NARROW]
+    measured = [key for key in low_mtu if view.path_states[key].agreement.is_udp_mtu_low]
+    if confirmed := _names(view, measured):
+        message = f"the path MTU for UDP between this host and {confirmed} is too small; using TCP, which is slower"
         found.append(SMALL_PACKETS.problem(message))
-    if tested := _names(view, [key for key in narrow if key not in measured]):
+    if inferred := _names(view, [key for key in low_mtu if key not in measured]):
         message = (
-            f"large UDP packets from WireGuard's port get no answer from {tested}, although a small packet from "
+            f"large UDP packets from WireGuard's port get no answer from {inferred}, although a small packet from "
             "another port did; using TCP, which is slower"
         )
         found.append(SMALL_PACKETS.problem(message, "other_port"))
     if blocked := [key for key in reasons if reasons[key] is Reason.NO_ANSWER_BY_UDP]:
         names = _names(view, blocked)
         message = f"UDP packets got no answer between this host and {names}; using TCP, which is slower"
-        if begun := [key for key in blocked if view.path_states[key].own_tcp]:
-            found.append(diagnosed_problem(UDP_BLOCKED, message, view, best_diagnosed(view, begun)))
+        if initiated := [key for key in blocked if view.path_states[key].own_tcp]:
+            found.append(diagnosed_problem(UDP_BLOCKED, message, view, best_diagnosed(view, initiated)))
         else:
             found.append(UDP_BLOCKED.problem(message, "served", name=min(map(view.display_name, blocked))))
     return found
@@ -118,7 +119,7 @@ def _keys_without_backup(views: Collection[MeshView], keys: KeysWithoutBackup) -
 
 
 def _ipv6_only_exits(views: Collection[MeshView], policy: RoutePolicy) -> Iterator[Problem]:
-    """Notes if this node uses an exit or is one, and IPv4 does not go through it."""
+    """Notes if this node uses or is an exit node that carries only IPv6."""
     if policy.ipv4:
         return
     for view in views:
@@ -150,16 +151,16 @@ def _ipv4_direct(view: MeshView) -> Problem:
 
 
 def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
-    """A note if another living member has the same name as this node."""
+    """A note if another live member has the same name as this node."""
     own, table = view.table.get(node), view.table.table
     name = own.record.name if own is not None else None
-    namesakes = [key for key, member in table.items() if member.record.name == name and key not in view.pruned]
-    if not set(namesakes) - {node}:
+    same_name = [key for key, member in table.items() if member.record.name == name and key not in view.pruned]
+    if not set(same_name) - {node}:
         return []
-    first = name_keepers(table, namesakes)
-    if first == [node]:
+    holders = name_keepers(table, same_name)
+    if holders == [node]:
         outcome = "the name resolves to this node, which had it first"
-    elif node in first:
+    elif node in holders:
         outcome = "the name may resolve to either"
     else:
         outcome = "the name resolves to that one, which had it first"
@@ -167,8 +168,8 @@ def duplicate_name_notes(view: MeshView, node: NodeKey) -> list[Problem]:
     return [NAME_SHARED.problem(message)]
 
 
-def _past_is_kept(view: MeshView) -> list[Problem]:
-    """A note if the documents of ephemeral members pile up because of an older release."""
+def _blocked_garbage_collection(view: MeshView) -> list[Problem]:
+    """A note if the documents of former ephemeral members accumulate, because a member runs an older release."""
     members = view.members.with_hidden if view.members is not None else view.table
     credentials = view.snapshot.authority.credentials.values() if view.snapshot is not None else ()
     if not members.has_member_without_gc or not any(each.grant.ephemeral for each in credentials):
@@ -179,7 +180,7 @@ def _past_is_kept(view: MeshView) -> list[Problem]:
 
 
 def _older_versions(view: MeshView) -> list[Problem]:
-    """A note about living members that run an older version than this node."""
+    """A note about live members that run an older version than this node."""
     older = [key for key, member in view.table.table.items() if is_older(member.record) and key not in view.pruned]
     if not older:
         return []
@@ -189,7 +190,7 @@ def _older_versions(view: MeshView) -> list[Problem]:
 
 
 def _relays_can_read(view: MeshView) -> list[Problem]:
-    """A note if relays decrypt the packets of some members."""
+    """A note if relays decrypt some members' packets, because end-to-end encryption is not available."""
     table = view.table
     readable = view.relays.decrypted_members() if table.rings.clients else frozenset[NodeKey]()
     if not readable:

@@ -1,7 +1,7 @@
-"""The notes about members that do not answer.
+"""Builds the notes of `status` about members that are offline.
 
-Laptops sleep, and machines are switched off. That is no fault, and `members` shows it. So an absent member gets a note
-only if other machines depend on the member, and the note says what these machines are missing.
+Laptops sleep, and machines are switched off. That is not a fault, and `members` shows it. So an offline member gets a
+note only if other machines depend on it, and the note says what they are missing.
 """
 
 from __future__ import annotations
@@ -25,20 +25,20 @@ from smeg.problems.tunnels import NOT_ALIVE
 from smeg.routing.advertisement_labels import advertised
 
 CATCHING_UP_SECONDS = 5.0
-"""After a sleep or a move, this node needs so long to learn which members have returned meanwhile."""
+"""After a suspend or a network change, this node needs this long to learn which members have returned."""
 
 
-def offline_member_notes(view: MeshView, own: NodeKey, is_own_fault: bool, now: float) -> list[Problem]:
-    """`is_own_fault`: a fault of this host is known that would keep all other members from answering."""
+def offline_member_notes(view: MeshView, own: NodeKey, now: float, *, is_own_fault: bool) -> list[Problem]:
+    """`is_own_fault`: this host has a known fault that would keep all other members from responding."""
     others = [member for key, member in view.table.items() if key != own]
     if own not in view.table or not others or view.history.seconds_online(now) < CATCHING_UP_SECONDS:
         return []
     absent = [member for member in others if view.history.stays_absent(member.key, now)]
     # A node that hears nobody cannot know which members are absent.
     if view.hears_nobody or (absent == others and not view.down):
-        is_missed = is_own_fault or any(_is_expected(view, view.table[own], member) for member in others)
-        return [isolation_note(view)] if is_missed else []
-    notes = list(_needed_members(view, absent)) if absent else []
+        is_suspicious = is_own_fault or any(_is_expected(view, view.table[own], member) for member in others)
+        return [isolation_note(view)] if is_suspicious else []
+    notes = list(_dependency_notes(view, absent)) if absent else []
     if quarantined := first_few(member.record.name for member in view.quarantined):
         message = f"no traffic for {quarantined} in {view.name}: their token was used too often"
         notes.append(NOT_ALIVE.problem(message, "quarantine"))
@@ -46,36 +46,33 @@ def offline_member_notes(view: MeshView, own: NodeKey, is_own_fault: bool, now: 
 
 
 def _is_expected(view: MeshView, own: Member, member: Member) -> bool:
-    """Whether this node can count on the member. The server of a private network is usually its oldest peer."""
+    """Whether the member is normally online. In a LAN-only mesh, the server is usually the oldest peer."""
     is_older_peer = member.role is Role.PEER and member.certified.serial < own.certified.serial
-    return is_older_peer or _is_public_peer(member) or any(_offers(view, member))
+    return is_older_peer or _is_public_peer(member) or any(_provided_services(view, member))
 
 
-def _needed_members(view: MeshView, absent: list[Member]) -> Iterator[Problem]:
+def _dependency_notes(view: MeshView, absent: list[Member]) -> Iterator[Problem]:
     has_public_peer = any(_is_public_peer(each) for each in view.table.values() if view.state_of(each.key) == "alive")
-    missing = {member.key: list(_offers(view, member)) for member in absent}
+    missing = {member.key: list(_provided_services(view, member)) for member in absent}
     servers = [member for member in absent if not has_public_peer and _is_public_peer(member)]
     for member in servers:
         missing[member.key].append("routing between meshes")
     online = {each.record.name for each in view.table.values() if view.state_of(each.key) == "alive"}
     for member in absent:
         if member.key in view.pruned and member.record.name in online and missing[member.key]:
-            yield _replaced(view, member, missing.pop(member.key))
+            yield _replaced_note(view, member, missing.pop(member.key))
     server = next((member.record.name for member in servers if member.key in view.pruned and member.key in missing), "")
     for keys, fact in ((view.pruned, "no answer from"), (view.down, "smeg-node does not answer on")):
         if needed := [key for key in missing if key in keys and missing[key]]:
             purposes = with_and(sorted({purpose for key in needed for purpose in missing[key]}))
             names, need = first_few(map(view.display_name, needed)), "are" if len(needed) > 1 else "is"
             message = f"{fact} {names} in {view.name}, which {need} needed for {purposes}"
-            yield NOT_ALIVE.problem(
-                message,
-                "daemon" if needed[0] not in view.pruned else "internet" if server else USUAL,
-                names=names,
-                server=server,
-            )
+            host_hint = "internet" if server else USUAL
+            variant = host_hint if needed[0] in view.pruned else "daemon"
+            yield NOT_ALIVE.problem(message, variant, names=names, server=server)
 
 
-def _replaced(view: MeshView, old: Member, purposes: list[str]) -> Problem:
+def _replaced_note(view: MeshView, old: Member, purposes: list[str]) -> Problem:
     """The note about an offline member whose name an online member has, as after a reinstallation."""
     name, short_id = old.record.name, node_id(old.key)[:SHORT_ID_LENGTH]
     is_only_one = sum(view.record_name(key) == name for key in view.pruned) == 1
@@ -94,8 +91,8 @@ def _is_public_peer(member: Member) -> bool:
     return is_diallable and any(may_be_public_ipv4(endpoint.host) for endpoint in record.gossip)
 
 
-def _offers(view: MeshView, member: Member) -> Iterator[str]:
-    """The things that a member offers to other machines, in words."""
+def _provided_services(view: MeshView, member: Member) -> Iterator[str]:
+    """What a member provides to other machines, in words."""
     annexes = view.facts.annexes.get(member.key, {})
     prefixes = advertised(annexes).keys()
     if DEFAULT in prefixes:

@@ -1,7 +1,7 @@
-"""The problems that make `status` unhealthy.
+"""Collects the problems that make `status` unhealthy.
 
-Each actor reports all problems that it has now, and the journal makes events of the differences. The functions at the
-end find further problems in the state of a mesh.
+Each actor reports its complete list of problems, which `ReportedProblems` stores and diffs. The functions below derive
+further problems from the state of a mesh.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from smeg.problems.names import ALIAS_SHARED, ALIAS_TAKEN, NAME_TAKEN
 from smeg.problems.tunnels import UNREACHABLE
 
 UNREACHABLE_AFTER = 10.0
-"""Seconds without an answer after which a member is a problem. Until then, another endpoint or a relay may work."""
+"""Seconds without a response after which a peer is a problem. Until then, another endpoint or a relay may work."""
 
 
 class ReportedProblems:
@@ -35,7 +35,7 @@ class ReportedProblems:
         return [each for (mesh, _), found in self._reported.items() if not mesh or mesh in meshes for each in found]
 
     def update(self, report: m.ProblemsChanged) -> tuple[list[Problem], list[Problem]]:
-        """Returns the problems that have begun, and those that are solved."""
+        """Store an actor's report. Returns the problems that are new, and those that are solved."""
         before, found = self._reported.get((report.mesh, report.source), ()), report.problems
         self._reported[report.mesh, report.source] = found
         # A problem whose message has changed, for example in a number, is not solved.
@@ -51,7 +51,8 @@ class ReportedProblems:
 
 
 def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
-    """Problems if this node's name or alias is another member's alias. A note if they may share it."""
+    """Problems if this node's name or alias is another member's alias. Members of one token may share an alias, and get
+    only a note."""
     member = view.table.get(own)
     if member is None:
         return []
@@ -78,14 +79,14 @@ def path_problems(view: MeshView, own: NodeKey, now: float, policy: RoutePolicy 
 
 
 def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
-    """One problem for all living peers that packets do not reach. A stopped daemon removes its tunnels, so a peer whose
+    """One problem for all live peers that packets do not reach. A stopped daemon removes its tunnels, so a peer whose
     daemon is down does not count."""
     running = (key for key in view.silent_tunnels if key in view.table and key not in view.down)
     silent = list(filter(view.table.rings.is_peer, running))
     if not silent or view.hears_nobody:
         return []
     paths = PathReport(view, own, now)
-    # The silence of a peer's own tunnel does not count while a relay is used.
+    # `silent` is the duration of the outage. It is missing while a relay carries the traffic.
     lost_for = {key: paths.fields(key).get("silent", 0.0) for key in silent}
     lasting = (key for key in silent if lost_for[key] >= UNREACHABLE_AFTER)
     peers = [key for key in lasting if is_confirmed(view, key, now, paths.silent_member(key))]

@@ -1,1 +1,1 @@
-"""The answer of `why DESTINATION`: the path of a packet, or the reason why it has none."""
+"""Traces the path of a packet for `smeg-cli why DESTINATION`, or explains why it has none."""

@@ -1,4 +1,4 @@
-"""Says why this node has no route through a mesh to an address."""
+"""Explains why this node has no route through a mesh to an address, for `smeg-cli why`."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from smeg.routing.advertisement_labels import advertised
 
 
 def is_on_internet(address: Address) -> bool:
-    """Whether packets for this address would take an exit."""
+    """Whether packets for this address would go through an exit node."""
     return not any(address in each for each in NOT_INTERNET)
 
 
@@ -25,8 +25,8 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
     views = routes.views.values()
     if reason := why_withheld(views, mapped(IPv4Network(to)).network_address if isinstance(to, IPv4Address) else to):
         return reason
-    if sharers := subnet_routers_for(views, to):
-        return f"{sharers[0].name} {sharers[0].offer(to)}, but {_why_unused(routes, sharers[0], to)}"
+    if routers := subnet_routers_for(views, to):
+        return f"{routers[0].name} {routers[0].describe_share(to)}, but {_why_unused(routes, routers[0], to)}"
     if reason := _why_no_exit(routes, to):
         return reason
     if isinstance(to, IPv4Address):
@@ -38,17 +38,17 @@ def why_unrouted(routes: RouteReports, to: Address) -> str:
     return f"no member of this node's meshes advertises a prefix that contains {to}"
 
 
-def _why_unused(routes: RouteReports, sharer: SubnetRouter, to: Address) -> str:
-    view = sharer.view
-    if sharer.is_dead:
-        return pruned_reason(view, sharer.node)
-    if not routes.forecast.policy.of(view.id, view.name).imports.passes(sharer.prefix_with(to)):
+def _why_unused(routes: RouteReports, router: SubnetRouter, to: Address) -> str:
+    view = router.view
+    if router.is_dead:
+        return pruned_reason(view, router.node)
+    if not routes.forecast.policy.of(view.id, view.name).imports.passes(router.prefix_with(to)):
         return "importRoutes of this node declines it"
     return "there is no usable route to it now"
 
 
 def _why_no_exit(routes: RouteReports, to: Address) -> str:
-    """Empty if the address is not on the internet, or if this node neither uses nor knows an exit."""
+    """Empty if the address is not on the internet, or if this node neither uses nor knows an exit node."""
     if not is_on_internet(to):
         return ""
     exits = [

@@ -1,4 +1,4 @@
-"""Finds the members that share a network with a certain address, whether this node uses their offers or not."""
+"""Finds the subnet routers whose subnets contain an address, whether or not this node uses their routes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,9 @@ class SubnetRouter(Struct, frozen=True):
     node: NodeKey
     network: Network
     site: str = ""
-    range: Network | None = None
+    """The name that tells equal IPv4 subnets at different locations apart. The first in sort order gets the traffic."""
+    mapped: Network | None = None
+    """The alias of `network` under 1:1 NAT, if it has one."""
 
     @property
     def name(self) -> str:
@@ -28,39 +30,41 @@ class SubnetRouter(Struct, frozen=True):
         return self.node in self.view.pruned
 
     def prefix_with(self, address: Address) -> Network:
-        """The range if the address is in it, and otherwise the network."""
-        return self.range if self.range is not None and address in self.range else self.network
+        """The mapped subnet if it contains the address, and otherwise the real subnet."""
+        return self.mapped if self.mapped is not None and address in self.mapped else self.network
 
-    def offer(self, address: Address) -> str:
-        """The words that follow the member's name, about one address."""
+    def describe_share(self, address: Address) -> str:
+        """A phrase such as "shares 192.168.1.0/24", which also explains the mapping if the address is a mapped one."""
         if self.prefix_with(address) == self.network:
             return f"shares {self.network}"
-        return (
-            f"shares {self.network}, whose {_moved(address, self.network)} is {address} in the mapped subnet "
-            f"{self.range}"
-        )
+        real = _translate(address, self.network)
+        return f"shares {self.network}, whose {real} is {address} in the mapped subnet {self.mapped}"
 
 
 def subnet_routers_for(views: Iterable[MeshView], address: Address) -> list[SubnetRouter]:
-    """The members with this address in a network or in its range, in the order in which their sites get its packets."""
-    found = (each for view in views for each in _sharers(view, address.version) if address in each.prefix_with(address))
+    """The routers whose real or mapped subnet contains the address, best first: by longest prefix, site and
+    liveness."""
+    found = (
+        each
+        for view in views
+        for each in _subnet_routers(view, address.version)
+        if address in each.prefix_with(address)
+    )
     return sorted(found, key=lambda each: (-each.prefix_with(address).prefixlen, each.site, each.is_dead))
 
 
-def mapped_subnet_notes(sharers: Iterable[SubnetRouter], address: Address) -> list[str]:
-    """For each site with this address, the address in its range."""
+def mapped_subnet_notes(routers: Iterable[SubnetRouter], address: Address) -> list[str]:
+    """For each site whose subnet contains the address, a note with the corresponding mapped address."""
     notes: dict[Network, str] = {}
-    for each in sharers:
-        if each.range is not None and address not in each.range:
-            note = (
-                f"{_moved(address, each.range)} in the mapped subnet {each.range} translates to {address} behind "
-                f"{each.name}"
-            )
-            notes.setdefault(each.range, f"{note}, but {each.name} does not answer" if each.is_dead else note)
+    for each in routers:
+        if each.mapped is not None and address not in each.mapped:
+            alias = _translate(address, each.mapped)
+            note = f"{alias} in the mapped subnet {each.mapped} translates to {address} behind {each.name}"
+            notes.setdefault(each.mapped, f"{note}, but {each.name} does not answer" if each.is_dead else note)
     return list(notes.values())
 
 
-def _sharers(view: MeshView, family: int) -> Iterator[SubnetRouter]:
+def _subnet_routers(view: MeshView, family: int) -> Iterator[SubnetRouter]:
     if family == 6:
         nodes = sorted(view.facts.annexes.keys() & view.table.keys())
         yield from (SubnetRouter(view, node, network) for node in nodes for network in ipv6_shares(view, node))
@@ -69,6 +73,6 @@ def _sharers(view: MeshView, family: int) -> Iterator[SubnetRouter]:
         yield from (SubnetRouter(view, node, each.network, each.site, view.facts.ranges.get(each)) for each in shares)
 
 
-def _moved(address: Address, network: Network) -> Address:
-    """The address at the same place in another network of the same size."""
+def _translate(address: Address, network: Network) -> Address:
+    """The address with the same host part in another network of the same size."""
     return network[int(address) % network.num_addresses]

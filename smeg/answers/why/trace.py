@@ -1,8 +1,8 @@
-"""The answer of `why`: each step of a packet from this node to a destination, with the reason for it.
+"""Computes the hops of a packet from this node to a destination, each with its reason, for `smeg-cli why`.
 
-Within a mesh, the steps follow the path to a member (`smeg/answers/paths/path_reports.py`). Beyond it they follow a
-route (`smeg/answers/routes/route_reports.py`). This is the plan, which `smeg/edges/host_setup/trace_check.py` compares
-with the kernel's answer.
+Within a mesh, the hops follow the path to a member (`smeg/answers/paths/path_reports.py`). Beyond it they follow a
+route (`smeg/answers/routes/route_reports.py`). No packet is sent: this is the intended path, which
+`smeg/edges/host_setup/trace_check.py` compares with the kernel's route lookup.
 """
 
 from __future__ import annotations
@@ -39,33 +39,33 @@ class Tracer:
         self._now = now
 
     def why(self, text: str) -> Trace:
-        """For a member, the answer also has the quality of the path and the endpoints that were tried. Raises
-        `LocalError` if the text is no destination."""
+        """Trace to a name or an address. For a member, the result also has the path's RTT and loss, and the endpoints
+        that were tried. Raises `LocalError` for an unknown destination."""
         if (address := _ipv4_address(text)) is not None:
-            return self._with_ranges(self._why_ipv4(address), address)
+            return self._with_mapping_notes(self._why_ipv4(address), address)
         to, name = self._destination(text)
-        answer = self._why_ipv6(to, name)
+        trace = self._why_ipv6(to, name)
         if ":" not in text:
-            answer["addresses"] += map(str, self._ipv4_beside(to))
+            trace["addresses"] += map(str, self._ipv4_of_same_host(to))
         for view in self._views.values():
             key = view.table.at_current_or_former(to)
             if key is not None and key != self._own:
                 paths = PathReport(view, self._own, self._now, self._wall)
-                return {**answer, **paths.fields(key), "endpoints": paths.endpoints(key)}
-        return answer
+                return {**trace, **paths.fields(key), "endpoints": paths.endpoints(key)}
+        return trace
 
     def _why_ipv6(self, to: IPv6Address, name: str) -> Trace:
-        answer = _trace(str(to), name)
+        trace = _empty_trace(str(to), name)
         view = next((view for view in self._views.values() if to in overlay_prefix(view.id)), None)
         try:
             if view is not None:
-                answer["steps"] = self._steps_within(view, to)
+                trace["steps"] = self._steps_within(view, to)
             else:
-                answer["steps"] = self._steps_beyond(to)
-            self._check_first_hop(answer["steps"], to)
-        except _Unreached as error:
-            return {**answer, "reached": False, "problem": str(error)}
-        return answer
+                trace["steps"] = self._steps_beyond(to)
+            self._check_first_hop(trace["steps"], to)
+        except _Unreachable as error:
+            return {**trace, "reached": False, "problem": str(error)}
+        return trace
 
     def _ipv4_addresses(self, view: MeshView) -> dict[IPv6Address, IPv4Address]:
         """The IPv4 addresses of this node and of the devices, by their IPv6 addresses."""
@@ -74,7 +74,7 @@ class Tracer:
             found[view.table[self._own].address] = view.routes.address.ip
         return found
 
-    def _ipv4_beside(self, to: IPv6Address) -> list[IPv4Address]:
+    def _ipv4_of_same_host(self, to: IPv6Address) -> list[IPv4Address]:
         """The IPv4 address of the member or device with this IPv6 address, if this node has IPv4 in that mesh."""
         for view in self._views.values():
             if to in overlay_prefix(view.id) and view.routes is not None and view.routes.address is not None:
@@ -85,7 +85,7 @@ class Tracer:
         return []
 
     def _why_ipv4(self, to: IPv4Address) -> Trace:
-        """The steps to a member or a device, to a machine in a shared network, or through an exit."""
+        """The hops to a member or a device, to a host in a shared subnet, or through an exit node."""
         for view in self._views.values():
             for owner, address in self._ipv4_addresses(view).items():
                 if address == to:
@@ -98,40 +98,40 @@ class Tracer:
             if route.via in view.table and (network.prefixlen or is_on_internet(to))
         ]
         if steps := self._steps_to_own_share(to, [network for _, _, network, _ in routes]):
-            return {**_trace(str(to), ""), "steps": steps}
+            return {**_empty_trace(str(to), ""), "steps": steps}
         if not routes:
-            return {**_trace(str(to), ""), "reached": False, "problem": why_unrouted(self._routes, to)}
+            return {**_empty_trace(str(to), ""), "reached": False, "problem": why_unrouted(self._routes, to)}
         _, mesh, network, via = min(routes)
         view = self._views[mesh]
         member = view.table[via].address
         found = self._why_ipv6(member, self._name_at(member))
-        sharer = next((each for each in subnet_routers_for([view], to) if each.node == via), None)
-        if sharer is not None and sharer.prefix_with(to) == network:
-            offer = sharer.offer(to)
+        router = next((each for each in subnet_routers_for([view], to) if each.node == via), None)
+        if router is not None and router.prefix_with(to) == network:
+            role = router.describe_share(to)
         elif not network.prefixlen:
-            offer = "is this node's exit node"
+            role = "is this node's exit node"
         else:
             return found
         if found["reached"]:
-            found["steps"].append(_step("", view.display_name(via), str(to), f"{view.display_name(via)} {offer}"))
+            found["steps"].append(_step("", view.display_name(via), str(to), f"{view.display_name(via)} {role}"))
         return found
 
-    def _with_ranges(self, answer: Trace, to: IPv4Address) -> Trace:
+    def _with_mapping_notes(self, trace: Trace, to: IPv4Address) -> Trace:
         others = (each for each in subnet_routers_for(self._views.values(), to) if each.node != self._own)
         is_in_mesh = any(to in view.facts.network for view in self._views.values())
         notes = [] if is_in_mesh else mapped_subnet_notes(others, to)[:MAX_NOTES]
-        return {**answer, "destination": str(to), "addresses": [str(to)], "notes": notes}
+        return {**trace, "destination": str(to), "addresses": [str(to)], "notes": notes}
 
     def _steps_to_own_share(self, to: Address, routed: Iterable[Network]) -> list[Step]:
-        """One step if this node shares a network with this address, and none of the `routed` networks is narrower."""
+        """One hop if this node shares a subnet with this address, and no network in `routed` is more specific."""
         longest = max((each.prefixlen for each in routed), default=0)
         for each in subnet_routers_for(self._views.values(), to):
             if each.node == self._own and each.prefix_with(to).prefixlen >= longest:
-                return [_step("", "here", str(to), f"this node {each.offer(to)}")]
+                return [_step("", "here", str(to), f"this node {each.describe_share(to)}")]
         return []
 
     def _check_first_hop(self, steps: list[Step], to: IPv6Address) -> None:
-        """Raise `_Unreached` if the first tunnel on the path does not answer."""
+        """Raise `_Unreachable` if the first tunnel on the path does not respond."""
         for view in self._views.values():
             owner = self._tunnel_owner(view, to) if steps and view.name == steps[0]["mesh"] else None
             if owner is None:
@@ -139,7 +139,7 @@ class Tracer:
             paths = PathReport(view, self._own)
             path = paths.path(owner)
             if path.kind == "none":
-                raise _Unreached(paths.reason(owner))
+                raise _Unreachable(paths.reason(owner))
 
     def _destination(self, text: str) -> tuple[IPv6Address, str]:
         """The address that a text stands for, and the name of its owner if that is known."""
@@ -155,49 +155,49 @@ class Tracer:
             if key is not None:
                 return f"{view.display_name(key)} in {view.name}"
         for view in self._views.values():
-            if (device := view.facts.at(self._wall).devices.get(to)) is not None:
-                peer, client = device
-                return f"{client.name} of {view.display_name(peer)} in {view.name}"
+            if (entry := view.facts.at(self._wall).devices.get(to)) is not None:
+                peer, device = entry
+                return f"{device.name} of {view.display_name(peer)} in {view.name}"
         return ""
 
     def _steps_within(self, view: MeshView, to: IPv6Address) -> list[Step]:
         """The steps to an address inside one of this node's meshes."""
         key = view.table.at_current_or_former(to)
         if key is None:
-            return self._steps_to_static_client(view, to)
+            return self._steps_to_device(view, to)
         if key == self._own:
             return []
         if key in view.pruned:
-            raise _Unreached(pruned_reason(view, key))
+            raise _Unreachable(pruned_reason(view, key))
         return self._steps_to_member(view, to, key, f"{view.display_name(key)} has the address {to}")
 
-    def _steps_to_static_client(self, view: MeshView, to: IPv6Address) -> list[Step]:
-        """The steps to a static client, through the peer that serves it."""
-        first_peer, client = view.facts.at(self._wall).devices.get(to, (self._own, None))
-        if client is not None and client.details is not None and client.details.disabled:
-            raise _Unreached(f"the device {client.name} is disabled on {view.display_name(first_peer)}")
+    def _steps_to_device(self, view: MeshView, to: IPv6Address) -> list[Step]:
+        """The hops to a device, through the peer that serves it."""
+        first_peer, device = view.facts.at(self._wall).devices.get(to, (self._own, None))
+        if device is not None and device.details is not None and device.details.disabled:
+            raise _Unreachable(f"the device {device.name} is disabled on {view.display_name(first_peer)}")
         prefix = host_prefix(to)
         peers = view.plan.peers.values() if view.plan is not None else ()
         if any([each for each in peer.allowed_ips if not each.subnet_of(ALL_IPV4)] == [prefix] for peer in peers):
             return [_step(view.name, "here", str(to), "the device with this address connects to this node")]
         via = next((route.via for route in view.chosen_routes if route.prefix == prefix), None)
         if via is None:
-            raise _Unreached(f"nobody in {view.name} has the address {to}")
+            raise _Unreachable(f"nobody in {view.name} has the address {to}")
         name = view.display_name(via)
         if via in view.pruned:
-            raise _Unreached(f"the device with this address connects to {name}, which does not answer")
+            raise _Unreachable(f"the device with this address connects to {name}, which does not answer")
         steps = self._steps_to_member(view, to, via, f"the device with the address {to} connects to {name}")
         return [*steps, _step(view.name, name, str(to), f"its tunnel leads to {name}")]
 
     def _steps_to_member(self, view: MeshView, to: IPv6Address, key: NodeKey, rule: str) -> list[Step]:
         """The steps to a member: one if there is a tunnel to it, more if other peers relay."""
         if key not in view.table:
-            # The routes are reported a moment after the members.
-            raise _Unreached(f"the route leads to {view.display_name(key)}, which is no longer a member")
+            # The snapshot of the routes lags slightly behind that of the members.
+            raise _Unreachable(f"the route leads to {view.display_name(key)}, which is no longer a member")
         owner, own = self._tunnel_owner(view, to), view.table.get(self._own)
         first = PathReport(view, self._own).chosen(owner).next_hop if owner is not None else None
         if first is None and view.plan is not None and own is not None and own.role is Role.CLIENT:
-            raise _Unreached(no_relay_reason(view))
+            raise _Unreachable(no_relay_reason(view))
         if first is None or first == key:
             return [_step(view.name, "here", view.display_name(key), rule)]
         reason = f"there is no direct tunnel to {view.display_name(key)}, so {view.display_name(first)} relays"
@@ -212,7 +212,7 @@ class Tracer:
         return [*steps, _step(view.name, view.display_name(at), view.display_name(key), rule)]
 
     def _tunnel_owner(self, view: MeshView, to: IPv6Address) -> NodeKey | None:
-        """The member whose tunnel gets the packets for an address. None while there is no interface."""
+        """The member whose AllowedIPs have the longest match for an address. None while there is no interface."""
         if view.plan is None:
             return None
         allowed = ((prefix.prefixlen, key) for key, peer in view.plan.peers.items() for prefix in peer.allowed_ips
@@ -223,7 +223,7 @@ class Tracer:
         return next((key for key, member in view.table.items() if member.certified.wireguard == longest[1]), None)
 
     def _steps_beyond(self, to: IPv6Address) -> list[Step]:
-        """The steps to an address in another mesh, or behind a member."""
+        """The hops to an address in another mesh, or in a prefix that a member advertises."""
         routes = [
             (route.prefix.prefixlen, view.id, route)
             for view in self._views.values()
@@ -233,16 +233,16 @@ class Tracer:
         if steps := self._steps_to_own_share(to, [route.prefix for _, _, route in routes]):
             return steps
         if not routes:
-            raise _Unreached(why_unrouted(self._routes, to))
+            raise _Unreachable(why_unrouted(self._routes, to))
         _, mesh, route = max(routes, key=lambda found: (found[0], found[1]))
         view = self._views[mesh]
         candidate, candidates = self._candidate_of(view, route, to)
         if candidate is None:
-            rule = f"{route.prefix} is reached through {view.display_name(route.via)}"
-            return self._steps_to_member(view, to, route.via, rule)
-        _, rule = self._routes.state_and_rule(candidate, candidates, is_used=True)
-        rule = f"{route.prefix} is the most specific route to {to}: {rule}"
-        steps = self._steps_to_member(view, to, route.via, rule)
+            reason = f"{route.prefix} is reached through {view.display_name(route.via)}"
+            return self._steps_to_member(view, to, route.via, reason)
+        _, reason = self._routes.state_and_rule(candidate, candidates, is_used=True)
+        reason = f"{route.prefix} is the most specific route to {to}: {reason}"
+        steps = self._steps_to_member(view, to, route.via, reason)
         *before, last = candidate.route.hops
         at, mesh_name = self._routes.bridge_name(view, last), self._routes.mesh_name(last)
         for hop in reversed(before):
@@ -259,7 +259,7 @@ class Tracer:
     def _candidate_of(
         self, view: MeshView, route: Route, to: IPv6Address
     ) -> tuple[CandidateRoute | None, list[CandidateRoute]]:
-        """The advertised route that a chosen one follows, and all advertised routes to the same prefix."""
+        """The advertisement from which an installed route was chosen, and all advertisements of the same prefix."""
         for prefix in sorted(self._routes.forecast.table.path_vector.prefixes(), key=lambda prefix: -prefix.prefixlen):
             if prefix == DEFAULT or route.prefix.subnet_of(prefix):
                 candidates = self._routes.ranked(prefix)
@@ -279,7 +279,7 @@ def _ipv4_address(text: str) -> IPv4Address | None:
         return None
 
 
-class _Unreached(Exception):
+class _Unreachable(Exception):
     """Raised with the reason why a packet does not arrive, in words."""
 
 
@@ -287,8 +287,7 @@ def _step(mesh: str, at: str, to: str, rule: str) -> Step:
     return {"mesh": mesh, "from": at, "to": to, "rule": rule}
 
 
-def _trace(destination: str, name: str) -> Trace:
-    """The answer before any step is known."""
+def _empty_trace(destination: str, name: str) -> Trace:
     return Trace(
         destination=destination,
         name=name,

@@ -1,7 +1,7 @@
-"""Adds the programs, the installer, the sources and the manifest to a folder into which smegmesh was installed.
+"""Adds the launchers, the installer, the sources and the manifest to a folder into which smegmesh was installed.
 
-The completed folder does not contain its own path, so it can be moved. As a program, this module completes the virtual
-environment that runs it.
+The finished folder does not contain its own path, so it is relocatable. Run as a script, this module finalises its own
+virtual environment.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ if __name__ == "__main__":
     sys.exit({function}())
 """
 _INSTALLATION_RECORDS = ("RECORD", "direct_url.json", "uv_cache.json", "uv_build.json")
-"""These files of pip and uv depend on the place and the time of the build."""
+"""These files of pip and uv depend on the path and the time of the build, and would make it irreproducible."""
 
 
 def site_packages(folder: Path) -> Path:
@@ -55,15 +55,16 @@ def site_packages(folder: Path) -> Path:
 
 
 def compile_modules(python: Path, folder: Path, *parts: Path) -> None:
-    """Write the .pyc files for these parts of a folder, because the daemon's user cannot write them.
+    """Precompile these parts of a folder, because the daemon's user cannot write .pyc files.
 
-    Python compares these files with a hash of their source, so they stay valid when copying changes the times.
+    The files are hash-based (PEP 552), so they stay valid when copying changes the timestamps.
     """
     options = ["-q", "-f", "-j0", "--invalidation-mode=checked-hash"]
     run(python, "-IB", "-m", "compileall", *options, "-s", folder, *parts)
 
 
 def finalise(folder: Path, processor: str, *, self_contained: bool) -> None:
+    """`processor` is the CPU architecture. `self_contained` says whether the folder bundles its own Python."""
     for name in _INSTALLATION_RECORDS:
         for record in site_packages(folder).glob(f"*.dist-info/{name}"):
             record.unlink()
@@ -73,7 +74,7 @@ def finalise(folder: Path, processor: str, *, self_contained: bool) -> None:
         elif file.name not in ("python3", "wireguard-go", "smeg-cli.1"):
             file.unlink()
     (folder / "bin/python").symlink_to("python3")
-    _write_programs(folder, self_contained)
+    _write_launchers(folder, self_contained)
     _write_script(folder / "install", installer_text())
     manifest = Manifest(
         version=__version__,
@@ -85,7 +86,7 @@ def finalise(folder: Path, processor: str, *, self_contained: bool) -> None:
         state_format=f"{len(MIGRATIONS)}.{FORMAT}",
     )
     (folder / MANIFEST).write_text(manifest.text())
-    # This file comes after the hash, because a commit that changes no source must not make a new version.
+    # Pack the sources after hashing: they contain the commit time, which alone must not make a new version.
     run_sources_script("pack", folder / SOURCES)
     make_world_readable(folder)
 
@@ -95,7 +96,7 @@ def make_world_readable(folder: Path) -> None:
     run("chmod", "-R", "a-s,u=rwX,go=rX", folder)
 
 
-def _write_programs(folder: Path, self_contained: bool) -> None:
+def _write_launchers(folder: Path, self_contained: bool) -> None:
     packages = site_packages(folder)
     check = "" if self_contained else _PYTHON_CHECK.format(pages=packages.relative_to(folder) / "smeg/pages")
     (smegmesh,) = metadata.distributions(name="smegmesh", path=[str(packages)])
@@ -112,7 +113,7 @@ def _write_script(file: Path, text: str) -> None:
 
 
 def _hash(folder: Path) -> str:
-    """The .pyc files follow from the other files, but are not always the same bytes. So they do not count."""
+    """Hash the folder's content without the .pyc files, which are derived and not reproducible."""
     digest = hashlib.sha256(run_sources_script("hash").encode())
     for file in sorted(folder.rglob("*")):
         if file.is_symlink() or (file.is_file() and file.suffix != ".pyc"):
@@ -121,7 +122,7 @@ def _hash(folder: Path) -> str:
     return digest.hexdigest()[:12]
 
 
-def _complete_own_environment() -> None:
+def _finalise_own_environment() -> None:
     folder, python = Path(sys.prefix), Path(os.path.realpath(sys.executable))
     # A link to /usr/bin/python3 would follow an upgrade of the system, to a Python that finds none of the packages.
     (folder / "bin/python3").unlink()
@@ -132,4 +133,4 @@ def _complete_own_environment() -> None:
 
 
 if __name__ == "__main__":
-    _complete_own_environment()
+    _finalise_own_environment()

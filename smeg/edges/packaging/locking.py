@@ -1,4 +1,4 @@
-"""Writes down the newest version and the hash of everything that a release contains: `make renew-locks`."""
+"""Regenerates the lock files, which pin the version and hash of every dependency of a release (`make renew-locks`)."""
 
 from __future__ import annotations
 
@@ -24,17 +24,17 @@ _HEADER = "# Written by `make renew-locks`.\n"
 _BUILD_REQUIREMENTS = LOCKS / "build-requirements.txt"
 """The packages with which the Dockerfile and `make release` build Python packages from source."""
 _OLDEST_PYTHON = "3.11"
-"""The lock of the Python packages holds for this version and all later ones, and for every processor."""
+"""The lock file of the Python packages is valid for this and all later versions, on every architecture."""
 _OLDEST_GO = "1.24.0"
-"""The first version that knows `tool` in go.mod. The image and `make wireguard-go` do not use the locked Go."""
+"""The first version that supports `tool` in go.mod. The Docker image and `make wireguard-go` use an unpinned Go."""
 _WITHOUT_ICU = "pinned_packages: [icu<0]"
 """Some builds of SQLite need the large library ICU. This setting chooses a build that does not."""
 
 
 def renew_locks(cache: Path) -> None:
     _lock_conda(TOOLS_LOCK, BUILD_HOST, "go-nocgo", "llvm-tools", "setuptools", "uv")
-    for processor in ARCHITECTURES.values():
-        _lock_conda(processor.lock, processor, "libgcc", "libstdcxx")
+    for arch in ARCHITECTURES.values():
+        _lock_conda(arch.lock, arch, "libgcc", "libstdcxx")
     tools = Tools(cache)
     _lock_python_packages(tools, REQUIREMENTS, required_packages())
     _lock_python_packages(tools, _BUILD_REQUIREMENTS, ["setuptools"])
@@ -42,19 +42,19 @@ def renew_locks(cache: Path) -> None:
 
 
 def required_packages() -> list[str]:
-    """The Python packages that smegmesh and its API need, as setup.cfg names them."""
+    """The dependencies of smegmesh and its `api` extra, from setup.cfg."""
     setup = configparser.ConfigParser()
     setup.read("setup.cfg")
     lists = setup["options"]["install_requires"], setup["options.extras_require"]["api"]
     return [line for text in lists for line in text.splitlines() if line]
 
 
-def _lock_conda(lock: Path, processor: Architecture, *packages: str) -> None:
+def _lock_conda(lock: Path, arch: Architecture, *packages: str) -> None:
     with TemporaryDirectory() as work:
         (settings := Path(work, "settings.yaml")).write_text(_WITHOUT_ICU)
         arguments = ["--dry-run", "--json", f"python={PYTHON}", *packages]
-        limits = {"CONDA_OVERRIDE_GLIBC": "2.28", "MAMBARC": str(settings)}
-        plan = json.loads(conda_create(Path(work, "unused"), processor, *arguments, **limits))
+        environment = {"CONDA_OVERRIDE_GLIBC": "2.28", "MAMBARC": str(settings)}
+        plan = json.loads(conda_create(Path(work, "unused"), arch, *arguments, **environment))
     lines = ["{name}=={version}={build}[sha256={sha256}]\n".format_map(each) for each in plan["actions"]["LINK"]]
     lock.write_text(_HEADER + "".join(sorted(lines)))
 

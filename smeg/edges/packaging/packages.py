@@ -1,6 +1,6 @@
 """Packs a built folder as a tar file, a .deb or an .rpm.
 
-As a program, this module packs the virtual environment that runs it as a .deb, into the folder that its argument names.
+Run as a script (`make deb`), it packs its own virtual environment as a .deb, into the folder given as its argument.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from smeg.edges.packaging.tools import ARCHITECTURES, Tools
 from smeg.edges.system.installation import MANIFEST, read_manifest
 
 INSTALL_DIR = "usr/lib/smegmesh"
-"""The place of the folder in a package."""
+"""Where a .deb or an .rpm installs the folder."""
 _UNITS = Path("smeg/edges/system/units")
 _SCRIPTS = PACKAGING / "scripts"
 _FIELDS = {"maintainer": "The smegmesh authors", "section": "net", "priority": "optional"}
@@ -54,7 +54,7 @@ def pack_tar(folder: Path, output: Path, compression: int = 9) -> Path:
 
 
 def pack_with_nfpm(tools: Tools, folder: Path, kind: Kind, output: Path, key: Path | None) -> None:
-    """Pack a self-contained folder. Only an .rpm contains a signature: apt checks that of the package's source."""
+    """Pack a folder with a bundled Python. Only an .rpm is signed, because apt verifies the repository instead."""
     manifest = read_manifest(folder)
     scripts = {"postinstall": "postinst", "preremove": "prerm", "postremove": "postrm"}
     with _package_tree(folder, kind) as root:
@@ -79,15 +79,15 @@ def pack_with_nfpm(tools: Tools, folder: Path, kind: Kind, output: Path, key: Pa
 
 
 def _contents(root: Path) -> Iterator[dict[str, str]]:
-    """An .rpm may not own the folders of the system, such as /usr/bin."""
+    """The `contents` list for nfpm. It leaves out system directories such as /usr/bin, which an .rpm must not own."""
     for path in sorted(root.rglob("*")):
-        place = "/" / path.relative_to(root)
+        target = "/" / path.relative_to(root)
         if path.is_symlink():
-            yield {"dst": str(place), "src": str(path.readlink()), "type": "symlink"}
+            yield {"dst": str(target), "src": str(path.readlink()), "type": "symlink"}
         elif path.is_file():
-            yield {"dst": str(place), "src": str(path)}
-        elif "smegmesh" in place.parts:
-            yield {"dst": str(place), "type": "dir"}
+            yield {"dst": str(target), "src": str(path)}
+        elif "smegmesh" in target.parts:
+            yield {"dst": str(target), "type": "dir"}
 
 
 def _pack_own_environment(output: Path) -> Path:
@@ -122,7 +122,7 @@ def _pack_own_environment(output: Path) -> Path:
 
 @contextmanager
 def _package_tree(folder: Path, kind: Kind) -> Iterator[Path]:
-    """The files of a package in their places. The folder stays complete, so that it can be copied to other machines."""
+    """Stage a package's file tree. The installed folder stays complete, because `smeg-cli add` copies it elsewhere."""
     with TemporaryDirectory(dir=folder.parent) as work:
         root = Path(work, "root")
         shutil.copytree(folder, root / INSTALL_DIR, symlinks=True)
@@ -139,8 +139,8 @@ def _add_documentation(folder: Path, share: Path, kind: Kind) -> None:
     shutil.copytree(folder / "share", share, ignore=shutil.ignore_patterns("*.service"))
     if kind == "deb":
         (share / "zsh/site-functions").rename(share / "zsh/vendor-completions")
-    others = f"\nFor the software of others in this package, see /{INSTALL_DIR}/licences.\n"
-    licence = Path("LICENSE").read_text() + (others if (folder / "licences").exists() else "")
+    third_party_note = f"\nFor the software of others in this package, see /{INSTALL_DIR}/licences.\n"
+    licence = Path("LICENSE").read_text() + (third_party_note if (folder / "licences").exists() else "")
     (share / "doc/smegmesh/copyright").write_text(licence)
     shutil.copy("CHANGELOG.md", share / "doc/smegmesh/changelog")
     for file in (share / "doc/smegmesh/changelog", *share.glob("man/man1/*")):

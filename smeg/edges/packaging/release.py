@@ -1,4 +1,4 @@
-"""The program behind `make release` and `make renew-locks`."""
+"""Implements the command line behind `make release` and `make renew-locks`."""
 
 from __future__ import annotations
 
@@ -80,19 +80,19 @@ def _empty_folder(folder: Path) -> Path:
     return folder
 
 
-def _build_folder(tools: Tools, processor: Architecture, folder: Path) -> None:
-    shutil.copytree(runtime(tools, processor), folder, symlinks=True)
-    of_others = set(site_packages(folder).iterdir())
-    # setup.py runs smeg-cli to write the manual page, and so needs the packages for the processor of this machine.
-    needed = str(site_packages(runtime(tools, BUILD_HOST)))
-    with TemporaryDirectory() as copy:
-        run_sources_script("copy", copy)
+def _build_folder(tools: Tools, arch: Architecture, folder: Path) -> None:
+    shutil.copytree(runtime(tools, arch), folder, symlinks=True)
+    third_party = set(site_packages(folder).iterdir())
+    # setup.py runs smeg-cli to write the manual page, so it needs the dependencies for the build host's CPU.
+    host_packages = str(site_packages(runtime(tools, BUILD_HOST)))
+    with TemporaryDirectory() as source_copy:
+        run_sources_script("copy", source_copy)
         options = ["--no-deps", "--no-build-isolation", "--no-cache", "--offline"]
-        tools.pip("install", *options, "--prefix", folder, copy, PYTHONPATH=needed)
+        tools.pip("install", *options, "--prefix", folder, source_copy, PYTHONPATH=host_packages)
     (folder / ".lock").unlink(missing_ok=True)
-    compile_modules(tools.python, folder, *(set(site_packages(folder).iterdir()) - of_others))
+    compile_modules(tools.python, folder, *(set(site_packages(folder).iterdir()) - third_party))
     shutil.copy("LICENSE", folder)
-    finalise(folder, processor.name, self_contained=True)
+    finalise(folder, arch.name, self_contained=True)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Runs the programs of a build. A build runs at the top of the repository."""
+"""Runs the subprocesses of a build. The working directory must be the top of the repository."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ LOCKS = PACKAGING / "locks"
 
 
 def run(*command: str | Path, cwd: Path | None = None, **environment: str) -> str:
-    """The output of a program. Its errors go to the terminal. Raises `ClickException` if it fails."""
+    """Run a command and return its stdout. Its stderr goes to the terminal. Raises `ClickException` if it fails."""
     try:
         done = subprocess.run(
             command, cwd=cwd, env=os.environ | environment, stdout=subprocess.PIPE, text=True, check=False
@@ -27,5 +27,5 @@ def run(*command: str | Path, cwd: Path | None = None, **environment: str) -> st
 
 
 def run_sources_script(*arguments: str | Path) -> str:
-    """Run a command of `run_sources_script.sh`."""
+    """Run `sources.sh`, which copies, packs, hashes or dates the source files."""
     return run("sh", PACKAGING / "sources.sh", *arguments).strip()

@@ -1,4 +1,4 @@
-"""Builds all of a release's folder but smegmesh itself: Python, its libraries and packages, and wireguard-go."""
+"""Builds the bundled runtime of a release: Python, its shared libraries and packages, and wireguard-go."""
 
 from __future__ import annotations
 
@@ -23,32 +23,32 @@ _UNUSED = shutil.ignore_patterns(
 """The parts of Python's standard library that a release leaves out."""
 
 
-def runtime(tools: Tools, processor: Architecture) -> Path:
+def runtime(tools: Tools, arch: Architecture) -> Path:
     code = [PACKAGING / f"{name}.py" for name in ("runtime", "licences", "folder", "tools")]
-    ingredients = [*sorted(LOCKS.iterdir()), *code]
-    return tools.cached(f"runtime-{processor.name}", ingredients, partial(_build, tools, processor))
+    inputs = [*sorted(LOCKS.iterdir()), *code]
+    return tools.cached(f"runtime-{arch.name}", inputs, partial(_build, tools, arch))
 
 
-def wheels_for(processor: Architecture) -> list[str]:
+def wheels_for(arch: Architecture) -> list[str]:
     """The options with which uv takes only wheels that run with glibc 2.28."""
-    return ["--only-binary=:all:", f"--python-platform={processor.name}-manylinux_2_28"]
+    return ["--only-binary=:all:", f"--python-platform={arch.name}-manylinux_2_28"]
 
 
-def _build(tools: Tools, processor: Architecture, folder: Path) -> None:
+def _build(tools: Tools, arch: Architecture, folder: Path) -> None:
     with TemporaryDirectory(dir=folder.parent) as work:
         conda = Path(work, "conda")
-        # conda writes a path into the binaries, below which OpenSSL looks for its configuration and its modules. On
-        # every machine, only root may be able to write to that path.
-        conda_create(conda, processor, "--no-deps", "--file", processor.lock, f"--relocate-prefix=/{INSTALL_DIR}")
+        # conda embeds its prefix in the binaries, and OpenSSL loads its configuration and modules from there. So the
+        # prefix must be a path that only root can write on any machine.
+        conda_create(conda, arch, "--no-deps", "--file", arch.lock, f"--relocate-prefix=/{INSTALL_DIR}")
         shutil.copytree(conda / _LIBRARY, folder / _LIBRARY, ignore=_UNUSED)
         (folder / "bin").mkdir()
         python = folder / "bin/python3"
         shutil.copy(conda / "bin/python3", python)
-        tools.pip("install", "--prefix", folder, "--require-hashes", "-r", REQUIREMENTS, *wheels_for(processor))
+        tools.pip("install", "--prefix", folder, "--require-hashes", "-r", REQUIREMENTS, *wheels_for(arch))
         libraries = _copy_libraries(tools, conda, folder)
         tools.llvm("strip", "--strip-unneeded", python, *libraries, *folder.glob(f"{_LIBRARY}/lib-dynload/*.so"))
         wireguard = folder / "bin/wireguard-go"
-        tools.go("build", "-trimpath", "-ldflags=-s -w", "-o", wireguard, WIREGUARD, processor=processor)
+        tools.go("build", "-trimpath", "-ldflags=-s -w", "-o", wireguard, WIREGUARD, arch=arch)
         parts = [
             *licences.of_conda_packages(conda, {str(file.relative_to(folder)) for file in (python, *libraries)}),
             *licences.of_python_packages(folder),
@@ -59,7 +59,7 @@ def _build(tools: Tools, processor: Architecture, folder: Path) -> None:
 
 
 def _copy_libraries(tools: Tools, conda: Path, folder: Path) -> list[Path]:
-    """Copy the libraries that the binaries in the folder need. Python finds them by its RPATH, also for its modules."""
+    """Copy the transitive DT_NEEDED libraries of the folder's binaries. Python's RPATH also covers its extensions."""
     copied: list[Path] = []
     binaries = [folder / "bin/python3", *folder.rglob("*.so"), *folder.rglob("*.so.*")]
     while binaries:

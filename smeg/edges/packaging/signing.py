@@ -1,4 +1,4 @@
-"""Writes the checksums of a release. With a key, it signs them, and makes the release's folder a source for apt."""
+"""Writes the checksums of a release. With an OpenPGP key, it signs them and makes the folder a flat apt repository."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def check_key(key: Path) -> None:
 
 
 def sign(release: Path, key: Path) -> None:
-    """The source for apt has no subfolders, so any place that serves a list of files can serve it."""
+    """A flat repository has no subfolders, so any host of static files can serve it."""
     (release / "Packages").write_text(run("apt-ftparchive", "packages", ".", cwd=release).replace(": ./", ": "))
     (release / "Release").write_text(run("apt-ftparchive", "release", ".", cwd=release))
     with _gpg_with(key) as gpg:
@@ -37,7 +37,7 @@ def sign(release: Path, key: Path) -> None:
 
 @contextmanager
 def _gpg_with(key: Path) -> Iterator[list[str]]:
-    """The command of a gpg that knows only this key. It takes the passphrase from the same variable as nfpm."""
+    """Yield a gpg command whose temporary keyring has only this key. The passphrase is in nfpm's variable."""
     with TemporaryDirectory() as home:
         passphrase = Path(home, "passphrase")
         passphrase.write_text(os.environ.get("NFPM_PASSPHRASE", ""))

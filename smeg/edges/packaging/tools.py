@@ -1,4 +1,5 @@
-"""The programs that build a release. micromamba fetches them from conda-forge, in locked versions."""
+"""Provides the build toolchain (Python, uv, Go, LLVM, nfpm) in pinned versions, mostly from conda-forge via
+micromamba."""
 
 from __future__ import annotations
 
@@ -24,7 +25,7 @@ _NFPM = "github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3"
 
 @dataclass(frozen=True)
 class Architecture:
-    """The names of a processor for Linux, for conda, and for Go and Debian."""
+    """A CPU architecture under its names in `uname -m`, in conda, and in Go and Debian."""
 
     name: str
     conda: str
@@ -36,12 +37,12 @@ class Architecture:
 
 
 BUILD_HOST = Architecture("x86_64", "linux-64", "amd64")
-"""The processor on which releases are built."""
+"""The releases for all architectures are cross-built on this one."""
 ARCHITECTURES = {each.name: each for each in (BUILD_HOST, Architecture("aarch64", "linux-aarch64", "arm64"))}
 
 
 def find_micromamba() -> str:
-    """micromamba's own setup defines a function of the shell, and names the program in the variable MAMBA_EXE."""
+    """micromamba's shell hook defines a function, and puts the path of the executable only into MAMBA_EXE."""
     for name in ("micromamba", os.environ.get("MAMBA_EXE")):
         if name and (program := shutil.which(name)):
             return program
@@ -51,14 +52,14 @@ def find_micromamba() -> str:
     )
 
 
-def conda_create(folder: Path, processor: Architecture, *arguments: str | Path, **environment: str) -> str:
+def conda_create(folder: Path, arch: Architecture, *arguments: str | Path, **environment: str) -> str:
     options = ["--yes", "--quiet", "--no-pyc", "--override-channels", "--channel=conda-forge"]
-    options += [f"--platform={processor.conda}", f"--prefix={folder}"]
+    options += [f"--platform={arch.conda}", f"--prefix={folder}"]
     return run(find_micromamba(), "create", *options, *arguments, cwd=None, **environment)
 
 
 class Tools:
-    """`cache` keeps the tools, and whatever else takes long to build."""
+    """The toolchain. The constructor downloads it into the directory `cache`, unless it is there already."""
 
     def __init__(self, cache: Path) -> None:
         if platform.machine() != BUILD_HOST.name:
@@ -69,9 +70,9 @@ class Tools:
         )
         self.python = self.folder / "bin/python3"
 
-    def cached(self, name: str, ingredients: Iterable[Path], build: Callable[[Path], object]) -> Path:
-        """The folder that `build` creates. It is built again only if one of the ingredients has changed."""
-        digest = hashlib.sha256(b"".join(file.read_bytes() for file in ingredients)).hexdigest()
+    def cached(self, name: str, inputs: Iterable[Path], build: Callable[[Path], object]) -> Path:
+        """The folder that `build` creates. It is rebuilt only if the content of one of the input files has changed."""
+        digest = hashlib.sha256(b"".join(file.read_bytes() for file in inputs)).hexdigest()
         folder = self._cache / f"{name}-{digest[:12]}"
         self._cache.mkdir(parents=True, exist_ok=True)
         with folder.with_suffix(".lock").open("w") as lock:
@@ -84,11 +85,11 @@ class Tools:
         return folder
 
     def llvm(self, program: str, *arguments: str | Path) -> str:
-        """LLVM's programs read the binaries of all processors."""
+        """Run one of LLVM's binutils, which handle the binaries of all architectures."""
         return run(self.folder / f"bin/llvm-{program}", *arguments)
 
-    def go(self, *arguments: str | Path, processor: Architecture = BUILD_HOST, **environment: str) -> str:
-        settings = {"CGO_ENABLED": "0", "GOTOOLCHAIN": "local", "GOROOT": "", "GOWORK": "off", "GOARCH": processor.go}
+    def go(self, *arguments: str | Path, arch: Architecture = BUILD_HOST, **environment: str) -> str:
+        settings = {"CGO_ENABLED": "0", "GOTOOLCHAIN": "local", "GOROOT": "", "GOWORK": "off", "GOARCH": arch.go}
         return run(self.folder / "bin/go", *arguments, cwd=LOCKS, **settings, **environment)
 
     def pip(self, *arguments: str | Path, **environment: str) -> str:
