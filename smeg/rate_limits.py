@@ -56,7 +56,7 @@ class TokenBuckets:
     A new key evicts idle (full) buckets. If more than `most` keys remain, the least recently used one is evicted too.
     """
 
-    __slots__ = ("_burst", "_buckets", "_max_keys", "_rate", "_total")
+    __slots__ = ("_buckets", "_burst", "_max_keys", "_rate", "_total")
 
     def __init__(self, rate: float, burst: float, total: TokenBucket | None, most: int) -> None:
         self._rate = rate

@@ -353,15 +353,3 @@ class GossipCounted(Struct, frozen=True):
     """The transport's counters of sent, received and dropped traffic since its start."""
 
     counters: Mapping[str, int]
-
-
-WitnessesChosen = DuplicateCheckContacts
-
-
-SendToHolders = SendToKeyHolders
-
-
-SendStranger = SendNonMember
-
-
-Watched = MonitoredMembers

@@ -93,6 +93,3 @@ class PeerStatsRead(Struct, frozen=True):
 
     mesh: str
     stats: Mapping[bytes, PeerStats]
-
-
-Resolved = HostnameResolved

@@ -107,12 +107,3 @@ class EpochSeen(Struct, frozen=True):
 
     mesh: str
     epoch: int
-
-
-DeathsDated = DeadSinceChanged
-
-
-PeerMissed = PeerHeartbeatMissed
-
-
-HearingChanged = IsolationChanged

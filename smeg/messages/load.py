@@ -54,9 +54,3 @@ class PeerLagChanged(Struct, frozen=True):
 
     mesh: str
     seconds: int
-
-
-BeatsReceived = HeartbeatsReceived
-
-
-PeersLate = PeerLagChanged

@@ -181,6 +181,3 @@ class HistoryKnown(Struct, frozen=True):
 
     mesh: str
     entries: frozenset[bytes]
-
-
-Learned = DocumentsLearned

@@ -80,7 +80,7 @@ def test_a_real_thread_is_stuck_while_it_is_blocked_and_not_while_it_is_idle() -
         idle.address.tell(message)
         blocked.address.tell(message)
     try:
-        waited = "the actor device@01234567 is stuck in the message Resolved: it has waited for more than 60 s"
+        waited = "the actor device@01234567 is stuck in the message HostnameResolved: it has waited for more than 60 s"
         wait_for("the blocked actor is found", lambda: found() == [waited], 10)
         go_on.set()
         wait_for("the message is done", lambda: blocked.address.work is None, 10)
