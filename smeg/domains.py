@@ -10,7 +10,7 @@ from smeg.notation import short_repr, single_spaced
 MAX_LENGTH = 253
 MAX_DOMAINS = 100
 """The split DNS domains that a mesh may use, or a host accept. systemd-resolved takes about 250 for a link."""
-USUAL_ZONE = "smeg"
+DEFAULT_ZONE = "smeg"
 
 
 def domain(text: str) -> str:
@@ -33,8 +33,8 @@ def external_domain(text: str) -> str:
     last = found.rpartition(".")[2]
     if last.isdigit():
         raise ValueError(f"is {short_repr(text)}, which looks like an address")
-    if last == USUAL_ZONE:
-        raise ValueError(f"is {short_repr(text)}, but .{USUAL_ZONE} is reserved for the zones of meshes")
+    if last == DEFAULT_ZONE:
+        raise ValueError(f"is {short_repr(text)}, but .{DEFAULT_ZONE} is reserved for the zones of meshes")
     if found == "local" or last == "localhost" or (last == "arpa" and not is_within(found, "home.arpa")):
         raise ValueError(f"is {short_repr(text)}, which is reserved for a special use")
     return found

@@ -167,7 +167,7 @@ class Outcome(Struct, frozen=True, dict=True):
         layout = self.layout
         dns_aliases = (ip_network(str(each)) for each in ANY_DNS_SERVER)
         local = (*layout.closed_to_users, *layout.near)
-        return m.ClosedToUsers((*local, *layout.shared, *layout.own_meshes, *dns_aliases))
+        return m.DnsDeniedNetworks((*local, *layout.shared, *layout.own_meshes, *dns_aliases))
 
     @cached_property
     def offers(self) -> list[tuple[m.AdvertisementsChecked, Mapping[IPv6Network, Problem]]]:

@@ -35,7 +35,7 @@ class DirectProber:
         """Probe the members to which a direct path is sought, and those by TCP that answer by UDP again."""
         planner = self._planner
         # A member that has chosen TCP probes this node itself. Up to release 4, its probes do not name their sender.
-        serving = planner.wireguard_keys(planner.tcp.served).values()
+        serving = planner.wireguard_keys(planner.tcp.accepted).values()
         targets: dict[bytes, tuple[Endpoint, ...]] = dict.fromkeys(serving, ())
         for key, wireguard in planner.wireguard_keys(self.sought() | self._udp.answering_by_udp).items():
             targets[wireguard] = planner.endpoints.all_resolved(planner.view.members[key], planner.view, now)

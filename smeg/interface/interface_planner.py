@@ -90,7 +90,7 @@ class InterfacePlanner:
                 self._seen = message
                 self._update_states()
             case m.TcpTunnels():
-                self.is_outdated |= message.served != self.tcp.served
+                self.is_outdated |= message.accepted != self.tcp.accepted
                 self.tcp = message
                 self._update_states()
             case m.HostsReached():

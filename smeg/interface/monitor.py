@@ -211,7 +211,7 @@ class TunnelMonitor:
     def _leave_closed_ports(self, tcp: m.TcpTunnels) -> None:
         interface, still_open = self._interface, tcp.all()
         closed = {key: port for key, port in self._served_by_tcp.items() if key not in still_open}
-        self._served_by_tcp = tcp.served
+        self._served_by_tcp = tcp.accepted
         if closed:
             view, stats = self._planner.view, interface.read_stats()
             interface.send_keepalives(at_closed_ports(view, closed, stats, interface.planned))

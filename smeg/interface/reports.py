@@ -52,7 +52,7 @@ class TunnelReports:
         # A tunnel that uses a relay answers. Only the probes show whether it would without the relay.
         for key in ({*view.agreed_hops, *view.silent_peers} - proven) & planner.relayed.keys():
             tunnel = stats.get(view.members[key].certified.wireguard)
-            tcp_endpoint = Endpoint(LOCALHOST, planner.tcp.served.get(key, 0))
+            tcp_endpoint = Endpoint(LOCALHOST, planner.tcp.accepted.get(key, 0))
             if tunnel is not None and tunnel.endpoint == tcp_endpoint:
                 # The member has begun to send by TCP, which needs no relay.
                 self._endpoints.answers_at(view.members[key], tcp_endpoint)

@@ -120,13 +120,13 @@ class TcpTunnels(Struct, frozen=True):
     """Members whose WireGuard packets go over TCP, each with the loopback UDP port that is its proxy endpoint."""
 
     mesh: str
-    begun: Mapping[NodeKey, int] = field(default_factory=dict)
+    initiated: Mapping[NodeKey, int] = field(default_factory=dict)
     """The tunnels for which this node is the initiator."""
-    served: Mapping[NodeKey, int] = field(default_factory=dict)
+    accepted: Mapping[NodeKey, int] = field(default_factory=dict)
     """The tunnels for which this node is the responder."""
 
     def all(self) -> dict[NodeKey, int]:
-        return {**self.served, **self.begun}
+        return {**self.accepted, **self.initiated}
 
 
 class NoKeyReason(Enum):

@@ -14,8 +14,8 @@ def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, seen: m.TunnelsPolled)
     return {
         key: PathState(
             paths.agreements.get(key, NO_AGREEMENT),
-            _local(tcp.begun.get(key)),
-            _local(tcp.served.get(key)),
+            _local(tcp.initiated.get(key)),
+            _local(tcp.accepted.get(key)),
             seen.silent.get(key),
             key in seen.silent_through_relay,
             seen.roamed_relays.get(key),

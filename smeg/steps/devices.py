@@ -37,7 +37,7 @@ from smeg.dns_labels import label_or_text
 from smeg.documents.addresses import overlay_address
 from smeg.documents.endpoints import MAX_ENDPOINTS, parse_endpoint
 from smeg.documents.keys import Secret, base64, from_wireguard_text, new_secret, wireguard_text, x25519_public
-from smeg.domains import USUAL_ZONE, without_zone
+from smeg.domains import DEFAULT_ZONE, without_zone
 from smeg.errors import LocalError, SmegError
 from smeg.interface.wg_quick import DeviceFile, static_client
 from smeg.model.devices.files import best_endpoint
@@ -304,7 +304,7 @@ def _canonical_identifier(ask: Ask, mesh: str, text: str) -> str:
 
 
 def _zones(template: FileTemplate) -> tuple[str, ...]:
-    return template["domain"], f"{template['mesh']['name']}.{USUAL_ZONE}"
+    return template["domain"], f"{template['mesh']['name']}.{DEFAULT_ZONE}"
 
 
 def _try_remove_own(ask: Ask, mesh: str, name: str) -> RemovedDevice | None:

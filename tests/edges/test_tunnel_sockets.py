@@ -28,7 +28,7 @@ def test_after_the_end_of_a_tunnel_only_a_handshake_begins_another(now):
         sockets.poll(Schedule(now))
         for packet in (DATA + b"late", INITIATION + b"new"):
             sockets.receive(MESH, MEMBER, pack(PayloadKind.TUNNEL_PACKETS, (bytes(4), packet)), now)
-        assert [list(report.served) for report in sockets.poll(Schedule(now + 10))] == [[MEMBER]]
+        assert [list(report.accepted) for report in sockets.poll(Schedule(now + 10))] == [[MEMBER]]
         assert wireguard.recv(100) == INITIATION + b"new"
     sockets.close()
 
@@ -77,7 +77,7 @@ def test_a_tunnel_that_one_end_has_chosen_stays(ends):
         sender.send(DATA, 1.0)
         sender.deliver_to(receiver, 1.0)
         receiver.deliver_to(sender, 1.0)
-    assert [(list(end.report(9.0).begun), list(end.report(9.0).served)) for end in ends] == [
+    assert [(list(end.report(9.0).initiated), list(end.report(9.0).accepted)) for end in ends] == [
         ([MEMBER], []),
         ([], [MEMBER]),
     ]
@@ -90,7 +90,7 @@ def test_a_late_handshake_does_not_keep_both_ends_on_tcp(ends, late):
     nas.sockets.set_members(MESH, [], 0.0, requesters=())
     nas.report(late)
     server.deliver_to(nas, late)
-    if nas.report(late).served:
+    if nas.report(late).accepted:
         nas.send(DATA, late)
     nas.deliver_to(server, late)
     server.deliver_to(nas, late)
@@ -104,4 +104,4 @@ def test_a_socket_that_has_just_ended_opens_again_only_for_a_member_that_has_ask
     nas.sockets.set_members(MESH, [], 0.0, requesters=[MEMBER] if has_asked else [])
     server.send(INITIATION, 1.0)
     server.deliver_to(nas, 1.0)
-    assert bool(nas.report(1.0).served) is has_asked
+    assert bool(nas.report(1.0).accepted) is has_asked

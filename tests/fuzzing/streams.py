@@ -77,7 +77,7 @@ class TcpTunnel(Target):
                 elif step == "wait":
                     now += sum(content)
                 for report in tunnels.poll(Schedule(now)):
-                    ports = {**report.begun, **report.served}
+                    ports = {**report.initiated, **report.accepted}
         assert all(
             unpack(payload)[0] in (PayloadKind.TUNNEL_PACKETS, PayloadKind.TUNNEL_PACKETS_ACK) for payload in sent
         )

@@ -19,7 +19,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.certificates import MAX_TIME
 from smeg.documents.signed_settings import MAX_VALUE_BYTES
 from smeg.documents.version_vectors import ChangeId
-from smeg.domains import MAX_DOMAINS, USUAL_ZONE, closest
+from smeg.domains import DEFAULT_ZONE, MAX_DOMAINS, closest
 from smeg.errors import LocalError
 from smeg.local.admin.name_targets import TargetFinder, members_denied_access
 from smeg.local.changes import Change
@@ -95,7 +95,7 @@ class DnsRecordCommands:
         return self._decide(min(known, key=lambda each: each.name is None).key, None, arguments)
 
     def _finder(self, arguments: TargetArguments) -> TargetFinder:
-        labels, apexes = (self._directory.mesh_name, self._context.mesh), (_zones(arguments)["zone"], USUAL_ZONE)
+        labels, apexes = (self._directory.mesh_name, self._context.mesh), (_zones(arguments)["zone"], DEFAULT_ZONE)
         zones = [f"{label}.{apex}" for label in labels for apex in apexes]
         return TargetFinder(self._context, zones, arguments.get("site"))
 

@@ -12,7 +12,7 @@ from itertools import islice
 from smeg.commands.values import ProblemRow, problem_row
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.domains import USUAL_ZONE
+from smeg.domains import DEFAULT_ZONE
 from smeg.errors import Problem
 from smeg.local.directory import MemberDirectory
 from smeg.model.mesh_facts import MeshFacts
@@ -74,7 +74,7 @@ class _Removal:
             hosts = (each.host for each in record.servers if not isinstance(each.host, Machine))
             if not (old := [self._removed[key].record.name for key in hosts if key in self._removed]):
                 continue
-            name = full_name(record.key, f"{self._mesh}.{USUAL_ZONE}") if "." in record.key else record.key
+            name = full_name(record.key, f"{self._mesh}.{DEFAULT_ZONE}") if "." in record.key else record.key
             kind = "split DNS domain" if record.is_forwarded else "DNS record"
             command = f"`{self._command_to_replace(record, name)}`"
             if all(each in self._staying for each in old):

@@ -18,7 +18,7 @@ from ipaddress import IPv4Address
 from msgspec import Struct
 
 from smeg.documents.keys import NodeKey
-from smeg.domains import USUAL_ZONE, domain, external_domain, is_within, outermost, with_parents
+from smeg.domains import DEFAULT_ZONE, domain, external_domain, is_within, outermost, with_parents
 from smeg.errors import LocalError
 
 MAX_NAMES = 1000
@@ -149,7 +149,7 @@ def key_of(text: str, mesh_labels: Collection[str], zone: str) -> str:
     name = domain(text.removeprefix(wildcard))
     if "." not in text:
         return checked_key(name)
-    for mesh_zone in (f"{label}.{apex}" for label in mesh_labels for apex in (zone, USUAL_ZONE)):
+    for mesh_zone in (f"{label}.{apex}" for label in mesh_labels for apex in (zone, DEFAULT_ZONE)):
         if name == mesh_zone:
             raise ValueError(f"is {wildcard}{name}, which is the whole zone of the mesh")
         if is_within(name, mesh_zone):

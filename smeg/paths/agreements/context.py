@@ -134,7 +134,7 @@ class PathContext:
     def serves_by_tcp(self, key: NodeKey) -> bool:
         """Whether a member has begun to send by TCP, and WireGuard here sends to it the same way. The socket for it
         stays open for longer than that, so the socket alone does not show it."""
-        return key in self.tcp.served and self.endpoint_of(key) == Endpoint(LOCALHOST, self.tcp.served[key])
+        return key in self.tcp.accepted and self.endpoint_of(key) == Endpoint(LOCALHOST, self.tcp.accepted[key])
 
     def endpoint_of(self, key: NodeKey) -> Endpoint | None:
         """The endpoint that WireGuard had for a member at the last poll."""
@@ -144,7 +144,7 @@ class PathContext:
 
     def is_unreachable(self, key: NodeKey) -> bool:
         """Whether the tunnel with a peer does not answer, or would not if it were used."""
-        return key in self.silent or (self.udp_blocked and key not in self.tcp.begun)
+        return key in self.silent or (self.udp_blocked and key not in self.tcp.initiated)
 
     def unreachable_peers(self) -> AbstractSet[NodeKey]:
         """All peers for which `is_unreachable` is true."""
@@ -251,7 +251,7 @@ class PathContext:
             return True
         if author.role is not Role.CLIENT:
             # The member may have begun to send by TCP just now.
-            return author.key in self.tcp.served and not self.reaches(author.key)
+            return author.key in self.tcp.accepted and not self.reaches(author.key)
         return self.endpoint_of(author.key) is None
 
     def new_message(self, kind: Kind, to: NodeKey, body: bytes = b"") -> PathMessage:

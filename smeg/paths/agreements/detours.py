@@ -122,7 +122,7 @@ class Detours:
         for key in sorted(context.unreachable_peers() - self._detours.keys()):
             if context.is_live_peer(key):
                 self._detours[key] = Detour(changed_at=now)
-        by_tcp = frozenset(key for key in context.tcp.begun if key not in context.silent)
+        by_tcp = frozenset(key for key in context.tcp.initiated if key not in context.silent)
         if by_tcp - self._by_tcp:
             for detour in self._detours.values():
                 detour.paused_until = 0.0

@@ -130,7 +130,7 @@ class TcpFallback:
             elif schedule.is_due(tunnel.fails_at):
                 self._step(key, Event.NO_ANSWER)
                 self._pauses.failed(key, now)
-        for key in self._tunnels.keys() - context.tcp.served.keys():
+        for key in self._tunnels.keys() - context.tcp.accepted.keys():
             if self._tunnels[key].state is State.TCP_SERVED and schedule.is_due(self._tunnels[key].fails_at):
                 self._step(key, Event.ENDED)
         return self._ask(schedule)
