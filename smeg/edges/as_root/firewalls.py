@@ -1,6 +1,6 @@
-"""The root helper's work on iptables and firewalld.
+"""Changes iptables and firewalld in the root helper, on behalf of the unprivileged daemon.
 
-The daemon reads the firewalls itself. It can put any text into their rules, so root must not build commands from them.
+The daemon reads the firewalls itself. It can put any text into their rules, so root never builds commands from them.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from smeg.edges.system.root_requests import ChangeIptables, EnsurePolicy, HasLeg
 from smeg.model.host_setup.firewall_openings import Opening
 
 _policy = Policy()
-_changing_policy = threading.Lock()
+_policy_lock = threading.Lock()
 
 
 def handle_request(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, config: Config) -> object:
@@ -28,11 +28,11 @@ def handle_request(request: HasLegacyIptables | ChangeIptables | EnsurePolicy, c
             return run([program, "-w", "4", action, chain, *words]).error
         case EnsurePolicy():
             openings = [_opening(each) for each in request.openings]
-            with _changing_policy:
+            with _policy_lock:
                 error = _policy.ensure(openings, request.manage and config.packet_filter == "manage", request.is_alone)
                 return error, [_policy.commands_for_user(opening) for opening in openings]
 
 
-def _opening(sent: PolicyOpening) -> Opening:
-    behind, routed = tuple(map(ip_network, sent.behind)), tuple(map(ip_network, sent.routed))
-    return Opening(sent.interface, sent.family, sent.between_members, sent.beyond, behind, routed)
+def _opening(received: PolicyOpening) -> Opening:
+    behind, routed = tuple(map(ip_network, received.behind)), tuple(map(ip_network, received.routed))
+    return Opening(received.interface, received.family, received.between_members, received.beyond, behind, routed)

@@ -1,6 +1,6 @@
-"""The root helper's work on the hosts file and on systemd-resolved.
+"""Updates the hosts file and systemd-resolved in the root helper, after validating the daemon's request.
 
-Both get only names in the configured zone, and in the domains that root has accepted.
+Only names in the configured mesh zone, or in external domains that root has accepted, are allowed.
 """
 
 from __future__ import annotations
@@ -27,9 +27,9 @@ _REVERSE_ZONE_OF_MESH = re.compile(
 )
 """A /64 in fd00::/8, or a private /16."""
 _hosts_file = cache(HostsFile)
-_writing = threading.Lock()
+_write_lock = threading.Lock()
 Accepted = Callable[[], Container[str]]
-"""Reads the accepted domains. It is called only for outside names, so that the zones of meshes do not depend on it."""
+"""Reads the accepted domains. Called only for external names, so that a failure cannot affect the mesh zones."""
 
 
 def write_hosts(request: WriteHosts, configs: Sequence[Config], accepted: Accepted) -> tuple[bool, frozenset[str]]:
@@ -44,14 +44,14 @@ def write_hosts(request: WriteHosts, configs: Sequence[Config], accepted: Accept
         if "." not in name or not (name.endswith(f".{zone}") or closest(name, accepted())):
             raise ValueError(f"root has not accepted a domain with the name {name}")
     meshes = {ip_network(network): zones for network, zones in request.meshes.items()}
-    with _writing:
+    with _write_lock:
         file = _hosts_file(path, zone)
         is_written = file.write(names, meshes, request.resolvable, time.monotonic(), request.last, long_names)
         return is_written, file.short_names
 
 
 def _hosts_file_of(config: Config) -> str:
-    """The hosts file stands in for systemd-resolved while that has only its fallback servers."""
+    """The hosts file is also used instead of systemd-resolved, while that has only its fallback servers."""
     return config.hosts_file or (HOSTS_FILE if config.dns_address and config.dns_resolved else "")
 
 
@@ -75,7 +75,7 @@ def _allows(config: Config, request: RegisterAtResolved, accepted: Accepted) -> 
     return request.server in servers and all(
         domain.endswith(f".{config.dns_zone}")
         or _REVERSE_ZONE_OF_MESH.fullmatch(domain)
-        # With a dot before it, a domain would also complete short names.
+        # A leading dot would make it a search domain, too.
         or (not domain.startswith(".") and closest(domain, accepted()))
         for domain in request.domains
     )

@@ -1,4 +1,4 @@
-"""Finds the reasons why the daemon cannot run as a user of its own with a configuration."""
+"""Finds the reasons why privilege separation would be unsafe or impossible with a configuration."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ _CAPABILITIES_OF_HELPER = {"CHOWN": 0, "DAC_OVERRIDE": 1, "SETGID": 6, "SETUID":
 
 
 def refuse_exposed_files(config: Config, config_file: str) -> None:
-    """For a daemon that has its own user. Raises `LocalError` (`config-exposed`)."""
+    """Raises `LocalError` (`config-exposed`) if the daemon's user could replace a file that root uses."""
     if obstacle := next(exposed_files(config, config_file), ""):
         hint = "use a file of root outside the state folder, or see `smeg-cli manual rights`"
         raise LocalError("config-exposed", f"{obstacle}, so root cannot trust it", hint)
 
 
 def exposed_files(config: Config, config_file: str) -> Iterator[str]:
-    """The files that root uses, although the owner of the state folder could replace them."""
+    """A message for each file that root uses, but that the owner of the state folder could replace."""
     files = [("the configuration", config_file), ("hostsFile", config.hosts_file)]
     files += [("runtimeDir", str(config.runtime_dir)), ("tokenFile", config.token_file)]
     for hooks in (config.hooks.general, *config.hooks.meshes.values()):
@@ -37,14 +37,16 @@ def exposed_files(config: Config, config_file: str) -> Iterator[str]:
             files += [(f"a file of {hook}", path) for path in _ABSOLUTE_PATH.findall(words)]
     state_folder = os.path.realpath(config.state_dir)
     for what, file in files:
-        if file and any(Path(form(file)).is_relative_to(state_folder) for form in (os.path.abspath, os.path.realpath)):
+        if file and any(
+            Path(resolve(file)).is_relative_to(state_folder) for resolve in (os.path.abspath, os.path.realpath)
+        ):
             yield f"{what} ({file}) is in the state folder"
         elif file and belongs_to_daemon(Path(file)):
             yield f"{what} ({file}) belongs to the user {NAME}"
 
 
 def missing_access(config: Config) -> Iterator[str]:
-    """The capabilities that the helper lacks, and the files and programs that the daemon's user could not use."""
+    """A message for each capability that the helper lacks, and each path that the daemon's user could not use."""
     if missing := sorted(_CAPABILITIES_OF_HELPER.keys() - own_capabilities(_CAPABILITIES_OF_HELPER)):
         yield f"the service lacks the capabilities {', '.join(missing)}"
     needed = [config.state_dir.resolve().parent, config.state_dir.absolute().parent]
@@ -53,8 +55,8 @@ def missing_access(config: Config) -> Iterator[str]:
         shutil.which(choose_program(config.wireguard_program)) if config.backend in ("auto", "userspace") else None
     )
     for path in (*needed, *([Path(program).resolve()] if program else [])):
-        for step in (path, *path.parents):
-            if step.exists() and not step.stat().st_mode & stat.S_IXOTH:
-                yield f"{step} is closed to other users"
+        for folder in (path, *path.parents):
+            if folder.exists() and not folder.stat().st_mode & stat.S_IXOTH:
+                yield f"{folder} is closed to other users"
     if program and config.wireguard_program != DEFAULT_NAME and version(program) is None:
         yield f"wireguardProgram ({program}) is not wireguard-go"

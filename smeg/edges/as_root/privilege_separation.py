@@ -1,6 +1,6 @@
-"""Splits a daemon that was started as root into a root helper and a daemon with a user of its own.
+"""Forks a root helper, and drops the daemon's privileges to its own user.
 
-That happens if the unit of systemd asks for it, or if the state folder belongs to that user already.
+This happens if the daemon starts as root, and the systemd unit sets `VARIABLE` or that user owns the state folder.
 """
 
 from __future__ import annotations
@@ -49,17 +49,17 @@ def separate_privileges(source: ConfigSource, clean_up: bool) -> Separation:
     found = source.read()
     config, user = source.parse(found), daemon_user()
     folder = state_folder(config.state_dir)
-    is_handed_over = belongs_to_daemon(folder)
-    if not is_handed_over and (clean_up or os.environ.get(VARIABLE) != "yes"):
+    is_user_owned = belongs_to_daemon(folder)
+    if not is_user_owned and (clean_up or os.environ.get(VARIABLE) != "yes"):
         return NOT_SEPARATED
     if user is None:
         return Separation(has_helper=False, obstacle=f"this host has no user {NAME}")
-    if is_handed_over:
+    if is_user_owned:
         refuse_exposed_files(config, found.path)
     elif obstacle := next(chain(exposed_files(config, found.path), missing_access(config)), ""):
         return Separation(has_helper=False, obstacle=obstacle)
     else:
-        _hand_over(folder, user)
+        _chown_state(folder, user)
     _make_memory_folder(user)
     kill_orphaned_helpers(user)
     _fork_helper(source, config, user)
@@ -71,9 +71,9 @@ def separate_privileges(source: ConfigSource, clean_up: bool) -> Separation:
     return Separation(has_helper=True)
 
 
-def _hand_over(folder: Path, user: User) -> None:
-    """Give a state folder of root to the user. The folder itself comes last: until then the user cannot change anything
-    inside, and after a crash the next start finishes the work."""
+def _chown_state(folder: Path, user: User) -> None:
+    """Recursively chown root's state folder to the user. The folder itself comes last: until then the user cannot
+    change anything inside, and after a crash the next start finishes the work."""
     with store_errors(f"give {folder} to the user {NAME}"):
         for parent in reversed(folder.absolute().parents):
             if not parent.exists():

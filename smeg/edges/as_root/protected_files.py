@@ -1,9 +1,12 @@
-"""The files of the host's owner that a daemon uses: the token, and the accepted domains. A daemon with a root helper
-asks the helper to read them, and can write neither."""
+"""Accesses the join token and the accepted external DNS domains, which only the host's owner may change.
+
+A daemon that has dropped root reads these files through its root helper, and cannot write them.
+"""
 
 from __future__ import annotations
 
 from contextlib import suppress
+from pathlib import Path
 
 from smeg.commands.names import NEEDS_ROOT
 from smeg.config.configuration import Config
@@ -15,24 +18,35 @@ from smeg.edges.system.root_requests import ReadAcceptedNames, ReadToken
 from smeg.errors import LocalError
 from smeg.replacing import replace
 
-read_configured_token = here_or_in_helper(read_token_file, lambda path: ask(ReadToken(), str))
-read_accepted_domains = here_or_in_helper(read_accepted, lambda folder: ask(ReadAcceptedNames(), dict[str, str]))
+
+def _ask_for_token(path: str) -> str:
+    return ask(ReadToken(), str)
+
+
+def _ask_for_domains(folder: Path) -> dict[str, str]:
+    return ask(ReadAcceptedNames(), dict[str, str])
+
+
+read_configured_token = here_or_in_helper(read_token_file, _ask_for_token)
+read_accepted_domains = here_or_in_helper(read_accepted, _ask_for_domains)
 
 
 def with_accepted_domains(config: Config) -> Config:
-    """A damaged file accepts nothing, and must not stop the daemon. `status` then proposes `name accept`, which shows
-    the mistake."""
+    """Add the accepted domains to `config`. A damaged file counts as empty, so that it cannot stop the daemon. `status`
+    then suggests `name accept`, which shows the error."""
     with suppress(LocalError):
         return replace(config, accepted=read_accepted_domains(config.state_dir))
     return config
 
 
-def _leave_to_root(config: Config, command: str) -> None:
+def _refuse_to_save(config: Config, command: str) -> None:
     message = "only root can change the domains that this host accepts"
     raise LocalError(NEEDS_ROOT, message, f"run this on the host: sudo smeg-cli name {command}")
 
 
-save_accepted_domains = here_or_in_helper(
-    lambda config, command: write_accepted(config.state_dir, config.accepted, PRIVATE_FILE), _leave_to_root
-)
-"""Save the accepted domains of a configuration. `command` says how root can make the same change."""
+def _save(config: Config, command: str) -> None:
+    write_accepted(config.state_dir, config.accepted, PRIVATE_FILE)
+
+
+save_accepted_domains = here_or_in_helper(_save, _refuse_to_save)
+"""Save `config.accepted`. An unprivileged daemon raises `LocalError` instead, with `command` in the hint."""

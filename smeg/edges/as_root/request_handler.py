@@ -1,4 +1,4 @@
-"""Carries out the requests to the root helper. Modules that only some hosts need are imported at their first use."""
+"""Executes the unprivileged daemon's requests in the root helper. Modules that few hosts need are imported lazily."""
 
 from __future__ import annotations
 
@@ -32,11 +32,13 @@ _POLL_SECONDS = 0.02
 
 
 class Caller(NamedTuple):
+    """The daemon's side of one call."""
+
     connection: socket.socket
     until_closed: ExitStack
-    """Holds what has to last until the daemon closes the call."""
+    """Resources that are released when the daemon closes the call."""
     descriptors: list[int]
-    """These go to the daemon with the answer."""
+    """File descriptors to pass to the daemon with the response."""
 
     def give(self, descriptor: int) -> None:
         self.until_closed.callback(os.close, descriptor)
@@ -62,7 +64,7 @@ class RequestHandler:
         self._removes_later = False
 
     def handle(self, request: r.Request, caller: Caller) -> object:
-        """Returns the answer. Raises `ValueError` to refuse the request; also `LocalError` and `OSError`."""
+        """Returns the response's value. Raises `ValueError` to refuse the request; also `LocalError` and `OSError`."""
         config = self._configs[-1]
         match request:
             case r.ReadConfiguration():
@@ -72,10 +74,10 @@ class RequestHandler:
             case r.ReadToken():
                 return read_token_file(config.token_file)
             case r.BindControlSocket():
-                at_start = self._configs[0]
-                binding = bound_control_socket(at_start.control_socket, at_start.control_group)
-                bound, groups = caller.until_closed.enter_context(binding)
-                caller.descriptors.append(bound.fileno())
+                initial = self._configs[0]
+                binding = bound_control_socket(initial.control_socket, initial.control_group)
+                listener, groups = caller.until_closed.enter_context(binding)
+                caller.descriptors.append(listener.fileno())
                 return groups
             case r.ReopenLog():
                 self._output.reopen()
@@ -108,15 +110,15 @@ class RequestHandler:
         return None
 
     def end(self) -> None:
-        """The daemon has ended."""
+        """Called after the daemon has exited. Schedules the cleanup, if the daemon has requested it."""
         if self._removes_later:
             remove_later(state_folder(self._configs[0].state_dir) / LOCK_FILE)
 
     def _accepted_domains(self) -> set[str]:
-        """The outside domains to which the host's owner agrees now, for any mesh."""
+        """The external DNS domains that the host's owner currently accepts, for any mesh."""
         config = self._configs[-1]
-        of_meshes = (domain for keys in config.meshes.values() for domain in keys.get("accept_names", ()))
-        return {*config.accept_names, *of_meshes, *self._read_accepted()}
+        per_mesh = (domain for keys in config.meshes.values() for domain in keys.get("accept_names", ()))
+        return {*config.accept_names, *per_mesh, *self._read_accepted()}
 
     def _read_accepted(self) -> dict[str, str]:
         path = self._source.folder / accepted_names.FILE

@@ -1,4 +1,4 @@
-"""The loop of the root helper. It answers each call on a thread of its own, and ends when the daemon has ended."""
+"""Runs the root helper's main loop, which serves each call of the daemon on a new thread until the daemon exits."""
 
 from __future__ import annotations
 
@@ -24,14 +24,15 @@ from smeg.problems.daemon import HELPER_FAILED
 
 PROCESS_NAME = "smeg-root"
 MAX_CALLS = 256
-"""Calls at the same time. Further calls are closed without an answer."""
+"""The maximum number of concurrent calls. Further ones are closed without a response."""
 HELPER_END_SECONDS = 1.0
-"""After the end of the daemon, the open calls have this time to kill their hooks and to remove the control socket."""
+"""After the daemon has exited, open calls have this long to kill their hooks and remove the control socket."""
 
 
-def serve(daemon: socket.socket, duties: RequestHandler) -> None:
+def serve(daemon: socket.socket, handler: RequestHandler) -> None:
     Path("/proc/self/comm").write_text(PROCESS_NAME)
-    # A daemon that gets one of these signals still needs its helper. Hooks would inherit SIG_IGN.
+    # A daemon that gets one of these signals still needs its helper. A no-op handler, because hooks would inherit
+    # SIG_IGN.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGUSR1):
         signal.signal(number, lambda *_: None)
     decoder: json.Decoder[Request] = json.Decoder(reduce(or_, Request.__subclasses__()))
@@ -43,38 +44,39 @@ def serve(daemon: socket.socket, duties: RequestHandler) -> None:
         calls = [call for call in calls if call.is_alive()]
         for descriptor in descriptors:
             if len(calls) < MAX_CALLS:
-                calls.append(threading.Thread(target=_serve_call, args=(descriptor, decoder, duties), daemon=True))
+                calls.append(threading.Thread(target=_serve_call, args=(descriptor, decoder, handler), daemon=True))
                 calls[-1].start()
             else:
                 os.close(descriptor)
     deadline = time.monotonic() + HELPER_END_SECONDS
     for call in calls:
         call.join(deadline - time.monotonic())
-    duties.end()
+    handler.end()
 
 
-def _serve_call(descriptor: int, decoder: json.Decoder[Request], duties: RequestHandler) -> None:
+def _serve_call(descriptor: int, decoder: json.Decoder[Request], handler: RequestHandler) -> None:
     # An OSError here means that the daemon has hung up, or has passed something other than a socket.
     with suppress(OSError), ExitStack() as until_closed:
         until_closed.callback(os.close, descriptor)
         connection = socket.socket(fileno=descriptor)
         until_closed.callback(connection.detach)
-        # Only a socket pair will do. Another socket could lead to a service that obeys what root sends.
+        # Accept only a socketpair. A connected socket could lead to a service that trusts whatever root sends.
         if connection.family != socket.AF_UNIX or connection.type != socket.SOCK_STREAM or connection.getpeername():
             return
         line, _ = receive_line(connection)
         if is_readable(connection, 0.0):
-            # The daemon has hung up already. Late work could undo what this daemon or the next one has done since.
+            # The daemon has hung up already. A stale request could undo what this daemon or the next one has done
+            # since.
             return
         caller = Caller(connection, until_closed, [])
-        answer = _answer(line, decoder, duties, caller)
-        send_line(connection, answer, caller.descriptors)
+        response = _respond(line, decoder, handler, caller)
+        send_line(connection, response, caller.descriptors)
         connection.recv(1)
 
 
-def _answer(line: bytes, decoder: json.Decoder[Request], duties: RequestHandler, caller: Caller) -> Response:
+def _respond(line: bytes, decoder: json.Decoder[Request], handler: RequestHandler, caller: Caller) -> Response:
     try:
-        return Response(duties.handle(decoder.decode(line), caller))
+        return Response(handler.handle(decoder.decode(line), caller))
     except LocalError as error:
         return Response(problem=error.problem)
     except (DecodeError, ValueError) as error:

@@ -1,6 +1,6 @@
-"""The root helper's work in /run/wireguard. That folder stays root's, because other VPNs have their sockets there, too.
+"""Manages wireguard-go's control sockets in /run/wireguard, in the root helper. Root keeps that shared folder.
 
-A wireguard-go ends when the owner or the mode of its socket changes. So the socket of a running process is left alone.
+wireguard-go exits when the owner or mode of its socket changes, so the socket of a running process is left alone.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ def bind(interface: str, user: User) -> int:
     """The descriptor of a new socket whose file belongs to the user."""
     path = socket_path(interface)
     SOCKET_FOLDER.mkdir(exist_ok=True)
-    # wireguard-go watches the file of its socket, and so has to pass through the folder.
+    # wireguard-go watches the file of its socket, which needs search permission on the folder.
     SOCKET_FOLDER.chmod(SOCKET_FOLDER.stat().st_mode | stat.S_IXOTH)
     path.unlink(missing_ok=True)
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as bound:
@@ -37,7 +37,7 @@ def connect(interface: str) -> int:
 
 def remove(interface: str) -> None:
     path = socket_path(interface)
-    # If the process takes no connection, it has ended, or it ends when the file is gone.
+    # A process that accepts no connection has exited, or exits when the file is removed.
     with suppress(FileNotFoundError, ConnectionError, BlockingIOError):
         listener = listener_at(path)
         process = OtherProcess.find(listener.pid) if listener.user.uid == 0 else None

@@ -1,11 +1,11 @@
-"""The state folder on disk. `docs/internals/formats.md` lists its files, and `docs/guides/admins.md`
-says what happens when a file is lost.
+"""Persists the daemon's state in its state folder. `docs/internals/formats.md` lists the files, and
+`docs/guides/admins.md` says what happens when one is lost.
 
 A node joins a mesh, and the power fails meanwhile:
 
-1. `store.py` has `mesh_folder.py` make the mesh's folder and write its keys. `keyfiles.py` writes each file under
-   another name, syncs it and renames it, so none is ever half written.
+1. `store.py` has `mesh_folder.py` create the mesh's folder and write its keys. `keyfiles.py` writes each file
+   atomically (temporary file, fsync, rename).
 2. The mesh's documents go into SQLite (`document_table.py`).
-3. `mesh.json` (`mesh_description.py`) comes last. If the power fails before that, the next start finds a folder without
-   it, and the mesh does not exist.
+3. `mesh.json` (`mesh_description.py`) is the commit point. If the power fails before it is written, the next start
+   treats the mesh as never joined.
 """

@@ -1,7 +1,7 @@
-"""The file `accepted-names`: the domains that `smeg-cli name accept` has let meshes use on this host.
+"""Reads and writes `accepted-names`: the external DNS domains that meshes may use here (`smeg-cli name accept`).
 
-Each line has a domain and the id of a mesh. The file is in the state folder, unless the daemon has a root helper. That
-helper believes nothing that the daemon can write. So the file is then beside the configuration, and root writes it.
+Each line has a domain and a mesh id. The file is in the state folder, unless the daemon has a root helper. The helper
+trusts nothing that the daemon can write, so the file is then next to the configuration, and only root writes it.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from smeg.errors import LocalError
 from smeg.text_decoding import decode
 
 FILE = "accepted-names"
-_HEAD = "# Written by `smeg-cli name accept`: a domain, and the id of the mesh that may give names in it.\n"
+_HEADER = "# Written by `smeg-cli name accept`: a domain, and the id of the mesh that may give names in it.\n"
 _MESH_ID = re.compile("[a-z2-7]{32}")
 
 
@@ -33,7 +33,7 @@ def read_accepted(folder: Path) -> dict[str, str]:
         try:
             if words := line.partition("#")[0].split():
                 domain, mesh = words
-                found[external_domain(domain)] = _mesh_id(mesh)
+                found[external_domain(domain)] = _validated_mesh_id(mesh)
         except ValueError:
             message = f"{path}:{number}: expected a domain and the id of a mesh"
             raise LocalError("bad-configuration", message, "correct or remove this line") from None
@@ -41,12 +41,12 @@ def read_accepted(folder: Path) -> dict[str, str]:
 
 
 def write_accepted(folder: Path, accepted: Mapping[str, str], mode: int) -> None:
-    """Raises `LocalError`, and `ValueError` for a text that is no mesh id: root gets these ids from the daemon."""
-    lines = (f"{domain} {_mesh_id(mesh)}\n" for domain, mesh in sorted(accepted.items()))
-    write_file(folder / FILE, (_HEAD + "".join(lines)).encode(), mode)
+    """Raises `LocalError`, and `ValueError` for an invalid mesh id, because root gets these ids from the daemon."""
+    lines = (f"{domain} {_validated_mesh_id(mesh)}\n" for domain, mesh in sorted(accepted.items()))
+    write_file(folder / FILE, (_HEADER + "".join(lines)).encode(), mode)
 
 
-def _mesh_id(text: str) -> str:
+def _validated_mesh_id(text: str) -> str:
     if not _MESH_ID.fullmatch(text):
         raise ValueError("this is not the id of a mesh")
     return text

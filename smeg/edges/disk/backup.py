@@ -1,11 +1,11 @@
-"""Backups: the state folder as one tar archive, with the keys, the description of each mesh, and the database.
+"""Backs up and restores the state folder as one tar archive: the keys, each mesh's `mesh.json`, and the database.
 
 `smeg-cli backup` has the running daemon call `write_archive`, and encrypts the result (`backup_encryption.py`).
 `smeg-cli restore` decrypts it, and calls `restore_archive` while no daemon runs. Each restored mesh is marked as stale,
 so that the daemon first asks the other members for this node's newer documents.
 
-A restore is all or nothing. The files are first written to the folder `STAGED`, which is then renamed to `READY`, and
-they are moved from there. So after a crash, `finish_restore` does the rest, or there is nothing to do.
+A restore is atomic. The files are unpacked into `STAGED`, renaming that to `READY` is the commit point, and then they
+are moved into place. After a crash, `finish_restore` completes a committed restore, or discards an uncommitted one.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _ARCHIVED = re.compile(
     r"identity\.key|curve\.key|api\.token|exit\.json|shares\.json"
     r"|meshes/[a-z0-9.-]{1,80}/(mesh\.json|manifest\.json|[a-z]+\.key(\.next)?)"
 )
-"""The files of a state folder that go into the archive, beside the database."""
+"""The files of a state folder that go into the archive, besides the database."""
 
 
 def write_archive(folder: Path, documents: DocumentTable) -> Path:
@@ -67,7 +67,7 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
             documents.copy(database)
             descriptor = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE_FILE)
             with open(descriptor, "wb") as file, tarfile.open(fileobj=file, mode="w") as tar:
-                for path in _files(folder):
+                for path in _archived_files(folder):
                     tar.add(path, str(path.relative_to(folder)))
                 tar.add(database, DATABASE)
         except BaseException:
@@ -78,7 +78,7 @@ def write_archive(folder: Path, documents: DocumentTable) -> Path:
     return target
 
 
-def _files(folder: Path) -> Iterator[Path]:
+def _archived_files(folder: Path) -> Iterator[Path]:
     for path in sorted(folder.rglob("*")):
         if _ARCHIVED.fullmatch(str(path.relative_to(folder))) and path.is_file() and not path.is_symlink():
             yield path
@@ -86,12 +86,11 @@ def _files(folder: Path) -> Iterator[Path]:
 
 def restore_archive(folder: Path, archive: bytes, make_room: Callable[[], object] | None = None) -> tuple[str, ...]:
     """Restore an archive into a folder that has no meshes. Returns the names of the restored meshes. The folders of
-    meshes that this node has left stay, because they hold root or admin keys. If there are meshes, `make_room` has to
-    move them away. It is called when the archive has been unpacked.
+    meshes that this node has left stay, because they hold root or admin keys. If there are meshes, `make_room` is
+    called after the unpacking, and has to move them away.
 
     Only the holder of the folder's lock may call this. Raises `LocalError`: `has-meshes`, `backup-damaged`,
-    `store-failed`.
-    """
+    `store-failed`."""
     has_meshes = any(".left-" not in path.parent.name for path in (folder / MESHES).glob("*/*"))
     if has_meshes and make_room is None:
         hint = (
@@ -127,12 +126,12 @@ def finish_restore(folder: Path) -> None:
             return
         ensure_private_folder(folder / MESHES)
         if (ready / DATABASE).exists():
-            # This log belongs to the old database.
+            # This write-ahead log belongs to the old database.
             append_suffix(folder / DATABASE, "-wal").unlink(missing_ok=True)
-        # The meshes that have ended here had other keys of this node.
+        # The notices about ended meshes concern the identity that is being replaced.
         clear_ended_meshes(folder)
         for path in ready.glob(f"{MESHES}/*"):
-            os.replace(path, _free_place(folder / MESHES / path.name))
+            os.replace(path, _unused_path(folder / MESHES / path.name))
         for path in [path for path in ready.iterdir() if path.is_file()]:
             os.replace(path, folder / path.name)
         sync_folder(folder / MESHES)
@@ -140,15 +139,15 @@ def finish_restore(folder: Path) -> None:
         _remove(ready)
 
 
-def _free_place(path: Path) -> Path:
-    """Both the state folder and the backup may have a folder of a mesh that was left. Then both folders are kept."""
+def _unused_path(path: Path) -> Path:
+    """An unused variant of `path`. The state folder and the backup may both have a folder of a mesh that was left."""
     while path.is_dir() and any(path.iterdir()):
         path = append_suffix(path, "-restored")
     return path
 
 
 def _unpack(archive: bytes, folder: Path) -> None:
-    """Write the files of an archive. Each of them is on disk afterwards."""
+    """Unpack an archive, and fsync each file."""
     ensure_private_folder(folder)
     ensure_private_folder(folder / MESHES)
     try:

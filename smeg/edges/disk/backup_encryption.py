@@ -1,7 +1,7 @@
-"""Encrypts a backup with a passphrase. scrypt makes the key, and ChaCha20-Poly1305 encrypts and authenticates.
+"""Encrypts a backup with a passphrase, using scrypt (RFC 7914) and ChaCha20-Poly1305 (RFC 8439).
 
-The first line is ASCII. It says that this is a backup, and how the key is derived. The digest at the end distinguishes
-a damaged file from a wrong passphrase.
+The format is an ASCII header line with the version and the scrypt parameters, the nonce, the ciphertext, and a BLAKE2b
+digest. The digest distinguishes a damaged file from a wrong passphrase.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ VERSION = 1
 COST = 2**16
 BLOCKS = 8
 PARALLEL = 2
-"""The three parameters of scrypt (RFC 7914). Each guess takes half a second and 64 MiB, which a small router has."""
+"""scrypt's N, r and p. A derivation takes half a second and 64 MiB, which even a small router has."""
 _MAX_MEMORY = 2**30
-"""Bytes of memory that a file may ask for."""
+"""The most memory that a file's scrypt parameters may require, in bytes."""
 _DIGEST_BYTES = 32
 _SALT_BYTES = 16
 _NONCE_BYTES = 12
@@ -64,10 +64,9 @@ def unseal(sealed: bytes, passphrase: Secret) -> bytes:
 
 
 def check(sealed: bytes) -> None:
-    """Check that this is a complete backup that this program can read, before anybody types a passphrase.
+    """Check that this is a complete backup in a supported format, before anybody types a passphrase.
 
-    Raises `LocalError`: `not-a-backup`, `backup-newer`, `backup-damaged`.
-    """
+    Raises `LocalError`: `not-a-backup`, `backup-newer`, `backup-damaged`."""
     header = _HEADER.match(sealed)
     if header is None:
         hint = "give a file from `smeg-cli backup`"
@@ -84,9 +83,9 @@ def _damaged() -> LocalError:
 
 def _derive_key(passphrase: Secret, salt: bytes, cost: int, blocks: int, parallel: int) -> bytes:
     # Keyboards compose accented letters in different ways. The key must be the same for all of them.
-    typed = normalize("NFC", passphrase.reveal().decode("utf-8", "surrogateescape"))
+    normalized = normalize("NFC", passphrase.reveal().decode("utf-8", "surrogateescape"))
     scrypt = Scrypt(salt=salt, length=KEY_BYTES, n=cost, r=blocks, p=parallel)
-    return scrypt.derive(typed.encode("utf-8", "surrogateescape"))
+    return scrypt.derive(normalized.encode("utf-8", "surrogateescape"))
 
 
 def _digest(sealed: bytes) -> bytes:

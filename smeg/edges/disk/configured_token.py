@@ -1,6 +1,6 @@
-"""The files for joining by configuration: `tokenFile`, and the marks of the meshes that it must not join again.
+"""Reads the files for joining by configuration: `tokenFile`, and markers for the meshes not to join again.
 
-A mark is an empty file in the state folder, `stays-out.MESH_ID`, so that it can be made on a full disk, too.
+A marker is an empty file in the state folder, `stays-out.MESH_ID`, so that it can be created even on a full disk.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from smeg.text_decoding import decode
 
 MAX_FILE_BYTES = 128 * 1024
 """A token may be in UTF-16, and have other text around it."""
-_MARK = "stays-out."
+_MARKER_PREFIX = "stays-out."
 
 
 def read_token_file(path: str) -> str:
@@ -38,10 +38,14 @@ class NoRejoinMarkers:
 
     def read(self) -> set[str]:
         with store_errors(f"read {self._folder}"):
-            return {name.removeprefix(_MARK) for name in os.listdir(self._folder) if name.startswith(_MARK)}
+            return {
+                name.removeprefix(_MARKER_PREFIX)
+                for name in os.listdir(self._folder)
+                if name.startswith(_MARKER_PREFIX)
+            }
 
     def save(self, mesh: str, stays_out: bool) -> None:
-        path = self._folder / f"{_MARK}{mesh}"
+        path = self._folder / f"{_MARKER_PREFIX}{mesh}"
         with store_errors(f"change {path}"):
             if stays_out:
                 path.touch(PRIVATE_FILE)

@@ -1,4 +1,4 @@
-"""Sets the keys and meshes of a state folder aside: they are a copy of another machine's, or a backup replaces them."""
+"""Moves the keys and meshes of a state folder aside, when they are a clone's or a backup replaces them."""
 
 from __future__ import annotations
 
@@ -15,9 +15,8 @@ from smeg.edges.disk.symlinks import refuse_link
 def set_aside(folder: Path) -> Path:
     """Move them to a new folder `copy-N` in the state folder, and return its path. Raises `LocalError`.
 
-    The meshes are moved first. If the host fails after that, the next daemon finds keys that no mesh needs and that may
-    come from another host, and so makes new keys.
-    """
+    The meshes are moved first. After a crash, the next daemon then finds unused keys that may be another host's, and
+    generates new ones."""
     aside = next(path for number in count(1) if not ((path := folder / f"copy-{number}") / MESHES).exists())
     with store_errors(f"move the state to {aside}"):
         refuse_link(aside)

@@ -1,8 +1,8 @@
-"""The SQLite table of signed documents. They are opaque bytes, stored by mesh, and found by their hash.
+"""Stores the signed membership documents in SQLite, as opaque bytes keyed by mesh and hash.
 
-The database is opened when it is first needed, and then checked completely. If it is damaged, it is moved aside,
-because the documents can be learned again. This module never reads a document or limits its size, and never reports it
-as saved before it is on disk.
+The database is opened on first use, with a full integrity check. A damaged one is moved aside, because gossip can
+deliver the documents again. This module never parses a document or limits its size, and every write is durable when its
+method returns.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from smeg.problems.kind import USUAL
 DATABASE = "state.db"
 """The name of the database in a state folder."""
 MAX_DAMAGED = 5
-"""Damaged databases that are kept."""
+"""How many damaged databases are kept."""
 
 _DAMAGED_DATABASE = re.compile(r"state\.db\.damaged-(\d+)")
 _DAMAGE = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_FORMAT, sqlite3.SQLITE_MISMATCH})
@@ -37,44 +37,43 @@ _WRITE_VERSION = 18
 """Offset of the write version in the header of the database (https://www.sqlite.org/fileformat.html, section 1.3). 1
 stands for a journal, 2 for a write-ahead log."""
 _CACHE_SIZE = 256
-"""KiB of pages. That is enough, because everything is read only once, at the start."""
+"""The page cache, in KiB. It can be small, because everything is read only once, at the start."""
 _INSERT = "INSERT INTO documents (mesh, hash, bytes) VALUES (?, ?, ?) ON CONFLICT DO NOTHING"
 
 
 class DocumentTable:
-    """One connection to the database at `path`, which excludes any other.
+    """One connection to the database at `path`, with an exclusive lock.
 
     Methods raise `LocalError`: `store-failed`, `database-newer`, and `database-damaged` if the database turns out to be
-    damaged. It is then set aside, nothing is saved, and the next call writes into a new one.
-    """
+    damaged. It is then moved aside, nothing is saved, and the next call writes into a new one."""
 
     def __init__(self, path: Path, steps: Sequence[str] = MIGRATIONS) -> None:
-        """`steps` lead to the version of the database that is used, as in `schema.STEPS`."""
+        """`steps` are the schema migrations (`schema.py`)."""
         self._path = path
         self._steps = steps
         self._connection: sqlite3.Connection | None = None
         self._problems: list[Problem] = []
 
     def open(self) -> bool:
-        """Open the database, or make a new one. A damaged one is set aside first. Returns whether there was none."""
+        """Open or create the database, replacing a damaged one. Returns whether it was missing or empty."""
         if self._connection is not None:
             return False
         try:
             return self._connect()
         except _ERRORS as error:
-            failure = self._failure(error)
+            failure = self._handle_error(error)
             if failure.problem.code != "database-damaged":
                 raise failure from error
         try:
             self._connect()
         except _ERRORS as error:
-            raise self._failure(error) from error
+            raise self._handle_error(error) from error
         return False
 
     def read(self, mesh: str | None = None) -> dict[str, tuple[bytes, ...]]:
         """The documents of one mesh or of all, by mesh, in the order in which they were saved. Documents that no longer
         match their hash are dropped."""
-        connection = self._opened()
+        connection = self._open_connection()
         by_mesh: defaultdict[str, list[bytes]] = defaultdict(list)
         broken: list[tuple[int]] = []
         query = "SELECT rowid, mesh, hash, bytes FROM documents WHERE ?1 IS NULL OR mesh = ?1 ORDER BY rowid"
@@ -86,7 +85,7 @@ class DocumentTable:
                     else:
                         broken.append((row,))
         except _ERRORS as error:
-            failure = self._failure(error)
+            failure = self._handle_error(error)
             if failure.problem.code != "database-damaged":
                 raise failure from error
             self.open()
@@ -99,7 +98,7 @@ class DocumentTable:
         return {owner: tuple(documents) for owner, documents in by_mesh.items()}
 
     def replace(self, mesh: str, obsolete: Iterable[bytes], documents: Iterable[bytes]) -> None:
-        """Delete the documents of a mesh with these hashes (BLAKE2b-256) and add others, all or nothing."""
+        """Delete the documents of a mesh with these hashes (BLAKE2b-256) and add others, atomically."""
         rows = _rows(mesh, documents)
         with self._transaction() as database:
             dropped = [(mesh, digest) for digest in obsolete]
@@ -107,7 +106,7 @@ class DocumentTable:
             database.executemany(_INSERT, rows)
 
     def replace_all(self, mesh: str, documents: Iterable[bytes]) -> None:
-        """Delete all documents of a mesh and save these instead, all or nothing."""
+        """Delete all documents of a mesh and save these instead, atomically."""
         rows = _rows(mesh, documents)
         with self._transaction() as database:
             database.execute("DELETE FROM documents WHERE mesh = ?", (mesh,))
@@ -116,20 +115,20 @@ class DocumentTable:
     def keep_only(self, meshes: set[str]) -> None:
         """Delete the documents of all other meshes."""
         with self._transaction() as database:
-            kept = {row[0] for row in database.execute("SELECT DISTINCT mesh FROM documents")}
-            database.executemany("DELETE FROM documents WHERE mesh = ?", [(mesh,) for mesh in kept - meshes])
+            stored = {row[0] for row in database.execute("SELECT DISTINCT mesh FROM documents")}
+            database.executemany("DELETE FROM documents WHERE mesh = ?", [(mesh,) for mesh in stored - meshes])
 
     def copy(self, target: Path) -> None:
         """Copy the whole database, as it is at this moment, into another file."""
-        connection = self._opened()
+        connection = self._open_connection()
         try:
             copy(connection, self._path, target)
         except _ERRORS as error:
-            raise self._failure(error) from error
+            raise self._handle_error(error) from error
 
     @property
     def has_found_damage(self) -> bool:
-        """Since the last `take_problems`."""
+        """Whether damage was found since the last `take_problems`."""
         return bool(self._problems)
 
     def take_problems(self) -> tuple[Problem, ...]:
@@ -144,7 +143,7 @@ class DocumentTable:
             with suppress(sqlite3.Error):
                 connection.close()
 
-    def _opened(self) -> sqlite3.Connection:
+    def _open_connection(self) -> sqlite3.Connection:
         self.open()
         assert self._connection is not None
         return self._connection
@@ -178,8 +177,7 @@ class DocumentTable:
 
     def _set_up(self, connection: sqlite3.Connection) -> None:
         """Configure a new connection, check the whole database, and upgrade it if it is older."""
-        # Set this before the first access. Then SQLite makes no shared-memory file, and no other process gets in
-        # between.
+        # Must precede the first access, so that SQLite creates no shared-memory file and keeps other processes out.
         connection.execute("PRAGMA locking_mode = EXCLUSIVE")
         version = connection.execute("PRAGMA user_version").fetchone()[0]
         if version > len(self._steps):
@@ -191,8 +189,7 @@ class DocumentTable:
         with suppress(sqlite3.OperationalError):
             # After an fsync error, some pages of the log may be in memory only. A checkpoint writes them anew.
             connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
-        # `quick_check` is not enough. If an index differs from its table, a row that should be saved could be
-        # ignored.
+        # `quick_check` skips indexes, and a wrong index could make `_INSERT` ignore a new row.
         if connection.execute("PRAGMA integrity_check(1)").fetchone()[0] != "ok":
             raise sqlite3.DatabaseError("the integrity check failed")
         tables = connection.execute("SELECT name FROM sqlite_schema WHERE type = 'table'").fetchall()
@@ -207,7 +204,7 @@ class DocumentTable:
     @contextmanager
     def _transaction(self) -> Iterator[sqlite3.Connection]:
         """All statements inside are on disk afterwards, or none of them. Raises `LocalError`."""
-        connection = self._opened()
+        connection = self._open_connection()
         try:
             connection.execute("BEGIN IMMEDIATE")
             yield connection
@@ -219,11 +216,11 @@ class DocumentTable:
             if connection.in_transaction:
                 self.close()
             if isinstance(error, _ERRORS):
-                raise self._failure(error) from error
+                raise self._handle_error(error) from error
             raise
 
-    def _failure(self, error: sqlite3.Error | UnicodeDecodeError) -> LocalError:
-        """The `LocalError` for an error of SQLite. A damaged database is closed and moved aside first."""
+    def _handle_error(self, error: sqlite3.Error | UnicodeDecodeError) -> LocalError:
+        """Convert an SQLite error to a `LocalError`. If it shows damage, close the database and move it aside."""
         if isinstance(error, sqlite3.ProgrammingError | sqlite3.InterfaceError):
             raise error
         code: int | None = getattr(error, "sqlite_errorcode", None)

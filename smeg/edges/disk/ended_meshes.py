@@ -1,7 +1,7 @@
-"""`ended.json`: the meshes that have ended on this node although its user has not asked for that, and the reasons.
+"""Reads and writes `ended.json`: the meshes that this node has lost involuntarily, as by eviction, and the reasons.
 
-A mesh is noted before its folder is removed. The file is deleted when this node enters a mesh again. If it cannot be
-read, it is ignored, because it is only a notice.
+A mesh is recorded before its folder is removed. The file is deleted when this node joins or creates a mesh. It only
+informs the user, so it is ignored if it cannot be read.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ MAX_ENDED_MESHES = 20
 
 
 def read_ended_meshes(folder: Path) -> tuple[EndedMesh, ...]:
-    """The meshes that have ended, the oldest ending first."""
+    """The recorded meshes, oldest first."""
     try:
         rows = orjson.loads((folder / FILE).read_bytes())["ended"]
-        endings = [
+        meshes = [
             EndedMesh(
                 str(row["mesh"]), Problem(str(row["code"]), str(row["message"]), str(row["hint"])), int(row["at"])
             )
@@ -31,11 +31,11 @@ def read_ended_meshes(folder: Path) -> tuple[EndedMesh, ...]:
         ]
     except (OSError, ValueError, LookupError, TypeError):
         return ()
-    return tuple(sorted(endings, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])
+    return tuple(sorted(meshes, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])
 
 
 def add_ended_mesh(folder: Path, ended: EndedMesh) -> None:
-    """Note one more mesh. Raises `LocalError` (`store-failed`)."""
+    """Record a mesh. Raises `LocalError` (`store-failed`)."""
     others = [other for other in read_ended_meshes(folder) if other.mesh != ended.mesh]
     rows = [{"mesh": each.mesh, "at": each.at, **asdict(each.problem)} for each in (*others, ended)]
     write_file(folder / FILE, orjson.dumps({"ended": rows[-MAX_ENDED_MESHES:]}), PRIVATE_FILE)

@@ -1,4 +1,4 @@
-"""`exit.json`: whether this host uses or offers an exit, as set by `smeg-cli exit`."""
+"""Reads and writes `exit.json`: the runtime override (`smeg-cli exit`) of whether this host uses or is an exit node."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _FILE = "exit.json"
 
 
 def read_exit_override(folder: Path) -> ExitOverride:
-    """The switch in a state folder. If the file is damaged, an exit counts as in use, so that no traffic gets out."""
+    """A damaged file counts as using an exit node, so that the kill switch fails closed."""
     try:
         return _parse(orjson.loads((folder / _FILE).read_bytes()))
     except OSError:
@@ -37,10 +37,10 @@ def _parse(fields: object) -> ExitOverride:
             "node": str(node),
             "or_direct": bool(direct),
             "offer": bool() | None as offer,
-            **later,
+            **optional,
         }:
-            until = later.get("paused_until")
+            until = optional.get("paused_until")
             paused_until = until if isinstance(until, int) else 0
-            local_names, turned_off = later.get("local_names") is True, str(later.get("turned_off", ""))
+            local_names, turned_off = optional.get("local_names") is True, str(optional.get("turned_off", ""))
             return ExitOverride(use, node, direct, offer, local_names, paused_until, turned_off)
     raise ValueError("exit.json lacks a field, or one has the wrong type")

@@ -1,11 +1,11 @@
-"""Reads and writes files that must be complete and private.
+"""Writes files atomically, and reads and writes private key files.
 
-To write a file, a temporary one is written, synced and renamed, and then the folder is synced. So a crash leaves the
-old file or the new one. If any of these steps fails, the file counts as not saved, and an error is raised.
+A write creates a temporary file, fsyncs and renames it, and then fsyncs the folder, so a crash leaves the old file or
+the new one. If any step fails, the file counts as not saved, and an error is raised.
 
-A key file is one line of standard base64, as `wg genkey` prints it. It is read only if nobody else can read it. This
-module never follows a symbolic link to a key, corrects modes only on a volume of Kubernetes (`volumes.py`), and never
-puts a byte of a key into an error.
+A key file is one line of standard base64, as `wg genkey` prints it. It is read only if no other user can read it. This
+module never follows a symlink to a key, fixes modes only on a Kubernetes volume (`volumes.py`), and never puts key
+material into an error.
 """
 
 from __future__ import annotations
@@ -57,16 +57,15 @@ def store_errors(action: str) -> Iterator[None]:
 
 
 def append_suffix(path: Path, suffix: str) -> Path:
-    """The path with `suffix` added to its name."""
     return path.with_name(path.name + suffix)
 
 
 def ensure_private_folder(path: Path) -> None:
-    """Make the folder `path` with mode 0700, or check that an existing one is private and belongs to this user or root.
+    """Create the folder `path` with mode 0700, or check that an existing one is private and belongs to this user or
+    root.
 
     Raises `LocalError`: `folder-exposed` if it belongs to somebody else or others have any access to it,
-    `store-failed`.
-    """
+    `store-failed`."""
     try:
         try:
             path.mkdir(mode=PRIVATE_FOLDER, parents=True)
@@ -92,7 +91,7 @@ def ensure_private_folder(path: Path) -> None:
 
 
 def sync_folder(path: Path) -> None:
-    """Make sure that the names in a folder are on disk. Raises `OSError`."""
+    """fsync a folder, to make its entries durable. Raises `OSError`."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
         os.fsync(descriptor)
@@ -113,12 +112,10 @@ def temporary_for(path: Path) -> Path:
 
 
 def write_file(path: Path, data: bytes, mode: int) -> None:
-    """Replace the file `path` by one with this data and exactly this mode. It is replaced completely or not at all, and
-    is on disk afterwards.
+    """Atomically and durably replace the file `path` by one with this data and exactly this mode.
 
     Raises `LocalError` (`store-failed`). If the error comes before the rename, the old file is still there. If the last
-    fsync fails, the new file is there, but may not survive a power cut, so it counts as not saved.
-    """
+    fsync fails, the new file is there, but may not survive a power cut, so it counts as not saved."""
     temporary = temporary_for(path)
     try:
         for name in os.listdir(path.parent):
@@ -187,8 +184,7 @@ def read_secret(path: Path) -> Secret:
 
 
 def _parse(path: Path, line: bytes) -> Secret:
-    """The key in the bytes of a key file. If the key is encoded again, the bytes must be the same, because base64
-    decoding alone accepts many mistakes."""
+    """Decode a key file. Only the canonical encoding is accepted, because base64 decoding tolerates many mistakes."""
     try:
         key = from_wireguard_text(line.decode("ascii").removesuffix("\n"))
     except ValueError:

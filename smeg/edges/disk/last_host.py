@@ -1,7 +1,7 @@
-"""`last-host`: tells whether a state folder is still where a daemon has last used it, or may be one of many copies.
+"""Records in `last-host` where a state folder was last used, to detect that it may have been cloned with an image.
 
-Machines from one image can have the same name, machine id and files. But each boot has its own id, and so has each
-network namespace within a boot.
+Machines from one image can have the same host name, machine id and files. But each boot has its own id, and so does
+each network namespace within a boot.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _SO_NETNS_COOKIE = 71
 
 def is_last_host(folder: Path) -> bool:
     try:
-        return (folder / _FILE).read_bytes() == _here(folder)
+        return (folder / _FILE).read_bytes() == _host_fingerprint(folder)
     except OSError:
         return False
 
@@ -28,7 +28,7 @@ def is_last_host(folder: Path) -> bool:
 def record_host(folder: Path) -> None:
     """Raises `LocalError` (`store-failed`)."""
     if not is_last_host(folder):
-        write_file(folder / _FILE, _here(folder), PRIVATE_FILE)
+        write_file(folder / _FILE, _host_fingerprint(folder), PRIVATE_FILE)
 
 
 def forget_host(folder: Path) -> None:
@@ -36,8 +36,8 @@ def forget_host(folder: Path) -> None:
     (folder / _FILE).unlink(missing_ok=True)
 
 
-def _here(folder: Path) -> bytes:
-    """A system that hides one of these ids is told apart by the others."""
+def _host_fingerprint(folder: Path) -> bytes:
+    """The folder's path, the boot id and the network namespace. Ids that the system hides are omitted."""
     parts = [os.fsencode(folder)]
     with suppress(OSError):
         parts.append(Path("/proc/sys/kernel/random/boot_id").read_bytes().strip())

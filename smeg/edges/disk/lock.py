@@ -1,8 +1,7 @@
-"""Makes sure that only one daemon uses a state folder. The lock is released even if the daemon crashes.
+"""Locks a state folder with flock(2), so that only one daemon uses it.
 
-The kernel holds the lock (`flock`). It does not depend on the presence of the file, so a file that a crash has left
-behind locks nobody out. The file contains the pid of the holder, for people and for `late_removal.py`. This module
-never takes the lock from a living holder.
+The kernel releases the lock even after a crash, so a leftover lock file blocks nobody. The file contains the holder's
+pid, for users and for `smeg/edges/system/delayed_cleanup.py`. The lock is never taken from a running process.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from smeg.errors import LocalError
 LOCK_FILE = "lock"
 _OPEN = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
 _ATTEMPTS = 100
-"""Times that the file may vanish between opening and locking it. Each time another holder has come and gone."""
+"""How often to retry when the file vanishes between `open` and `flock`, because its holder has just released it."""
 _POLL_INTERVAL = 0.05
 """Seconds between two checks whether the lock is still held."""
 
@@ -35,9 +34,9 @@ def wait_until_unlocked(folder: Path, seconds: float, while_removing: float = 0.
     began = time.monotonic()
     clean_up_pid = None
     while is_locked(folder):
-        pid = _holder(path)
+        pid = _read_pid(path)
         # A process that exits loses its command line before its lock. So the holder is recognized by its pid.
-        if _cleans_up(pid):
+        if _is_clean_up_process(pid):
             clean_up_pid = pid
         timeout = while_removing if pid == clean_up_pid else seconds
         if time.monotonic() >= began + timeout:
@@ -45,7 +44,7 @@ def wait_until_unlocked(folder: Path, seconds: float, while_removing: float = 0.
         time.sleep(_POLL_INTERVAL)
 
 
-def _holder(path: Path) -> str:
+def _read_pid(path: Path) -> str:
     """The pid in a lock file. Empty if it cannot be read."""
     try:
         return path.read_text().strip()
@@ -53,7 +52,7 @@ def _holder(path: Path) -> str:
         return ""
 
 
-def _cleans_up(pid: str) -> bool:
+def _is_clean_up_process(pid: str) -> bool:
     """Whether a process was started by `smeg-node --clean-up`."""
     try:
         return pid.isdecimal() and b"--clean-up" in Path("/proc", pid, "cmdline").read_bytes().split(b"\0")
@@ -101,7 +100,7 @@ class StateLock:
                 if self._is_at_path(descriptor):
                     return descriptor
             except BlockingIOError:
-                problem = self._held_error(descriptor)
+                problem = self._already_running_error(descriptor)
                 os.close(descriptor)
                 raise problem from None
             except OSError as error:
@@ -119,7 +118,7 @@ class StateLock:
         except FileNotFoundError:
             return False
 
-    def _held_error(self, descriptor: int) -> LocalError:
+    def _already_running_error(self, descriptor: int) -> LocalError:
         pid = os.pread(descriptor, 32, 0).decode("ascii", "replace").strip()
         folder = self._path.parent
         if not pid.isdecimal():
@@ -144,13 +143,14 @@ class StateLock:
 def refuse_if_locked(folder: Path) -> None:
     """Raises `LocalError`: `already-running`."""
     if is_locked(folder):
+        # Locking raises the error with the holder's pid, or succeeds if the holder has just exited.
         StateLock(folder).close()
 
 
 @contextmanager
 def early_lock(folder: Path) -> Iterator[None]:
-    """Hold the lock of an existing state folder while a daemon loads its code, which takes long on a busy machine.
-    Otherwise the last daemon's interfaces could be removed meanwhile. The Store reports any error later."""
+    """Hold the lock of an existing state folder during the daemon's imports, which are slow on a busy machine. This
+    keeps the delayed cleanup from removing the previous daemon's interfaces. The Store reports any error later."""
     with ExitStack() as held:
         with suppress(LocalError):
             if os.path.isdir(folder):

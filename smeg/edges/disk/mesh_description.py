@@ -1,7 +1,7 @@
-"""The format of `mesh.json`, which describes a mesh beside its key files. This module never touches the disk.
+"""Encodes and parses `mesh.json`, which holds a mesh's local state next to its key files. This module does no I/O.
 
-`mesh.json` has only the public keys, by which a wrong key file can be recognised. Reading and writing are strict:
-nothing is written that could not be read again.
+The file has only public keys, which identify a wrong key file. Parsing is strict, and `encode` verifies the round trip.
+During a WireGuard key rotation, the *planned* key is the next one, and the *former* key the previous one.
 
 A new field of `StoredMesh` goes into `encode`, `Description` and `parse`, and into `MeshFolder.read`.
 """
@@ -29,9 +29,9 @@ from smeg.problems.daemon import MESH_NEWER
 FORMAT = 1
 """The `format` field of `mesh.json`."""
 MAX_DESCRIPTION = 1 << 20
-"""Bytes of a `mesh.json`."""
+"""The maximum size of `mesh.json`, in bytes."""
 MAX_ADMISSION = 4096
-"""Certificates that prove this node's membership. They include those of the whole chain of countersigners."""
+"""The maximum number of certificates that prove this node's membership, including the chain of countersigners."""
 MAX_CONTACTS = 256
 MAX_ENDPOINTS = 32
 PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {
@@ -43,9 +43,9 @@ PUBLIC_KEY_OF: Mapping[str, Callable[[Secret], bytes]] = {
 }
 """The key files of a mesh by their stem, and how to get the public key of each."""
 TEMPORARY_KEYS = ("planned", "former")
-"""Keys that exist only for a while. Earlier versions do not know them in `keys`, so each has a field of its own."""
+"""The keys of a key rotation. Earlier versions reject them in `keys`, so each has its own field."""
 
-_DEATH = struct.Struct(">8sq")
+_DEAD_SINCE = struct.Struct(">8sq")
 """An entry of `StoredMesh.dead_since`."""
 _KEY_PREFIX = struct.Struct("8s")
 """An entry of `StoredMesh.witnessed_deaths`."""
@@ -70,7 +70,7 @@ class Description(Struct, frozen=True):
     planned_overlap: int
     """`PlannedKey.overlap`; 0 if there is no planned key."""
     former: tuple[str, int, int]
-    """The interface, port and end of the former key, as in `KeptKey`."""
+    """The interface, port and expiry time of the former key, as in `KeptKey`."""
     restored: int
     stale: bool
     dead_since: tuple[tuple[bytes, int], ...] = ()
@@ -112,12 +112,12 @@ def encode(mesh: StoredMesh) -> bytes:
     if (planned := mesh.planned) is not None:
         body["planned"] = {"key": keys["planned"], "overlap": planned.overlap}
     if (former := mesh.former) is not None:
-        about = {"interface": former.interface, "listenPort": former.port, "until": former.until}
-        body["former"] = {"key": keys["former"], **about}
+        details = {"interface": former.interface, "listenPort": former.port, "until": former.until}
+        body["former"] = {"key": keys["former"], **details}
     if mesh.restored:
         body["restored"] = {"at": mesh.restored, "stale": mesh.stale}
     if mesh.dead_since:
-        body["deadSince"] = base64(b"".join(_DEATH.pack(*entry) for entry in mesh.dead_since))
+        body["deadSince"] = base64(b"".join(_DEAD_SINCE.pack(*entry) for entry in mesh.dead_since))
     if mesh.witnessed_deaths:
         body["witnessedDeaths"] = base64(b"".join(mesh.witnessed_deaths))
     if mesh.expired_devices:
@@ -161,11 +161,8 @@ def parse(data: bytes, mesh: str) -> Description:
         raise ValueError("mesh.json belongs to another mesh")
     if not 0 < len(name.encode()) <= 255 or not _INTERFACE.fullmatch(interface) or not _is_port(port):
         raise ValueError("mesh.json has an invalid name, interface or port")
-    if (
-        not others.keys() <= PUBLIC_KEY_OF.keys() - {*TEMPORARY_KEYS}
-        or len(admission) > MAX_ADMISSION
-        or len(contacts) > MAX_CONTACTS
-    ):
+    has_unknown_keys = not others.keys() <= PUBLIC_KEY_OF.keys() - {*TEMPORARY_KEYS}
+    if has_unknown_keys or len(admission) > MAX_ADMISSION or len(contacts) > MAX_CONTACTS:
         raise ValueError("mesh.json has too many keys, certificates or contacts")
     overlap, former, temporary = _temporary_keys(rest)
     return Description(
@@ -181,7 +178,7 @@ def parse(data: bytes, mesh: str) -> Description:
         overlap,
         former,
         *_restored(rest.get("restored")),
-        _packed_list(rest.get("deadSince"), _DEATH, "dead members"),
+        _packed_list(rest.get("deadSince"), _DEAD_SINCE, "dead members"),
         _packed_list(rest.get("expiredDevices"), _EXPIRY, "expired devices"),
         _endpoints(rest.get("knownAt", [])),
         tuple(prefix for (prefix,) in _packed_list(rest.get("witnessedDeaths"), _KEY_PREFIX, "witnessed deaths")),

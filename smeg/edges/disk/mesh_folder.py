@@ -1,8 +1,8 @@
-"""The folder of one mesh: its key files and `mesh.json`. Without `mesh.json` the mesh does not exist.
+"""Reads and atomically updates the folder of one mesh: its key files and `mesh.json`, whose write is the commit point.
 
-A key that replaces another waits in a file beside it (`.next`) until `mesh.json` names it. So a crash leaves the
-complete old mesh or the complete new one. A root or admin key that might be the only authority over a mesh is never
-deleted. Its folder is renamed instead. This module knows nothing about documents.
+A replacement key is staged in a `.next` file until `mesh.json` names it, so a crash leaves either the old mesh or the
+new one. A root or admin key may be the only authority over a mesh, so its folder is renamed instead of deleted.
+*Planned* and *former* are the next and the previous WireGuard key during a key rotation.
 """
 
 from __future__ import annotations
@@ -37,9 +37,9 @@ BACKED_UP = "backed-up"
 EXPORTED = "root-exported"
 """An empty marker file: the user has exported the root key."""
 ENDPOINTS = "endpoints"
-"""A file with the endpoints at which WireGuard has answered after others had not, the latest first. It only saves time,
-so it is ignored if it cannot be read."""
+"""A cache of the WireGuard endpoints that worked after others had failed, newest first. Ignored if unreadable."""
 MANIFEST = "manifest.json"
+"""Lists the admin-signed documents that the database should contain, so that their loss is detected."""
 _ENDPOINTS_BYTES = 64 * 1024
 _UNUSABLE_KEY = ("key-file-missing", "key-file-damaged")
 
@@ -135,7 +135,7 @@ class MeshFolder:
         return self.has_keys_without_copy() and (self.path / "root.key").exists()
 
     def recover(self) -> bool:
-        """Complete an interrupted save, or set a damaged folder aside. Returns whether the mesh exists."""
+        """Complete an interrupted save, or move a damaged folder aside. Returns whether the mesh exists."""
         if not os.path.lexists(self.path):
             return False
         try:
@@ -146,7 +146,7 @@ class MeshFolder:
         return True
 
     def stage(self, mesh: StoredMesh) -> None:
-        """Write the key files. A key that replaces another waits beside it until `commit`."""
+        """Write the key files. A replacement key stays in a `.next` file until `commit`."""
         ensure_private_folder(self.path)
         for stem, key in secrets(mesh).items():
             path = self.path / f"{stem}.key"
@@ -168,8 +168,7 @@ class MeshFolder:
         sync_folder(self.path)
 
     def set_aside(self, reason: str) -> Problem | None:
-        """Rename the folder if it holds anything that cannot be replaced. Remove it if an unfinished join or removal
-        has left it."""
+        """Rename a damaged folder, and return the problem. The remains of an unfinished join or removal are deleted."""
         if not self._authority_files() and not set(os.listdir(self.path)) >= {"mesh.json", "wireguard.key"}:
             self.remove()
             return None
@@ -178,14 +177,11 @@ class MeshFolder:
         return MESH_DAMAGED.problem(message)
 
     def retire(self) -> Path | None:
-        """End the mesh on this node. Its folder is removed or, if it holds a root or admin key, renamed. A renamed
-        folder loses its WireGuard keys.
-
-        Returns the new path of a renamed folder. Does nothing if there is no folder.
-        """
+        """Remove the mesh from this node, if it has a folder. A folder with a root or admin key is renamed instead, and
+        loses only its WireGuard keys. Returns the new path in that case."""
         if not self.path.is_dir():
             return None
-        # Without `mesh.json` the mesh was never founded, and no other node has ever heard of it.
+        # Without `mesh.json` the mesh was never created, and no other node has ever heard of it.
         if not self._authority_files() or not self._description.exists():
             self.remove()
             return None
@@ -222,12 +218,12 @@ class MeshFolder:
         that it no longer names are removed, too."""
         for stem, public_key in PUBLIC_KEY_OF.items():
             path = self.path / f"{stem}.key"
-            waiting = append_suffix(path, ".next")
-            if os.path.lexists(waiting):
-                if public_key(read_secret(waiting)) == public.get(stem):
-                    os.replace(waiting, path)
+            staged = append_suffix(path, ".next")
+            if os.path.lexists(staged):
+                if public_key(read_secret(staged)) == public.get(stem):
+                    os.replace(staged, path)
                 else:
-                    waiting.unlink()
+                    staged.unlink()
                 sync_folder(self.path)
             if stem in TEMPORARY_KEYS and stem not in public and os.path.lexists(path):
                 path.unlink()

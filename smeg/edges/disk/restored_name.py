@@ -1,6 +1,6 @@
-"""`name` in the state folder: the name that this node had before it was restored on another host.
+"""Reads and writes `name` in the state folder: this node's name from before it was restored on another host.
 
-The daemon uses it if its configuration has no name. There is no such file if the host has the same name.
+The daemon uses it if the configuration sets no name. The file is not written if the new host has the same name.
 """
 
 from __future__ import annotations

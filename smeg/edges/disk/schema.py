@@ -1,4 +1,4 @@
-"""The versions of the database. An older one is upgraded, and a newer one is refused with an explanation."""
+"""Migrates the SQLite schema, by `PRAGMA user_version`. A database from a newer release is refused."""
 
 from __future__ import annotations
 
@@ -15,16 +15,15 @@ from smeg.errors import LocalError
 MIGRATIONS: Sequence[str] = (
     "CREATE TABLE documents (mesh TEXT NOT NULL, hash BLOB NOT NULL, bytes BLOB NOT NULL, PRIMARY KEY (mesh, hash))",
 )
-"""SQL that turns each version into the next, beginning with an empty database. Released steps never change."""
+"""SQL that turns each version into the next, beginning with an empty database. Released migrations never change."""
 
-_COPY = re.compile(r"\.version-(\d+)")
+_COPY_SUFFIX = re.compile(r"\.version-(\d+)")
 
 
 def upgrade(connection: sqlite3.Connection, path: Path, version: int, steps: Sequence[str]) -> None:
-    """Upgrade the database at `path` from `version` to the last one, all or nothing. A copy of the old one is kept.
+    """Upgrade the database at `path` from `version` to the latest one, atomically. A copy of the old one is kept.
 
-    Raises `sqlite3.Error`, and `LocalError` (`store-failed`) if there is no room for the copy.
-    """
+    Raises `sqlite3.Error`, and `LocalError` (`store-failed`) if there is no room for the copy."""
     if version > 0:
         copy(connection, path, append_suffix(path, f".version-{version}"))
     script = "; ".join(steps[version:])
@@ -48,11 +47,10 @@ def copy(connection: sqlite3.Connection, path: Path, target: Path) -> None:
 
 
 def newer_database_error(path: Path, version: int, known: int) -> LocalError:
-    """The error for a database that is too new for this program. Its hint says how to upgrade the program, and how to
-    go back to an older copy if there is one."""
+    """The error for a database from a newer release. The hint offers a rollback if a pre-upgrade copy exists."""
     message = f"the database {path} is from a newer smegmesh (version {version}; this program reads {known})"
     hint = "install the newer version again"
-    copies = (_COPY.fullmatch(name.removeprefix(path.name)) for name in os.listdir(path.parent))
+    copies = (_COPY_SUFFIX.fullmatch(name.removeprefix(path.name)) for name in os.listdir(path.parent))
     older = max((int(match[1]) for match in copies if match is not None and int(match[1]) <= known), default=None)
     if older is not None:
         old, new, log = (shlex.quote(str(append_suffix(path, suffix))) for suffix in (f".version-{older}", "", "-wal"))

@@ -1,4 +1,4 @@
-"""`shares.json`: the networks that this host shares, as set by `smeg-cli share`."""
+"""Reads and writes `shares.json`: the subnets that this host shares with the mesh, as set by `smeg-cli share`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _FILE = "shares.json"
 
 
 def read_shared(folder: Path) -> LocalShares:
-    """The networks in a state folder. A damaged file counts as none."""
+    """A missing or damaged file counts as no shared subnets."""
     try:
         return read_local_shares(orjson.loads((folder / _FILE).read_bytes()))
     except (OSError, ValueError):

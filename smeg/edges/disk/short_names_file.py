@@ -1,4 +1,7 @@
-"""`short-names.json`: what the short name of each member means on this host (`smeg/names/short_names.py`)."""
+"""Reads and writes `short-names.json`, which pins what each single-label host name refers to on this host.
+
+The first binding of a name wins, so that members and LAN hosts cannot hijack each other (`smeg/names/short_names.py`).
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ from smeg.problems.daemon import STORE_FAILED
 
 FILE = "short-names.json"
 DNS_SERVER_FILE = "short-names-dns.json"
-"""The file of the DNS server, on a host that has the names in its hosts file, too."""
+"""Used by the daemon's DNS server if the hosts file already uses `FILE`."""
 
 
 def read_bindings(path: Path) -> dict[str, str]:

@@ -1,12 +1,12 @@
-"""The state folder. It holds this node's keys, its meshes, and every signed document that it knows.
+"""Loads and saves the state folder: this node's keys, its meshes, and every signed document that it knows.
 
-Keys and descriptions are files, and each is replaced as a whole. Documents are opaque bytes in SQLite, found by their
-hash. So a lost database costs neither a key nor a membership. A mesh exists if its `mesh.json` exists: this file is
-written last and removed first. Damaged files are renamed and reported. Each mesh's manifest says what
-the database has to contain, and whether it was damaged.
+Keys and mesh descriptions are files, each replaced atomically. Documents are opaque bytes in SQLite, so a lost database
+costs neither a key nor a membership. A mesh exists if its `mesh.json` exists: this file is written last and removed
+first. Damaged files are renamed and reported. Each mesh's manifest lists what the database should contain, and records
+whether it was damaged.
 
-This module never reads a document, never deletes a key that might be the only authority over a mesh, and never reports
-anything as saved before it is on disk.
+This module never parses a document, never deletes a key that might be the only authority over a mesh, and every write
+is durable when its method returns.
 
     lock  identity.key  curve.key  last-host  state.db  ended.json
     meshes/<mesh id>/{mesh.json, manifest.json, wireguard.key, admin.key, root.key}
@@ -53,15 +53,14 @@ from smeg.problems.members import REPLACED
 from smeg.replacing import replace
 
 _MESH_ID = re.compile(r"[a-z2-7]{1,63}")
-_SET_ASIDE = re.compile(r"([a-z2-7]{1,63})\.damaged-\d+")
+_DAMAGED_FOLDER = re.compile(r"([a-z2-7]{1,63})\.damaged-\d+")
 
 
 class Store:
-    """Holds the state folder from construction to `close`. Only one thread may use it at a time.
+    """Holds the state folder's lock from construction to `close`. Only one thread may use it at a time.
 
     Every method may raise `LocalError` `store-failed` (disk full, I/O error, no access). Then the data is not saved,
-    and the call may be repeated. Construction also raises `already-running` and `folder-exposed`.
-    """
+    and the call may be repeated. Construction also raises `already-running` and `folder-exposed`."""
 
     def __init__(self, folder: Path, entropy: Entropy) -> None:
         ensure_private_folder(folder)
@@ -79,8 +78,8 @@ class Store:
         self._closed = False
 
     def load(self) -> Loaded:
-        """Load everything. Damage is reported in `problems`. If this node has no keys yet, they are made. Keys that no
-        mesh needs are made anew at each boot, so that machines from one image are different nodes.
+        """Load everything. Damage is reported in `problems`. If this node has no keys yet, they are generated. Keys
+        that no mesh needs are regenerated at each boot, so that machines from one image are different nodes.
 
         Problem codes: `database-damaged`, `mesh-damaged`, `mesh-newer`, `key-file-damaged`, `store-failed`.
 
@@ -98,7 +97,7 @@ class Store:
             ensure_private_folder(self._meshes)
             has_meshes = any(self._meshes.glob("*/mesh.json"))
             if self._is_replaced():
-                # The keys belong to the other machine now. The only meshes here have ended, and need no keys.
+                # A machine restored from this node's backup has the keys now, and no remaining mesh needs them.
                 has_meshes = False
                 for name in ("identity.key", "curve.key"):
                     (self._folder / name).unlink(missing_ok=True)
@@ -114,10 +113,9 @@ class Store:
             # On a full disk, a node without meshes gets new keys at each start. That does no harm.
             record_host(self._folder)
         documents = self._documents.read()
-        loaded = tuple(self._with_documents(mesh, documents.get(mesh.id, ())) for mesh in meshes)
+        loaded = tuple(self._attach_documents(mesh, documents.get(mesh.id, ())) for mesh in meshes)
         with suppress(LocalError):
-            # These rows belong to unfinished joins and forgotten meshes. If they cannot be deleted now, the next start
-            # does it.
+            # Delete the documents of unfinished joins and removed meshes. After a failure, the next start retries.
             self._documents.keep_only(not_loaded.union(mesh.id for mesh in meshes))
         problems.extend(self.take_problems())
         return Loaded(identity, curve, loaded, tuple(problems), read_ended_meshes(self._folder))
@@ -133,15 +131,15 @@ class Store:
                 stored = folder.read([])
             except ValueError as error:
                 raise MESH_DAMAGED.error(f"{folder.path} is damaged: {error}", "restart") from error
-        return self._with_documents(stored, self._documents.read(mesh).get(mesh, ()))
+        return self._attach_documents(stored, self._documents.read(mesh).get(mesh, ()))
 
-    def _with_documents(self, mesh: StoredMesh, documents: tuple[bytes, ...]) -> StoredMesh:
-        """Damage is recorded before anything else is written, because the next start finds a sound database. Each mesh
-        is saved with this node's record, so a mesh without documents has lost them."""
+    def _attach_documents(self, mesh: StoredMesh, documents: tuple[bytes, ...]) -> StoredMesh:
+        """Attach the documents, and save any loss in the manifest at once, because the next start finds a sound
+        database. Each mesh is saved with this node's record, so a mesh without documents has lost them."""
         manifest = mesh.manifest
         if self._documents.has_found_damage or not documents:
             manifest = replace(manifest, was_damaged=True)
-            # The Membership actor has the manifest saved again, and that write is reported and repeated if it fails.
+            # The Membership actor saves the manifest again, and reports and retries a failure of that write.
             with suppress(LocalError):
                 self.save_manifest(mesh.id, manifest)
         return replace(mesh, documents=documents, manifest=manifest)
@@ -151,16 +149,15 @@ class Store:
         self._existing_folder(mesh).write_manifest(manifest)
 
     def take_problems(self) -> tuple[Problem, ...]:
-        """The damage that was found, and set aside, since the last call or `load`."""
+        """The damage that was found, and moved aside, since the last call or `load`."""
         return self._documents.take_problems()
 
     def save_mesh(self, mesh: StoredMesh) -> None:
-        """Save a new or changed mesh, all or nothing. Its documents are added to those that are already saved.
+        """Save a new or changed mesh, atomically. Its documents are added to those that are already saved.
 
         If the mesh exists already, its documents may be saved even though the rest fails. That does no harm, because
         they are signed, and are only ever merged. If a root or admin seed is None, an existing key file stays. Raises
-        `LocalError`: `mesh-invalid`.
-        """
+        `LocalError`: `mesh-invalid`."""
         self._check_open()
         folder = self._folder_of(mesh.id)
         description = encode(mesh)
@@ -181,18 +178,16 @@ class Store:
                         folder.remove()
                 raise
         if not exists:
-            # The user has entered a new mesh, so the notices about ended ones are no longer needed.
+            # The user has joined or created a mesh, so the notices about ended ones are no longer needed.
             with suppress(OSError):
                 clear_ended_meshes(self._folder)
 
     def replace_documents(self, mesh: str, obsolete_hashes: tuple[bytes, ...], documents: tuple[bytes, ...]) -> None:
-        """Delete the documents with these hashes (BLAKE2b-256) and add others, all or nothing. Unknown hashes are
-        ignored.
+        """Delete the documents with these hashes (BLAKE2b-256) and add others, atomically. Ignores unknown hashes.
 
         Raises `LocalError`: `mesh-unknown`, `mesh-invalid`, and `database-damaged` if the database turns out to be
-        damaged. It is then set aside, nothing is saved, and the next call writes into a new one.
-        """
-        self._existing_folder(mesh)
+        damaged. It is then moved aside, nothing is saved, and the next call writes into a new one."""
+        self._check_exists(mesh)
         _check_sizes(documents)
         self._documents.replace(mesh, obsolete_hashes, documents)
 
@@ -230,16 +225,16 @@ class Store:
         return write_archive(self._folder, self._documents)
 
     def mark_backed_up(self, meshes: Iterable[str]) -> None:
-        """Note that the keys of these meshes are saved somewhere else, too."""
+        """Record that a backup has the keys of these meshes."""
         for mesh in meshes:
             write_file(self._existing_folder(mesh).path / BACKED_UP, b"", PRIVATE_FILE)
 
     def mark_root_exported(self, mesh: str) -> None:
-        """Note that the user has exported the root key of this mesh to a file."""
+        """Record that the user has exported the root key of this mesh to a file."""
         write_file(self._existing_folder(mesh).path / EXPORTED, b"", PRIVATE_FILE)
 
     def save_endpoints(self, mesh: str, endpoints: Iterable[Endpoint]) -> None:
-        """Save the endpoints at which WireGuard has answered. Raises `LocalError`: `mesh-unknown`."""
+        """Save the WireGuard endpoints that have worked. Raises `LocalError`: `mesh-unknown`."""
         self._existing_folder(mesh).write_endpoints(endpoints)
 
     def forget_root(self, mesh: str) -> None:
@@ -277,12 +272,14 @@ class Store:
         return MeshFolder(self._meshes / mesh)
 
     def _existing_folder(self, mesh: str) -> MeshFolder:
+        self._check_exists(mesh)
+        return self._folder_of(mesh)
+
+    def _check_exists(self, mesh: str) -> None:
+        """Keeps late writes from saving data for a mesh that was removed."""
         self._check_open()
-        folder = self._folder_of(mesh)
-        # Otherwise documents that arrive late would be saved for a mesh that was forgotten.
-        if not folder.is_mesh():
+        if not self._folder_of(mesh).is_mesh():
             raise LocalError("mesh-unknown", f"no mesh {mesh} is kept in {self._folder}", "see `smeg-cli status`")
-        return folder
 
     def _is_replaced(self) -> bool:
         """Whether a machine that was restored from a backup has replaced this one, and no mesh is left here."""
@@ -309,7 +306,7 @@ class Store:
         not_loaded: set[str] = set()
         for name in sorted(os.listdir(self._meshes)):
             path = self._meshes / name
-            if (aside := _SET_ASIDE.fullmatch(name)) is not None:
+            if (aside := _DAMAGED_FOLDER.fullmatch(name)) is not None:
                 not_loaded.add(aside[1])
             if not _MESH_ID.fullmatch(name) or path.is_symlink() or not path.is_dir():
                 continue

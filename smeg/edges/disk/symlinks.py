@@ -1,7 +1,7 @@
-"""Keeps root from following links in a state folder.
+"""Prevents symlink attacks on root in the state folder.
 
-The folder may once have belonged to the daemon's own user, who could make links to any file of the host. After
-`chown`, nothing shows who has made a link. A link that smegmesh never opens is harmless, and is left alone.
+The folder may once have belonged to the daemon's unprivileged user, who could plant symlinks to any file of the host.
+After `chown`, nothing shows who created a link. A link that smegmesh never opens is harmless, and is left alone.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def refuse_links(folder: Path) -> None:
 
 
 def refuse_link(path: Path) -> None:
-    """The same for one path. Also raises `OSError`."""
+    """Like `refuse_links`, for one path. Also raises `OSError`."""
     if os.geteuid() == 0 and path.is_symlink():
         hint = "remove the link; if you have made it yourself, move or mount the file or folder in its place"
         raise LocalError("folder-exposed", f"{path} is a link, which root does not follow in the state folder", hint)

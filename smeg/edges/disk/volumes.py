@@ -1,8 +1,7 @@
-"""State folders on the volumes of containers, whose modes an orchestrator sets.
+"""Keeps the state folder private on container volumes, whose modes an orchestrator sets.
 
-Kubernetes hands out a volume that everybody may read or write. Then the state is kept in a private folder within it.
-With `fsGroup` it also opens every file and folder in the volume to the pod's group, at each start of the pod. That is
-taken back.
+Kubernetes mounts volumes that every user can read or write, so the state goes into a private subfolder. With `fsGroup`
+it also gives the pod's group access to everything in the volume, at each start of the pod. This module revokes that.
 """
 
 from __future__ import annotations
@@ -13,18 +12,18 @@ from pathlib import Path
 
 PRIVATE_SUBFOLDER = "private"
 _OPENED_BY_FS_GROUP = 0o2770
-"""The mode that `fsGroup` makes of 0700. Nobody gives it to a private folder by accident."""
+"""The mode into which `fsGroup` turns 0700. A private folder does not get it by accident."""
 
 
 def state_folder(configured: Path) -> Path:
     """The folder with the state, if `stateDir` is `configured`."""
-    within = configured / PRIVATE_SUBFOLDER
+    subfolder = configured / PRIVATE_SUBFOLDER
     if os.path.lexists(configured / "identity.key"):
         return configured
-    return within if os.path.lexists(within) or _is_open_volume(configured) else configured
+    return subfolder if os.path.lexists(subfolder) or _is_shared_volume(configured) else configured
 
 
-def _is_open_volume(path: Path) -> bool:
+def _is_shared_volume(path: Path) -> bool:
     try:
         mode = path.stat().st_mode
     except OSError:
@@ -35,7 +34,7 @@ def _is_open_volume(path: Path) -> bool:
 
 
 def undo_fs_group(folder: Path) -> None:
-    """If `fsGroup` has opened a private folder of this user, close it and all in it again. Raises `OSError`."""
+    """If `fsGroup` has exposed a folder of this user, remove group access recursively. Raises `OSError`."""
     status = folder.lstat()
     if stat.S_IMODE(status.st_mode) != _OPENED_BY_FS_GROUP or status.st_uid != os.geteuid():
         return

@@ -1,6 +1,5 @@
-"""This process and this host: programs, files, sockets, services and the root helper. Most files here ask one question
-of the kernel or of another program, and can be read alone.
+"""Wraps the operating system: subprocesses, files, sockets, /proc, systemd, and the client side of the root helper.
 
-The daemon needs a program such as `nft`, and `commands.py` runs it. Work that only root may do is described in
-`root_requests.py`, and goes through `root_helper.py`.
+Most modules are independent of each other. `commands.py` runs tools such as `nft`. A daemon that has dropped root sends
+privileged work to its helper: `root_requests.py` declares the requests, and `root_helper.py` sends them.
 """

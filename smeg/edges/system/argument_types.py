@@ -1,4 +1,4 @@
-"""Types for arguments that both `smeg-cli` and `smeg-api` have."""
+"""Defines the click parameter types that `smeg-cli` and `smeg-api` share."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _T = TypeVar("_T")
 
 
 class BoundedInt(click.types.IntParamType):
-    """A whole number from `lowest` to `highest`. click's own range type is hard to read in a help text."""
+    """An integer from `lowest` to `highest`. click's own range type is hard to read in a help text."""
 
     name = "whole number"
 
@@ -34,7 +34,7 @@ class BoundedInt(click.types.IntParamType):
 
 
 def seconds(text: str) -> float:
-    """A time to wait, from 0.01 to 3600 seconds, such as `10`, `10s` or `1m30s`."""
+    """Parse a timeout of 0.01 to 3600 seconds, such as `10`, `10s` or `1m30s`."""
     found = parse_argument(notation.seconds, text)
     if not 0.01 <= found <= 3600:
         raise click.BadParameter(f"{text!r} is not between 10ms and 1h")

@@ -1,7 +1,7 @@
 """Runs commands one after another in the background, without a shell, and with a time limit.
 
-Each command has its own process group. Background processes that it starts live on when the command has ended, also
-after the end of the daemon. Nothing here blocks: the owner calls `poll` regularly.
+Each command has its own process group. Background processes that it starts outlive both the command and the daemon.
+Nothing here blocks: the owner calls `poll` regularly.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ MAX_OUTPUT = 300
 """Bytes of a command's last output that are kept for the error message."""
 READ_BYTES = 64 * 1024
 MAX_READS = 16
-"""Reads in a row."""
+"""The maximum number of reads in one `poll`, so that a noisy command cannot block the caller."""
 
 
 class CommandSequence:
@@ -47,7 +47,7 @@ class CommandSequence:
             status = self._running.poll()
             if status is None and now < self._deadline:
                 return False
-            self._end(self._running, status)
+            self._finish(self._running, status)
             if not self.error:
                 self._start_next()
         return True
@@ -80,22 +80,23 @@ class CommandSequence:
         assert self._running.stdout is not None
         os.set_blocking(self._running.stdout.fileno(), False)
 
-    def _read(self, running: subprocess.Popen[bytes]) -> bool:
-        """Read the output so far. Returns False at its end, when no process can write any more."""
-        assert running.stdout is not None
+    def _read(self, process: subprocess.Popen[bytes]) -> bool:
+        """Read the available output. Returns False at EOF, when no process has the pipe open any more."""
+        assert process.stdout is not None
         with suppress(BlockingIOError):
             for _ in range(MAX_READS):
-                output = os.read(running.stdout.fileno(), READ_BYTES)
+                output = os.read(process.stdout.fileno(), READ_BYTES)
                 if not output:
                     return False
                 self._output = (self._output + output)[-MAX_OUTPUT:]
         return True
 
-    def _end(self, running: subprocess.Popen[bytes], status: int | None) -> None:
-        if self._read(running) and status is not None:
-            _drain(running)
+    def _finish(self, process: subprocess.Popen[bytes], status: int | None) -> None:
+        is_pipe_open = self._read(process)
+        if is_pipe_open and status is not None:
+            _drain(process)
         self._running = None
-        _kill(running)
+        _kill(process)
         if status is None:
             self._fail(f"did not end within {self._limit:g} s, and was killed")
         elif status:
@@ -108,15 +109,15 @@ class CommandSequence:
         self.error = f"{self._program} {why}"
 
 
-def _drain(ended: subprocess.Popen[bytes]) -> None:
+def _drain(exited: subprocess.Popen[bytes]) -> None:
     """Start a process that reads and drops further output of a command that has ended. Otherwise its background
     processes would be killed by SIGPIPE as soon as they write."""
-    assert ended.stdout is not None
-    os.set_blocking(ended.stdout.fileno(), True)
+    assert exited.stdout is not None
+    os.set_blocking(exited.stdout.fileno(), True)
     with suppress(OSError):
         reader = subprocess.Popen(
             ["cat"],
-            stdin=ended.stdout,
+            stdin=exited.stdout,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
             env={"PATH": PATH},
@@ -126,12 +127,12 @@ def _drain(ended: subprocess.Popen[bytes]) -> None:
         threading.Thread(target=reader.wait, name="command output", daemon=True).start()
 
 
-def _kill(running: subprocess.Popen[bytes]) -> None:
+def _kill(process: subprocess.Popen[bytes]) -> None:
     """Kill a command that still runs, and the background processes in its process group. Processes that have started
     their own session stay."""
-    if running.poll() is None:
+    if process.poll() is None:
         with suppress(ProcessLookupError):
-            os.killpg(running.pid, signal.SIGKILL)
-        running.wait()
-    if running.stdout is not None:
-        running.stdout.close()
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+    if process.stdout is not None:
+        process.stdout.close()

@@ -1,4 +1,4 @@
-"""Runs other programs of this host, mostly administration tools, and returns their output."""
+"""Runs system tools such as `nft` or `ip` as subprocesses, with a timeout, and returns their output."""
 
 from __future__ import annotations
 
@@ -16,8 +16,6 @@ SBIN = ":/usr/local/sbin:/usr/sbin:/sbin"
 
 
 class CommandResult(Struct, frozen=True):
-    """The result of a program."""
-
     output: str
     """Empty if it failed."""
     error: str
@@ -34,12 +32,12 @@ def find_program(program: str) -> str | None:
 
 
 def c_locale_environment() -> dict[str, str]:
-    """The environment for a program whose output is parsed, and so has to be in English."""
+    """The environment for a tool whose output is parsed, and so must not be translated."""
     return {**os.environ, "LC_ALL": "C", "LANGUAGE": "C"}
 
 
 def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> CommandResult:
-    """Run a program to its end. `timeout` is in seconds."""
+    """Run a command, and wait for it to exit. `timeout` is in seconds."""
     path = find_program(command[0])
     if path is None:
         return CommandResult("", f"{command[0]} is not installed")
@@ -60,7 +58,7 @@ def run(command: Sequence[str], stdin: str = "", timeout: float = TIMEOUT) -> Co
         return CommandResult("", f"{command[0]} was ended by a signal: {signal.strsignal(-done.returncode)}")
     if done.returncode != 0:
         lines = done.stderr.decode(errors="replace").strip().splitlines()
-        # Some programs print their usage first, others quote the faulty input last. So prefer a line with "error".
+        # Some tools print their usage first, others quote the faulty input last. So prefer a line with "error".
         errors = [line for line in lines if "error" in line.lower()] or lines
         return CommandResult("", errors[0] if errors else f"{command[0]} ended with status {done.returncode}")
     return CommandResult(done.stdout.decode(errors="replace"), "")

@@ -27,7 +27,7 @@ class ConfigText(Struct, frozen=True):
 
 
 class ConfigSource:
-    """The file that the user named, or else the usual file as soon as it exists. The methods raise `LocalError`."""
+    """The file that the user named, or else the default file as soon as it exists. Methods raise `LocalError`."""
 
     def __init__(self, named: Path | None, state_dir: Path | None, environ: Mapping[str, str]) -> None:
         """`state_dir` overrides the value in the file."""
@@ -42,7 +42,7 @@ class ConfigSource:
 
     @property
     def folder(self) -> Path:
-        """The folder of the file that was read, or else of the usual file."""
+        """The folder of the file that was read, or else of the default file."""
         return (self._file or self.default_files[0]).parent
 
     def read(self) -> ConfigText:
@@ -59,21 +59,24 @@ class ConfigSource:
         except OSError as error:
             hint = f"name an existing file, or create this one with `smeg-cli config init --output {path}`"
             raise LocalError("config-unreadable", f"cannot read {path}: {error.strerror}", hint) from error
-        if self._in_file(found).hooks.any:
+        if self._parse_file(found).hooks.any:
             check_trusted(path)
         return found
 
     def parse(self, found: ConfigText, default_name: str = "") -> Config:
-        """The configuration from the variables, the text and the defaults."""
-        config = with_variables(self._in_file(found, default_name), self._environ)
+        """The configuration from environment variables, the file's text and the defaults, in that order of
+        precedence."""
+        config = with_variables(self._parse_file(found, default_name), self._environ)
         return replace(config, state_dir=self._state_dir or config.state_dir)
 
-    def _in_file(self, found: ConfigText, default_name: str = "") -> Config:
+    def _parse_file(self, found: ConfigText, default_name: str = "") -> Config:
         base = defaults(socket.gethostname(), self._is_for_system, self._environ)
         return parse(found.text, found.path, replace(base, name=default_name or base.name))
 
 
 class _SourceInHelper(ConfigSource):
+    """For a daemon that has dropped root: its root helper reads the file."""
+
     def _is_for_system_daemon(self) -> bool:
         return True
 

@@ -1,7 +1,7 @@
-"""The user as which the system's daemon runs, and how root works with the files of that user.
+"""Drops privileges to the system daemon's user, and lets root work safely with that user's files.
 
-Root never obeys or loads what that user can write: a link in the state folder could lead to any file of the host. So
-root leaves such work to a child process that has become the user.
+Root never trusts or loads what that user can write: a symlink in the state folder could lead to any file of the host.
+So root leaves such work to a child process that has dropped to that user.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from smeg.errors import LocalError, Problem, SmegError
 
 NAME = "smeg-node"
 MEMORY_FOLDER = Path("/run", NAME)
-"""The user can write here while the disk is full."""
+"""A tmpfs folder in which the user can write even while the disk is full."""
 CAPABILITIES = {"NET_ADMIN": 12, "NET_RAW": 13, "NET_BIND_SERVICE": 10}
 """The capabilities that the daemon keeps, with their numbers in linux/capability.h."""
 _CAPABILITY_VERSION = 0x20080522
@@ -53,29 +53,29 @@ def is_daemon_user(uid: int) -> bool:
 
 
 def belongs_to_daemon(path: Path) -> bool:
-    """Whether the daemon's user owns this file, or a folder or link on the way to the file."""
+    """Whether the daemon's user owns this file, or a folder or link on the path to it."""
     user = daemon_user()
-    return user is not None and _is_owned_on_the_way(path.absolute(), user.uid, set())
+    return user is not None and _owns_any_component(path.absolute(), user.uid, set())
 
 
-def _is_owned_on_the_way(path: Path, uid: int, seen_links: set[tuple[int, int]]) -> bool:
-    for step in (*reversed(path.parents), path):
+def _owns_any_component(path: Path, uid: int, seen_links: set[tuple[int, int]]) -> bool:
+    for component in (*reversed(path.parents), path):
         # A path that this process cannot look up is harmless, because the process cannot open it either.
         with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
-            status = step.lstat()
+            status = component.lstat()
             if status.st_uid == uid:
                 return True
-            if step.is_symlink() and (link := (status.st_dev, status.st_ino)) not in seen_links:
+            if component.is_symlink() and (link := (status.st_dev, status.st_ino)) not in seen_links:
                 seen_links.add(link)
-                if _is_owned_on_the_way(step.parent / step.readlink(), uid, seen_links):
+                if _owns_any_component(component.parent / component.readlink(), uid, seen_links):
                     return True
     return False
 
 
 def trusted_config_files(root: bool) -> tuple[Path, ...]:
     """`config_files`, without the file in the state folder if the daemon's user could have written that file."""
-    usual, *others = config_files(root, os.environ)
-    return usual, *(file for file in others if not belongs_to_daemon(file))
+    default, *others = config_files(root, os.environ)
+    return default, *(file for file in others if not belongs_to_daemon(file))
 
 
 def own_capabilities(numbers: Mapping[str, int]) -> list[str]:
@@ -85,8 +85,8 @@ def own_capabilities(numbers: Mapping[str, int]) -> list[str]:
 
 
 def drop_privileges(user: User) -> None:
-    """Give up root for good, and keep those of `CAPABILITIES` that this process has. The programs that it starts get
-    the same rights. The process must have only one thread. Raises `OSError`."""
+    """Drop root permanently, and keep those of `CAPABILITIES` that this process has. Child processes inherit them as
+    ambient capabilities. The process must have only one thread. Raises `OSError`."""
     libc = ctypes.CDLL(None, use_errno=True)
 
     def check(result: int) -> None:
@@ -146,7 +146,7 @@ def as_user(user: User, work: Callable[[], T], result: type[T]) -> T:
 
 def _work_in_child(user: User, work: Callable[[], object]) -> tuple[Problem | None, bytes]:
     try:
-        # The user can take over the programs that the work starts, so they get neither root's terminal nor its secrets.
+        # The user could take over any subprocess of the work, so drop root's terminal and environment first.
         os.setsid()
         null = os.open(os.devnull, os.O_RDWR)
         for descriptor in (0, 1, 2):

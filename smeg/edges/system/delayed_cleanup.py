@@ -1,4 +1,4 @@
-"""Removes the interfaces that an ending daemon leaves, after a while and unless another daemon runs by then."""
+"""Removes the interfaces of a stopped daemon after a grace period, unless a new daemon has adopted them by then."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from smeg.edges.system.root_helper import ask, here_or_in_helper
 from smeg.edges.system.root_requests import RemoveLater
 
 MAX_SHUTDOWN_SECONDS = 50.0
-"""Seconds within which a daemon that stops, or its `--clean-up`, has ended."""
+"""The longest time that a stopping daemon, or `smeg-node --clean-up`, takes to exit."""
 REMOVE_AFTER = 10
-"""Seconds from the end of a daemon until the tunnels that it left are removed."""
+"""The grace period after the daemon's exit, in seconds."""
 MAX_STARTUP_SECONDS = 20
-"""Further seconds that a daemon which is starting by then has to take the lock. That is slow on a busy machine."""
+"""Extra time for a daemon that is already starting to take the state folder's lock, which is slow on a busy machine."""
 _DELAY_SCRIPT = """left=$1 lock=$2 ended=; shift 2
 trap 'ended=yes; kill $!' TERM
 pause() { sleep "$1" & wait $!; read -r holder < "$lock" && [ -d "/proc/$holder/fd" ] && exit; }
@@ -27,9 +27,9 @@ for file in $(grep -lsz '/smeg-node$' /proc/[0-9]*/cmdline); do
   done
 done
 exec "$@\""""
-"""A shell script that waits before it removes the interfaces. If a living process holds the lock by then, the script
-does not start Python. It waits longer for a `smeg-node` that was started after it in the same network namespace.
-SIGTERM ends all waiting, so that a machine that shuts down has the interfaces removed at once."""
+"""Waits, and then runs the cleanup command, unless a running process holds the lock. Arguments: the grace period
+(`$0`), the extra time, the lock file, the command. The extra time applies while a newer `smeg-node` runs in the same
+network namespace. SIGTERM ends all waiting, so that a machine that shuts down cleans up at once."""
 
 
 def _remove_later_here(lock_file: Path) -> None:
@@ -44,4 +44,4 @@ def _remove_later_here(lock_file: Path) -> None:
 
 
 remove_later = here_or_in_helper(_remove_later_here, lambda lock_file: ask(RemoveLater(), type(None)))
-"""The process that cleans up needs a root helper of its own, so only root can start it for a daemon with a helper."""
+"""Schedule the cleanup. It needs root, so an unprivileged daemon has its root helper start it."""

@@ -1,7 +1,7 @@
-"""The file that keeps this machine down, from `smeg-cli down` until `smeg-cli up`.
+"""Checks the marker file that keeps this machine disconnected, from `smeg-cli down` until `smeg-cli up`.
 
-While the file exists, the machine's smeg-node ends right after its start, whoever has started it. The file is beside
-the configuration and not in the state folder, so that every user can see why no daemon answers.
+While the file exists, the system's smeg-node exits right after its start, whoever has started it. The file is next to
+the configuration, and not in the private state folder, so that every user can see why no daemon responds.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ SOCKET = control_socket(default_folders(True, {})[1])
 MARKERS = tuple(file.with_name("down") for file in CONFIG_FILES)
 """The second file is for machines with a read-only `/etc`."""
 DOWN = "down"
-"""The code of the error."""
+"""The problem code of `down_error`."""
 
 
 def is_down() -> bool:

@@ -1,4 +1,4 @@
-"""Runs the commands of one hook, and checks that the file which names them can be trusted."""
+"""Runs a hook such as `postUp`, and checks that the configuration file with its commands can be trusted."""
 
 from __future__ import annotations
 
@@ -16,8 +16,7 @@ from smeg.model.host_setup.hooks import NAME_VARIABLES, Command, Hook, Hooks
 from smeg.problems.interfaces import HOOK_FAILED
 
 DOWN_LIMIT = 3.0
-"""The timeout of a hook that runs when an interface is removed, in seconds. A daemon that is stopped has to end
-soon."""
+"""The maximum timeout of `preDown` and `postDown`, in seconds, so that a stopping daemon exits promptly."""
 
 
 class HookRun(CommandSequence):
@@ -36,7 +35,7 @@ class HookRun(CommandSequence):
 
 
 class HookInHelper(root_helper.CommandsInHelper):
-    """Like `HookRun`. The root helper takes the commands from the configuration itself."""
+    """Like `HookRun`, but run by the root helper, which takes the commands from its own copy of the configuration."""
 
     def __init__(self, request: RunHook, limit: float) -> None:
         self.hook = request.hook
@@ -78,9 +77,9 @@ def check_trusted(path: Path) -> None:
         found = each.stat()
         sticky = stat.S_ISDIR(found.st_mode) and found.st_mode & stat.S_ISVTX
         if found.st_uid not in (0, os.geteuid()):
-            what, how = f"{each} belongs to another user", f"chown root {shlex.quote(str(each))}"
+            reason, hint = f"{each} belongs to another user", f"chown root {shlex.quote(str(each))}"
         elif found.st_mode & (stat.S_IWGRP | stat.S_IWOTH) and not sticky:
-            what, how = f"other users can change {each}", f"chmod go-w {shlex.quote(str(each))}"
+            reason, hint = f"other users can change {each}", f"chmod go-w {shlex.quote(str(each))}"
         else:
             continue
-        raise LocalError("hooks-exposed", f"the configuration contains commands to run, but {what}", how)
+        raise LocalError("hooks-exposed", f"the configuration contains commands to run, but {reason}", hint)

@@ -1,6 +1,6 @@
-"""The folder that this program is installed in, and the manifest that describes such a folder.
+"""Locates the folder in which smegmesh is installed, and reads the manifest that describes that build.
 
-The files in `smeg/edges/packaging/` build and install these folders. An installation by pip or pipx has no manifest.
+`smeg/edges/packaging/` builds and installs such folders. An installation by pip or pipx has no manifest.
 """
 
 from __future__ import annotations
@@ -12,29 +12,28 @@ from importlib import resources
 from pathlib import Path
 
 MANIFEST = "manifest"
-"""The name of the manifest in its folder."""
 SOURCES = "sources.tar.gz"
-"""The name of the file in which a folder keeps the sources that it was built from."""
+"""The archive, in the installation folder, with the sources that it was built from."""
 SOURCES_FOLDER = "sources"
-"""The only folder at the top of that file."""
+"""The archive's top-level folder."""
 FROM_SOURCE = f"{SOURCES_FOLDER}/smeg/edges/packaging/from-source.sh"
-"""The script in that file that checks a machine, and builds smegmesh on it."""
+"""The script in the archive that checks a machine, and builds smegmesh on it."""
 _VERSIONS = ".versions"
 
 
 @dataclass(frozen=True)
 class Manifest:
-    """The facts about a built folder. The file has lines of the form `key=value`, so that a shell can read it."""
+    """The metadata of a build. The file has lines of the form `key=value`, so that a shell can read it."""
 
     version: str
     commit_time: int
     """The time of the commit in UTC, as YYYYMMDDhhmmss. It is 0 if the sources did not come with that time."""
     source: str
-    """A hash of the sources. The builds for all processors have the same."""
+    """A hash of the sources, which is the same for all CPU architectures."""
     hash: str
     """A hash of the files in the folder."""
     processor: str
-    """As `uname -m` prints it."""
+    """The CPU architecture, as `uname -m` prints it."""
     self_contained: bool
     """Whether the folder has its own Python, and so can be copied to another machine."""
     state_format: str
@@ -63,7 +62,7 @@ class Manifest:
 
     @property
     def order(self) -> tuple[tuple[int, ...], int]:
-        """A newer build has a greater order."""
+        """A sort key: newer builds are greater."""
         return tuple(int(number) for number in re.findall(r"\d{1,18}", self.version)), self.commit_time
 
     @property
@@ -78,7 +77,7 @@ def read_manifest(folder: Path) -> Manifest:
 
 
 def own_folder() -> Path | None:
-    """The real path of the folder that this program runs from; None if that folder has no manifest."""
+    """The real path of the folder that this process runs from; None if that folder has no manifest."""
     folder = Path(sys.prefix).resolve()
     return folder if (folder / MANIFEST).is_file() else None
 
@@ -95,8 +94,8 @@ def own_sources() -> Path | None:
 
 
 def version_before_upgrade(folder: Path | None) -> str | None:
-    """The version to which the installation in this folder goes back unless its upgrade is confirmed. None if no
-    upgrade waits for a confirmation. `install.sh` describes the files."""
+    """The version to which this installation rolls back unless its upgrade is confirmed. None if no upgrade is pending.
+    `install.sh` describes the files."""
     if folder is None or not (folder.parent / "go-back").exists():
         return None
     try:
@@ -106,7 +105,7 @@ def version_before_upgrade(folder: Path | None) -> str | None:
 
 
 def programs_folder() -> Path:
-    """The folder of this installation's programs, by a path that stays valid after an upgrade."""
+    """The folder of this installation's executables, by a path that stays valid after an upgrade."""
     folder = own_folder()
     if folder is not None and folder.parent.suffix == _VERSIONS:
         return folder.parent.with_suffix("") / "bin"

@@ -1,4 +1,4 @@
-"""The IP addresses of this host with their interfaces and networks, and which interfaces do not lead to other hosts.
+"""Lists this host's IP addresses, and recognizes mesh interfaces, tunnels and container bridges.
 
 All of it comes from /proc, /sys and ioctls, whose cost does not depend on the number of routes.
 """
@@ -36,11 +36,11 @@ class HostAddress(Struct, Generic[Address], frozen=True):
     interface: str
     address: Address
     temporary: bool = False
-    """Whether it is a temporary address for privacy, which expires after about a day."""
+    """Whether it is a temporary privacy address (RFC 8981), which expires after about a day."""
     length: int = 0
     """The prefix length on its link; 0 if it is unknown."""
     tentative: bool = False
-    """Whether the kernel still checks that no other host has this address. Until then programs cannot bind it."""
+    """Whether duplicate address detection is still running. Until it ends, the address cannot be bound."""
 
     @property
     def in_mesh(self) -> bool:
@@ -101,8 +101,8 @@ class LocalNetworks(Struct, frozen=True):
     networks: tuple[IPv4Network | IPv6Network, ...]
 
     def is_own(self, host: str) -> bool:
-        """Whether this is an address of this host. An endpoint with such an address never leads to another host,
-        although that may have the same address, for example on a bridge for containers."""
+        """Whether `host` is a local address. As an endpoint, it never reaches another host, even one that has the same
+        address, for example on its Docker bridge."""
         return host in self.own
 
     def is_on_link(self, host: str) -> bool:
@@ -115,8 +115,8 @@ class LocalNetworks(Struct, frozen=True):
 
 
 def read_local_networks() -> LocalNetworks:
-    every: list[HostAddress[IPv4Address] | HostAddress[IPv6Address]] = [*ipv4_addresses(), *ipv6_addresses()]
-    found = [each for each in every if each.is_routable and not each.in_mesh]
+    addresses: list[HostAddress[IPv4Address] | HostAddress[IPv6Address]] = [*ipv4_addresses(), *ipv6_addresses()]
+    found = [each for each in addresses if each.is_routable and not each.in_mesh]
     networks = (ip_network(f"{each.address}/{each.length}", strict=False) for each in found if each.length)
     return LocalNetworks(frozenset(str(each.address) for each in found), tuple(dict.fromkeys(networks)))
 

@@ -1,7 +1,7 @@
-"""Lets a daemon load parts of the program only when its configuration needs them, without mixing two versions.
+"""Lets the daemon import modules lazily without mixing two versions of smegmesh.
 
-An upgrade replaces the files of a running daemon. After `refuse_replaced_files`, a module of this program is only
-loaded from the file that was there at that time. Otherwise its import fails, and the daemon goes on as it was.
+An upgrade replaces the files of a running daemon. After `refuse_replaced_files`, importing a module whose file has
+changed since then fails, and the daemon keeps running with the code that it has.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from smeg.errors import LocalError
 
 
 class _ReplacedFileGuard:
-    """An import hook that asks the other finders, and returns their answer, so that Python need not ask again."""
+    """A meta path finder that checks the other finders' result, and returns it so that the search is not repeated."""
 
     def __init__(self, packages: Sequence[str]) -> None:
         self._packages = packages

@@ -1,4 +1,4 @@
-"""Finds out which process listens on a Unix socket: `SO_PEERCRED` in unix(7)."""
+"""Identifies the process that listens on a Unix socket: `SO_PEERCRED` in unix(7)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""A process that another program started, identified by its PID and its start time, because PIDs are reused.
+"""Signals and waits for a process that is not a child. It is identified by its PID and its start time, because PIDs are
+reused.
 
 `os.pidfd_open` would do this as well, but not every build of Python has it.
 """
@@ -13,13 +14,10 @@ from pathlib import Path
 
 from msgspec import Struct
 
-_PAUSE_SECONDS = 0.02
-"""Seconds between two checks whether the process has ended."""
+_POLL_SECONDS = 0.02
 
 
 class OtherProcess(Struct, frozen=True):
-    """The process with this PID that started at this time."""
-
     pid: int
     _start_time: str
 
@@ -34,7 +32,7 @@ class OtherProcess(Struct, frozen=True):
         return _start_time_of(self.pid) == self._start_time
 
     def end(self, how: signal.Signals, seconds: float) -> bool:
-        """Send a signal, and wait up to `seconds` for the process to end. Returns whether it has ended."""
+        """Send a signal, and wait up to `seconds` for the process to exit. Returns whether it has exited."""
         if self.is_running:
             with suppress(ProcessLookupError):
                 os.kill(self.pid, how)
@@ -42,7 +40,7 @@ class OtherProcess(Struct, frozen=True):
         while self.is_running:
             if time.monotonic() > deadline:
                 return False
-            time.sleep(_PAUSE_SECONDS)
+            time.sleep(_POLL_SECONDS)
         return True
 
 

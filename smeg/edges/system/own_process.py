@@ -1,5 +1,4 @@
-"""The rights and the resource usage of this process, and its limit of open files. Each connection needs a file, and
-libzmq aborts the process if none is left."""
+"""Reports the privileges and resource usage of this process, and raises its limit of open files."""
 
 from __future__ import annotations
 
@@ -14,11 +13,12 @@ from smeg.commands.node import DaemonPrivileges
 from smeg.edges.system.daemon_user import CAPABILITIES, own_capabilities
 
 OPEN_FILES = 65536
-"""Enough for all connections that gossip allows, and for as many again that may arrive before the first are closed."""
+"""Enough for twice the gossip connection limit, because new connections may arrive before old ones are closed. libzmq
+aborts the process if it runs out of file descriptors."""
 
 
 def own_process() -> ProcessUsage:
-    """The current memory and the CPU time since the start."""
+    """The resident memory and the CPU time since the start."""
     used = resource.getrusage(resource.RUSAGE_SELF)
     try:
         pages = int(Path("/proc/self/statm").read_text().split()[1])
@@ -31,10 +31,10 @@ def raise_open_file_limit() -> int:
     """Raise the limit to `OPEN_FILES`, or as far as the system permits. Returns the new limit. Login shells allow only
     1,024."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    most = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
-    if soft != resource.RLIM_INFINITY and soft < most:
+    target = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
+    if soft != resource.RLIM_INFINITY and soft < target:
         with contextlib.suppress(OSError, ValueError):
-            resource.setrlimit(resource.RLIMIT_NOFILE, (most, hard))
+            resource.setrlimit(resource.RLIMIT_NOFILE, (target, hard))
     soft = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
     return OPEN_FILES if soft == resource.RLIM_INFINITY else soft
 

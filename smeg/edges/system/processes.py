@@ -1,4 +1,4 @@
-"""Reads from /proc how other processes were started: the login behind this process, and the options of the daemon."""
+"""Reads from /proc how processes were started: the ssh login behind this process, and the daemon's command line."""
 
 from __future__ import annotations
 
@@ -26,11 +26,10 @@ class SshLogin(NamedTuple):
 def ssh_login() -> SshLogin | None:
     """The ssh connection by which this process was started, if there is one.
 
-    sudo and su remove the variable of sshd from the environment, so the ancestors of this process are searched, too.
-    """
+    sudo and su remove `SSH_CONNECTION` from the environment, so the ancestors of this process are searched, too."""
     pid = os.getpid()
     for _ in range(_MAX_ANCESTORS):
-        for variable in _words(pid, "environ"):
+        for variable in _read_nul_separated(pid, "environ"):
             if found := re.fullmatch(r"SSH_CONNECTION=(\S+) \d+ (\S+) (\d+)", variable):
                 client, server = map(parse_address, found.group(1, 2))
                 return SshLogin(client, server, int(found[3])) if client and server else None
@@ -43,7 +42,7 @@ def ssh_login() -> SshLogin | None:
 
 def arguments_of(pid: int) -> list[str]:
     """The command line of a process. Empty if it cannot be read."""
-    return _words(pid, "cmdline")
+    return _read_nul_separated(pid, "cmdline")
 
 
 def path_option(arguments: list[str], option: str) -> Path | None:
@@ -52,7 +51,7 @@ def path_option(arguments: list[str], option: str) -> Path | None:
     return next((Path(value) for name, value in pairs if name == option and value), None)
 
 
-def _words(pid: int, file: str) -> list[str]:
+def _read_nul_separated(pid: int, file: str) -> list[str]:
     with suppress(OSError):
         return os.fsdecode(Path(f"/proc/{pid}/{file}").read_bytes()).split("\0")
     return []

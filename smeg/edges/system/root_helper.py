@@ -1,7 +1,7 @@
-"""The daemon's end of the connection to its root helper (`smeg/edges/as_root/`).
+"""Sends requests from the unprivileged daemon to its root helper (`smeg/edges/as_root/`).
 
-For each call, the daemon passes a new socket to the helper. That socket carries one request and one answer, each a line
-of JSON. So every thread can call, and a slow hook delays no other call. Each call has a time limit.
+For each call, the daemon passes a new socket to the helper (SCM_RIGHTS). That socket carries one request and one
+response, each a line of JSON. So any thread can call, and a slow hook delays no other call. Each call has a timeout.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from smeg.problems.daemon import HELPER_FAILED
 
 MAX_LINE_BYTES = 16 * 1024 * 1024
 ANSWER_SECONDS = 30.0
-"""The time that the helper has for an answer, beyond the time limits of the programs that it runs."""
+"""The timeout for a response, in addition to the timeouts of any commands that the helper runs."""
 _POLL_SECONDS = 1.0
 _VARIABLE = "SMEGMESH_HELPER_SOCKET"
 _CLOSE_SECONDS = 3.0
@@ -49,13 +49,14 @@ def connect(connection: socket.socket) -> None:
 
 
 def here_or_in_helper(here: Callable[P, T], in_helper: Callable[P, U]) -> Callable[P, T | U]:
-    """Join the two ways to do work that needs root. `connect` chooses the second way for all such work, once at the
-    start. Every other process, including the helper, does the work itself."""
+    """A function that calls `in_helper` if this process has a helper (`connect`), and otherwise `here`. The helper
+    itself, and a daemon that stays root, have no helper."""
     return lambda *arguments, **named: (here if _connection is None else in_helper)(*arguments, **named)
 
 
 def variables_for_exec() -> dict[str, str]:
-    """Keep the connection open across `execve`. The new program needs these variables for `connect_after_exec`."""
+    """Keep the connection open across `execve`. The new process image needs these variables for
+    `connect_after_exec`."""
     if _connection is None:
         return {}
     _connection.set_inheritable(True)
@@ -63,7 +64,7 @@ def variables_for_exec() -> dict[str, str]:
 
 
 def connect_after_exec() -> bool:
-    """Returns whether this process has inherited a helper."""
+    """Adopt the connection from before `execve`. Returns whether there was one."""
     if descriptor := os.environ.pop(_VARIABLE, ""):
         os.set_inheritable(int(descriptor), False)
         connect(socket.socket(fileno=int(descriptor)))
@@ -71,7 +72,7 @@ def connect_after_exec() -> bool:
 
 
 def wait_for_exit() -> None:
-    """Block until the helper has ended."""
+    """Block until the helper has exited."""
     assert _connection is not None, "only a daemon with a helper waits"
     with suppress(ConnectionError):
         _connection.recv(1)
@@ -98,13 +99,14 @@ def receive_byte(connection: socket.socket, max_descriptors: int) -> tuple[bytes
 
 
 class Call:
-    """The constructor sends the request. Raises `LocalError` (`helper-failed`)."""
+    """One pending request. Like `subprocess.Popen`, it starts at construction. Raises `LocalError`
+    (`helper-failed`)."""
 
     def __init__(self, request: Request, work_seconds: float = 0.0) -> None:
-        """`work_seconds` is the time limit of the programs that the helper runs for this request."""
+        """`work_seconds` is the timeout of the commands that the helper runs for this request."""
         assert _connection is not None, "only a daemon with a helper calls"
         self.descriptors: list[int] = []
-        """The descriptors that came with the answer. The caller has to close them."""
+        """The descriptors that came with the response. The caller has to close them."""
         self._name = type(request).__name__
         self._limit = ANSWER_SECONDS + work_seconds
         self._waited = 0.0
@@ -128,41 +130,41 @@ class Call:
             raise HELPER_FAILED.error(f"cannot reach the root helper: {error.strerror}") from error
 
     def poll(self, now: float) -> bool:
-        """Whether the answer has come, or the time for it is over. `now` is in monotonic seconds."""
-        # During a longer gap the whole machine may have been stopped, and the helper with it.
+        """Whether the response has arrived or the call has timed out. `now` is in monotonic seconds."""
+        # Count at most `_POLL_SECONDS` per poll: in a longer gap the whole machine may have been frozen, helper
+        # included.
         self._waited += min(max(0.0, now - self._polled_at), _POLL_SECONDS)
         self._polled_at = now
         return self._waited >= self._limit or is_readable(self._socket, 0.0)
 
     def answer(self, result: type[T]) -> T:
-        """Wait for the answer. Raises the `LocalError` or `OSError` that occurred in the helper, and `LocalError` if
-        the time is over."""
+        """Wait for the response. Re-raises the helper's `LocalError` or `OSError`; raises `LocalError` on a timeout."""
         while not self.poll(time.monotonic()):
             is_readable(self._socket, min(_POLL_SECONDS, self._limit - self._waited))
         if not is_readable(self._socket, 0.0):
-            raise self._give_up()
+            raise self._abort()
         try:
             line, self.descriptors = receive_line(self._socket, max_descriptors=2)
         except ConnectionError:
             line = b""
         except TimeoutError:
-            raise self._give_up() from None
+            raise self._abort() from None
         if not line.endswith(b"\n"):
             raise HELPER_FAILED.error("the root helper has hung up without an answer")
-        answer = json.decode(line, type=Response)
-        if answer.problem is not None:
-            raise LocalError(answer.problem.code, answer.problem.message, answer.problem.hint)
-        if answer.errno:
-            raise OSError(answer.errno, os.strerror(answer.errno))
-        return convert(answer.value, result)
+        response = json.decode(line, type=Response)
+        if response.problem is not None:
+            raise LocalError(response.problem.code, response.problem.message, response.problem.hint)
+        if response.errno:
+            raise OSError(response.errno, os.strerror(response.errno))
+        return convert(response.value, result)
 
-    def _give_up(self) -> LocalError:
+    def _abort(self) -> LocalError:
         """Hang up, so that the helper does not begin this work later."""
         self._socket.close()
         return HELPER_FAILED.error(f"the root helper has not answered {self._name} in {self._limit:g} s")
 
     def close(self) -> None:
-        """Hang up, and wait until the helper has ended the work of this call. May be called again."""
+        """Hang up, and wait until the helper has stopped the work of this call. May be called again."""
         if self._socket.fileno() >= 0:
             with self._socket:
                 self._socket.shutdown(socket.SHUT_WR)
@@ -170,7 +172,7 @@ class Call:
 
 
 def ask(request: Request, result: type[T], work_seconds: float = 0.0) -> T:
-    """Make a `Call`, and wait for its answer. Raises `LocalError` and `OSError`."""
+    """Make a `Call`, and wait for its response. Raises `LocalError` and `OSError`."""
     with closing(Call(request, work_seconds)) as call:
         return call.answer(result)
 

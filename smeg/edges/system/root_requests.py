@@ -1,7 +1,7 @@
-"""All that the daemon can ask of its root helper (`smeg/edges/as_root/`).
+"""Declares every request that the unprivileged daemon can send to its root helper (`smeg/edges/as_root/`).
 
 The helper does not trust the daemon. A request holds only names, addresses and numbers, and is refused unless each
-has the form that is declared here. Commands and paths come from the configuration, which the helper reads itself.
+matches its declared type. Commands and paths come from the configuration, which the helper reads itself.
 """
 
 from __future__ import annotations
@@ -28,35 +28,35 @@ IptablesOption = Annotated[
 
 
 class Request(Struct, frozen=True, tag=True, forbid_unknown_fields=True):
-    """The base class."""
+    """The base class. A subclass's name is its tag in the JSON."""
 
 
 class ReadConfiguration(Request, frozen=True):
-    """The answer is a `ConfigText`. The helper follows this configuration from now on."""
+    """Returns a `ConfigText`. The helper uses this configuration from now on."""
 
 
 class ReadAcceptedNames(Request, frozen=True):
-    """The answer has the domains that root has accepted with `smeg-cli name accept`, each with the id of its mesh."""
+    """Returns the external DNS domains that root has accepted (`smeg-cli name accept`), each with its mesh id."""
 
 
 class ReadToken(Request, frozen=True):
-    """The answer is the text of `tokenFile`."""
+    """Returns the text of `tokenFile`."""
 
 
 class BindControlSocket(Request, frozen=True):
-    """The answer is `ControlGroups`, with the descriptor of the socket. Its file stays until the call is closed."""
+    """Returns `ControlGroups` and the socket's descriptor. The socket file stays until the call is closed."""
 
 
 class ReopenLog(Request, frozen=True):
-    """The answer has the descriptors of standard output and standard error."""
+    """Returns the reopened descriptors of standard output and standard error."""
 
 
 class RemoveLater(Request, frozen=True):
-    """Run `smeg-node --clean-up` some seconds after the end of this daemon."""
+    """Run `smeg-node --clean-up` some seconds after this daemon has exited."""
 
 
 class RunHook(Request, frozen=True):
-    """The answer is an error message, which is empty on success. If the call is closed earlier, the hook is killed."""
+    """Returns an error message, which is empty on success. Closing the call early kills the hook."""
 
     hook: Hook
     mesh: Label
@@ -67,23 +67,25 @@ class RunHook(Request, frozen=True):
 
 
 class WriteHosts(Request, frozen=True):
-    """`HostsFile.write`. The answer is its result, and the short names in the file."""
+    """Call `HostsFile.write`, whose `force` is `last` here. Returns its result, and the file's single-label names."""
 
     file: tuple[str, str]
-    """A `hostsFile` with its `dnsZone`. This only chooses among those that have been configured since the start."""
+    """A `hostsFile` with its `dnsZone`. It must have been configured at some time since the helper's start."""
     names: list[tuple[Label, Label, list[PackedAddress]]]
     meshes: dict[Network, tuple[Domain, ...]]
     resolvable: list[Label]
+    """The single-label names that the host's resolver knows already, and that members therefore do not get."""
     last: bool
     long_names: tuple[tuple[Domain, list[PackedAddress]], ...] = ()
+    """FQDNs with their addresses."""
 
 
 class RegisterAtResolved(Request, frozen=True):
-    """The answer is an error message, which is empty on success."""
+    """Register the daemon's DNS server with systemd-resolved. Returns an error message, or "" on success."""
 
     interface: Interface
     server: str
-    """This only chooses among the configured addresses of the DNS server."""
+    """Must be one of the configured addresses of the DNS server."""
     domains: tuple[Domain, ...]
     """Without any, the registration is reverted."""
 
@@ -94,7 +96,7 @@ class HasLegacyIptables(Request, frozen=True):
 
 
 class ChangeIptables(Request, frozen=True):
-    """Insert or delete one accept rule. The answer is an error message, which is empty on success."""
+    """Insert or delete one accept rule. Returns an error message, which is empty on success."""
 
     program: Annotated[str, Meta(pattern=r"\Aip6?tables(-legacy)?\Z")]
     action: Annotated[str, Meta(pattern=r"\A-[ID]\Z")]
@@ -114,7 +116,7 @@ class PolicyOpening(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class EnsurePolicy(Request, frozen=True):
-    """`firewalld.Policy.ensure`. The answer is its result, and the commands for the user of each opening."""
+    """Call `firewalld.Policy.ensure`. Returns its result, and `commands_for_user` for each opening."""
 
     openings: list[PolicyOpening]
     manage: bool
@@ -122,22 +124,22 @@ class EnsurePolicy(Request, frozen=True):
 
 
 class OpenTun(Request, frozen=True):
-    """The answer has a descriptor of /dev/net/tun."""
+    """Returns a descriptor of /dev/net/tun."""
 
 
 class BindWireGuardSocket(Request, frozen=True):
-    """The answer has the descriptor of a socket in /run/wireguard, for a new wireguard-go of the daemon's user."""
+    """Returns the descriptor of a socket in /run/wireguard, for a new wireguard-go of the daemon's user."""
 
     interface: Interface
 
 
 class ConnectToWireGuard(Request, frozen=True):
-    """The answer has the descriptor of a connection to a wireguard-go that root has started."""
+    """Returns the descriptor of a connection to a wireguard-go that root has started."""
 
     interface: Interface
 
 
 class RemoveWireGuardSocket(Request, frozen=True):
-    """If a wireguard-go of root listens on the socket, that process is ended, too."""
+    """If a wireguard-go of root listens on the socket, that process is terminated, too."""
 
     interface: Interface

@@ -1,4 +1,4 @@
-"""Reports the state of this process to a service manager, if that asks for it: sd_notify(3)."""
+"""Reports readiness and watchdog pings to the service manager, by the protocol of sd_notify(3)."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from smeg.schedule import Schedule
 READY = "READY=1"
 STOPPING = "STOPPING=1"
 READY_TIMEOUT = 10.0
-"""Seconds that a start may wait until addresses are usable."""
+"""The longest time that readiness waits for usable addresses, in seconds."""
 POLL_EVERY = 0.05
 
 
@@ -30,7 +30,7 @@ def notify(state: str) -> None:
 
 
 class Watchdog:
-    """Tells the service manager at intervals that this process still works, if the manager asks for that."""
+    """Sends `WATCHDOG=1` four times per watchdog period, if the service manager has set one."""
 
     def __init__(self) -> None:
         microseconds = os.environ.get("WATCHDOG_USEC", "")
@@ -48,19 +48,19 @@ class Watchdog:
 
 
 def notify_ready(interfaces: Collection[str]) -> None:
-    """Report that this service is ready, as soon as programs can bind the addresses of these interfaces, or after
+    """Report that this service is ready, as soon as other services can bind the addresses of these interfaces, or after
     `READY_TIMEOUT`. Does not block. Services that need the addresses start only then."""
     if "NOTIFY_SOCKET" in os.environ:
         threading.Thread(target=_await_addresses, args=(frozenset(interfaces),), name="ready", daemon=True).start()
 
 
 def _await_addresses(interfaces: frozenset[str]) -> None:
-    end = time.monotonic() + READY_TIMEOUT
-    while time.monotonic() < end and not interfaces <= _usable():
+    deadline = time.monotonic() + READY_TIMEOUT
+    while time.monotonic() < deadline and not interfaces <= _usable_interfaces():
         time.sleep(POLL_EVERY)
     notify(READY)
 
 
-def _usable() -> set[str]:
-    """The interfaces with an address that programs can bind."""
+def _usable_interfaces() -> set[str]:
+    """The interfaces with an address that can be bound."""
     return {each.interface for each in ipv6_addresses() if each.is_routable and not each.tentative}

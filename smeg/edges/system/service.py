@@ -1,7 +1,6 @@
-"""Keeps smeg-node running on this machine, by systemd if it runs here, and otherwise as a background process.
+"""Starts and stops smeg-node as a systemd service, or as a background process on a machine without systemd.
 
-A background process survives the end of the terminal, but not a restart of the machine. `smeg-api` runs under systemd
-only.
+A background process survives a logout, but not a reboot. `smeg-api` runs only under systemd.
 """
 
 from __future__ import annotations
@@ -29,19 +28,19 @@ from smeg.errors import LocalError, Problem
 
 NAME = "smeg-node"
 API = "smeg-api"
-"""The program, and also its user and group."""
+"""The name of the executable, and of its user and group."""
 API_TOKEN_FILE = Path("/var/lib/smeg-api/token")
 _COMPANIONS = {NAME: ("smeg-exit",)}
-"""The units that are installed, enabled and removed together with that of a program."""
-_ADDITIONS = {NAME: {"nftables.service.d/smeg-exit.conf": "nftables.conf"}}
-"""The additions to the units of other programs: their paths in a folder of units, and the files with their text."""
+"""The units that are installed, enabled and removed together with a main unit."""
+_DROP_INS = {NAME: {"nftables.service.d/smeg-exit.conf": "nftables.conf"}}
+"""Drop-ins for foreign units: the path below a unit folder, and the shipped file with its text."""
 UNITS = Path("/usr/local/lib/systemd/system")
 """The folder for units of installations without a package. An administrator's units in /etc take precedence:
 systemd.unit(5)."""
-_IN_UNIT = "/opt/smegmesh/bin/"
-"""The path of the programs in the units that smegmesh ships. `unit_text` replaces it."""
-_BOOTED = Path("/run/systemd/system")
-"""This folder exists while systemd runs the machine: sd_booted(3). It may also contain units."""
+_SHIPPED_BIN = "/opt/smegmesh/bin/"
+"""The path of the executables in the shipped units. `unit_text` replaces it."""
+_RUNTIME_UNITS = Path("/run/systemd/system")
+"""The folder for runtime units. It exists if the machine was booted with systemd: sd_booted(3)."""
 _ENABLED = Path("/etc/systemd/system")
 """The folder with links to the units that start at boot."""
 _HIDDEN = ("/home", "/root", "/run/user", "/tmp", "/var/tmp")
@@ -56,9 +55,9 @@ _MAX_LOG = 1024 * 1024
 
 
 def program(name: str = NAME) -> Path:
-    """The path of a program of this installation. Raises `LocalError` (`program-missing`)."""
-    beside = programs_folder() / name
-    found = str(beside) if os.access(beside, os.X_OK) else shutil.which(name)
+    """The path of an executable of this installation. Raises `LocalError` (`program-missing`)."""
+    sibling = programs_folder() / name
+    found = str(sibling) if os.access(sibling, os.X_OK) else shutil.which(name)
     if found is None:
         raise LocalError("program-missing", f"{name} is not installed next to smeg-cli", "install smegmesh again")
     return Path(found)
@@ -66,7 +65,7 @@ def program(name: str = NAME) -> Path:
 
 def unit_text(name: str = NAME) -> str:
     """The unit for systemd, with the path of this installation's program."""
-    return re.sub(rf"{_IN_UNIT}([\w-]+)", lambda found: str(program(found[1])), _shipped(f"{name}.service"))
+    return re.sub(rf"{_SHIPPED_BIN}([\w-]+)", lambda found: str(program(found[1])), _shipped(f"{name}.service"))
 
 
 def _shipped(file: str) -> str:
@@ -74,24 +73,23 @@ def _shipped(file: str) -> str:
 
 
 class Systemd:
-    """One program as a service of systemd."""
+    """Manages the systemd service `name`."""
 
     def __init__(self, name: str = NAME) -> None:
         self._name = name
         self._unit = f"{name}.service"
         self._companions = _COMPANIONS.get(name, ())
-        self._additions = _ADDITIONS.get(name, {})
+        self._drop_ins = _DROP_INS.get(name, {})
         self.log = f"journalctl --unit {name}"
-        """The command that shows why the program did not start."""
+        """The command that shows why the service did not start."""
 
     @property
     def at_boot(self) -> bool:
-        """Whether the program can start at boot. systemd keeps the list of such units in `/etc`, which may be
-        read-only."""
-        return can_write(_ENABLED) and not self._unit_file().startswith(str(_BOOTED))
+        """Whether the service can be enabled. That needs a writable `/etc`, and a unit outside `/run`."""
+        return can_write(_ENABLED) and not self._unit_file().startswith(str(_RUNTIME_UNITS))
 
     def enable_at_boot(self) -> None:
-        """Start the program at every boot from now on, if possible."""
+        """Start the service at every boot from now on, if possible."""
         self._install_units()
         if self.at_boot:
             _systemctl("enable", self._unit)
@@ -108,8 +106,7 @@ class Systemd:
         self._launch("restart")
 
     def _launch(self, how: str) -> None:
-        """Run `systemctl start` or `restart`, which waits until the program works. Raises `LocalError` with the reason
-        if it failed."""
+        """Run `systemctl start` or `restart`, which waits for readiness. Raises `LocalError` with the cause."""
         try:
             _systemctl(how, self._unit)
         except LocalError:
@@ -118,12 +115,12 @@ class Systemd:
             raise
 
     def stop(self) -> None:
-        """Stop the program until the next boot."""
+        """Stop the service until the next boot."""
         if self.installed:
             _systemctl("stop", self._unit)
 
     def remove(self) -> bool:
-        """Stop the program, and do not start it any more. Returns False if it was not installed."""
+        """Stop, disable and uninstall the service. Returns False if it was not installed."""
         if not self.installed:
             return False
         _systemctl("stop", self._unit)
@@ -133,12 +130,12 @@ class Systemd:
         if self.at_boot:
             _systemctl("disable", self._unit)
         for name in (self._name, *self._companions):
-            for folder in (UNITS, _BOOTED):
+            for folder in (UNITS, _RUNTIME_UNITS):
                 (folder / f"{name}.service").unlink(missing_ok=True)
-        for addition in (folder / path for folder in (UNITS, _BOOTED) for path in self._additions):
-            addition.unlink(missing_ok=True)
-            if addition.parent.is_dir() and not any(addition.parent.iterdir()):
-                addition.parent.rmdir()
+        for drop_in in (folder / path for folder in (UNITS, _RUNTIME_UNITS) for path in self._drop_ins):
+            drop_in.unlink(missing_ok=True)
+            if drop_in.parent.is_dir() and not any(drop_in.parent.iterdir()):
+                drop_in.parent.rmdir()
         _systemctl("daemon-reload")
         return True
 
@@ -158,23 +155,22 @@ class Systemd:
         # Where /etc is read-only, no user can be added, and the daemon stays root.
         if self._name == NAME and can_write(Path("/etc/passwd")):
             _make_user(NAME, "/var/lib/smegmesh")
-        # Files in /run are lost at a restart of the machine, so they are the second choice.
-        folder = UNITS if can_write(UNITS) else _BOOTED
-        # Replace only a unit that smegmesh wrote here itself. A unit of an administrator or a package elsewhere stays
-        # unchanged.
+        # Files in /run are lost at a reboot, so they are the second choice.
+        folder = UNITS if can_write(UNITS) else _RUNTIME_UNITS
+        # Never replace a unit that an administrator or a package has installed elsewhere.
         if self._unit_file() not in ("", str(folder / self._unit)):
             return
         texts = {folder / f"{name}.service": unit_text(name) for name in (*self._companions, self._name)}
-        texts |= {folder / path: _shipped(file) for path, file in self._additions.items()}
-        changed = {own: text for own, text in texts.items() if not own.exists() or own.read_text() != text}
-        for own, text in changed.items():
-            _write(own, text)
+        texts |= {folder / path: _shipped(file) for path, file in self._drop_ins.items()}
+        changed = {path: text for path, text in texts.items() if not path.exists() or path.read_text() != text}
+        for path, text in changed.items():
+            _write(path, text)
         if changed:
             _systemctl("daemon-reload")
 
     def ended(self) -> Problem | None:
-        """Why the program could not start; None while it may still start."""
-        # After a failure, systemd restarts the program again and again.
+        """Why the service failed to start; None while it may still start."""
+        # After a failure, systemd restarts the service again and again.
         if _query("show", "--property=SubState", "--value", self._unit) not in ("failed", "auto-restart"):
             return None
         if _query("show", "--property=ExecMainStatus", "--value", self._unit) == _NOT_EXECUTED and (
@@ -182,7 +178,7 @@ class Systemd:
         ):
             return hidden
         invocation = _query("show", "--property=InvocationID", "--value", self._unit)
-        # The journal may not have read the program's last lines yet.
+        # The journal may not have read the service's last lines yet.
         _run(("journalctl", "--sync"))
         output = _run(("journalctl", "--output=cat", f"_SYSTEMD_INVOCATION_ID={invocation}")).stdout
         return parse_startup_error(output, f"systemd reports that {self._name} has failed", self.log)
@@ -232,7 +228,7 @@ class Background:
             ) from error
 
     def restart(self) -> None:
-        """SIGUSR1 ends the daemon, and leaves the tunnels and everything else for the next one."""
+        """SIGUSR1 stops the daemon, and leaves the tunnels and routes for its successor."""
         self._stop(signal.SIGUSR1)
         self.start()
 
@@ -247,7 +243,7 @@ class Background:
         pid = _listener_pid(self._control)
         if pid is None:
             return False
-        # If the daemon takes too long, its own alarm ends it. A daemon that hangs sets no alarm.
+        # If the daemon takes too long, its own SIGALRM kills it. A daemon that hangs sets no alarm.
         process = OtherProcess.find(pid)
         if process and not (process.end(how, MAX_SHUTDOWN_SECONDS) or process.end(signal.SIGKILL, 5.0)):
             message = f"{NAME} (process {pid}) has not ended, even after SIGKILL"
@@ -273,8 +269,7 @@ def hidden_from_service(name: str, files: Sequence[Path]) -> Problem | None:
 
 
 def parse_startup_error(output: str, otherwise: str, log: str) -> Problem:
-    """The problem in the last lines of the program's output, or `otherwise` if it ends without an error message. `log`
-    is the command that shows more."""
+    """The error at the end of the daemon's output, or else the message `otherwise`. `log` is a command for the hint."""
     found = _ERROR.search(output)
     message, hint = found.groups() if found is not None else (otherwise, None)
     return Problem("start-failed", f"{NAME} did not start: {message}", hint or f"see `{log}`")
@@ -289,7 +284,7 @@ def service(control: Path, log: Path) -> Service:
 
 
 def _systemd_runs() -> bool:
-    return _BOOTED.is_dir() and shutil.which("systemctl") is not None
+    return _RUNTIME_UNITS.is_dir() and shutil.which("systemctl") is not None
 
 
 def api_service() -> Systemd | None:

@@ -1,4 +1,4 @@
-"""Socket options and calls that Python's `socket` module lacks."""
+"""Provides the socket options and helpers that Python's `socket` module lacks."""
 
 from __future__ import annotations
 
@@ -50,14 +50,14 @@ def parse_address(host: str) -> IPv4Address | IPv6Address | None:
 def underlay_socket(family: socket.AddressFamily, kind: int) -> socket.socket:
     """A socket whose packets bypass all meshes, because they have the same firewall mark as WireGuard's own. Without
     the privilege to set a mark, it is an ordinary socket."""
-    made = socket.socket(family, kind)
+    created = socket.socket(family, kind)
     with suppress(PermissionError):
-        made.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
-    return made
+        created.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, DIRECT_MARK)
+    return created
 
 
 def set_receive_buffer(receiver: socket.socket, size: int) -> None:
-    """Let so many bytes wait at a socket. Without the capability NET_ADMIN, `net.core.rmem_max` is the limit."""
+    """Set the buffer size in bytes. Without the capability NET_ADMIN, `net.core.rmem_max` is the limit."""
     try:
         receiver.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, size)
     except PermissionError:
@@ -65,7 +65,7 @@ def set_receive_buffer(receiver: socket.socket, size: int) -> None:
 
 
 def set_send_buffer(sender: socket.socket, size: int) -> None:
-    """Let so many bytes wait to be sent. Without the capability NET_ADMIN, `net.core.wmem_max` is the limit."""
+    """Set the buffer size in bytes. Without the capability NET_ADMIN, `net.core.wmem_max` is the limit."""
     try:
         sender.setsockopt(socket.SOL_SOCKET, _SO_SNDBUFFORCE, size)
     except PermissionError:
@@ -73,7 +73,7 @@ def set_send_buffer(sender: socket.socket, size: int) -> None:
 
 
 def attach_filter(receiver: socket.socket, program: Sequence[Instruction]) -> None:
-    """Have the kernel cut each packet to the length that a BPF program returns. With 0 the packet is dropped."""
+    """Attach a classic BPF filter. The kernel truncates each packet to the length that it returns; 0 drops it."""
     code = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *instruction) for instruction in program))
     receiver.setsockopt(socket.SOL_SOCKET, _SO_ATTACH_FILTER, struct.pack("@HP", len(program), ctypes.addressof(code)))
 
@@ -86,14 +86,14 @@ def accept_only_icmp6_type(receiver: socket.socket, icmp_type: int) -> None:
 
 
 def is_readable(receiver: socket.socket, seconds: float) -> bool:
-    """Wait up to so many seconds for data or an error. Unlike select(2), poll(2) takes any descriptor."""
+    """Wait up to `seconds` for data or an error. Unlike select(2), poll(2) takes any descriptor."""
     poll = select.poll()
     poll.register(receiver, select.POLLIN)
     return bool(poll.poll(max(0.0, seconds) * 1000))
 
 
 def discard_waiting(receiver: socket.socket) -> bool:
-    """Discard the packets that wait at a non-blocking socket. Returns whether there were any."""
+    """Discard the packets queued on a non-blocking socket. Returns whether there were any."""
     for count in range(_MAX_DRAINED):
         try:
             receiver.recv(1)

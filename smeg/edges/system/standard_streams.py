@@ -1,5 +1,4 @@
-"""Handles standard streams in an unusual state: closed, not writable, or connected to a file that has been moved
-away."""
+"""Handles standard streams that are closed or unwritable, or whose log file has been rotated."""
 
 from __future__ import annotations
 
@@ -15,7 +14,7 @@ from typing import Any
 import click
 
 _STREAMS = (("stdin", "r"), ("stdout", "w"), ("stderr", "w"))
-_REFUSED = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF})
+_WRITE_ERRORS = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG, errno.EIO, errno.EBADF})
 
 
 def open_closed_streams() -> None:
@@ -32,7 +31,7 @@ def open_closed_streams() -> None:
 
 def is_output_error(error: BaseException) -> bool:
     """Whether an exception means that standard output or standard error could not be written."""
-    return isinstance(error, OSError) and error.filename is None and error.errno in _REFUSED
+    return isinstance(error, OSError) and error.filename is None and error.errno in _WRITE_ERRORS
 
 
 def drop_unwritten() -> None:
@@ -42,14 +41,14 @@ def drop_unwritten() -> None:
             stream.flush()
         except (OSError, ValueError):
             with suppress(OSError, ValueError):
-                nowhere = os.open(os.devnull, os.O_WRONLY)
-                os.dup2(nowhere, stream.fileno())
-                os.close(nowhere)
+                devnull = os.open(os.devnull, os.O_WRONLY)
+                os.dup2(devnull, stream.fileno())
+                os.close(devnull)
 
 
 @contextmanager
 def exit_on_output_error() -> Iterator[None]:
-    """End the program without a traceback when its output cannot be written."""
+    """Exit without a traceback when its output cannot be written."""
     try:
         yield
     except OSError as error:
@@ -60,20 +59,18 @@ def exit_on_output_error() -> Iterator[None]:
 
 
 class OutputFiles:
-    """The files to which standard output and standard error are redirected. Programs such as logrotate move them away
-    and expect the next lines in new files."""
+    """The files to which standard output and standard error are redirected. Tools such as logrotate move them away and
+    expect the next lines in new files."""
 
     def __init__(self) -> None:
         self._paths: dict[int, str] = {}
         for descriptor in (1, 2):
             with suppress(OSError):
                 status, path = os.fstat(descriptor), os.readlink(f"/proc/self/fd/{descriptor}")
-                # If the file was deleted, the kernel appends " (deleted)" to the path, so `stat` fails or finds another
-                # file.
+                # For a deleted file, the path ends in " (deleted)", so `stat` fails or finds another file.
                 if stat.S_ISREG(status.st_mode) and os.path.samestat(status, os.stat(path)):
                     self._paths[descriptor] = path
-                    # If a program truncates the file instead, the next line must go to its beginning, and not to the
-                    # old position.
+                    # With logrotate's `copytruncate`, the next line must go to the new end of the file.
                     fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL) | os.O_APPEND)
 
     def reopen(self) -> None:
@@ -99,7 +96,7 @@ def _create_alike(path: str, other: os.stat_result) -> int:
 
 
 class Program(click.Command):
-    """A click command that is a program of its own. It ends without a traceback if its output cannot be written."""
+    """A top-level click command that exits without a traceback if its output cannot be written."""
 
     def main(self, *args: Any, **extra: Any) -> Any:
         open_closed_streams()

@@ -1,4 +1,4 @@
-"""Reads the files of /proc and /sys."""
+"""Reads sysctls, and other files in /proc and /sys."""
 
 from __future__ import annotations
 

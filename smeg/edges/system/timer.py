@@ -1,4 +1,4 @@
-"""Measures for how long this host has been suspended. The monotonic clock stands still meanwhile."""
+"""Measures how long this host has been suspended: CLOCK_BOOTTIME counts that time, and CLOCK_MONOTONIC does not."""
 
 from __future__ import annotations
 

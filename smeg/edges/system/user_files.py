@@ -22,11 +22,9 @@ def new_file(path: Path, mode: int) -> Iterator[Callable[[str | bytes], None]]:
 
     Yields a function that writes into it. If the block raises an exception, the file is removed.
 
-    A private file belongs to the user who has called `sudo`, if there is one, because it is meant to be copied
-    elsewhere.
+    A private file belongs to the user who ran `sudo`, if there is one, because it is meant to be copied elsewhere.
 
-    Raises `LocalError`: `file-exists`, `file-failed`.
-    """
+    Raises `LocalError`: `file-exists`, `file-failed`."""
     try:
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC, mode)
     except FileExistsError:

@@ -1,5 +1,4 @@
-"""Finds out whether a file can be written. In containers and image-based systems, parts of the file system are
-read-only."""
+"""Checks whether a path is writable. Containers and image-based systems have partly read-only file systems."""
 
 from __future__ import annotations
 
@@ -9,5 +8,5 @@ from pathlib import Path
 
 def can_write(path: Path) -> bool:
     """Whether a file can be changed, or created together with its folders."""
-    there = next(each for each in (path, *path.parents) if each.exists())
-    return os.access(there, os.W_OK)
+    nearest_existing = next(each for each in (path, *path.parents) if each.exists())
+    return os.access(nearest_existing, os.W_OK)
