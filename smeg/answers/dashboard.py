@@ -78,19 +78,20 @@ class Dashboard:
         self.rights: DaemonPrivileges | None = None
         """The daemon's user and capabilities. None in the simulator."""
         self._started = started
-        self._supervised = m.SupervisorReport(())
+        self._supervision = m.SupervisorReport(())
         self._gossip_counters: dict[str, int] = {}
         self._uplink: m.UplinkChanged | None = None
         self._unrouted: frozenset[IPv6Network] = frozenset()
         """Networks that this node is configured to advertise, but to which its host has no route."""
         self._dns: m.DnsServed | None = None
         self._avoids_resolved = False
+        """Whether the DNS actor leaves systemd-resolved unconfigured, so that its names do not resolve here."""
         self._short_names: dict[str, m.ShortNamesDecided] = {}
         """By the actor that reported them."""
-        self._outside = ExternalDomains()
-        self._applied: dict[str, Mapping[str, str]] = {}
+        self._external_domains = ExternalDomains()
+        self._applied_domains: dict[str, Mapping[str, str]] = {}
         """The external DNS domains (`smeg-cli name accept`) that each name service has applied."""
-        self._names_in_force: dict[str, m.DnsRecordsApplied] = {}
+        self._record_reports: dict[str, m.DnsRecordsApplied] = {}
         """By the actor that reported them."""
         self._metrics_served: m.MetricsServed | None = None
         self._gossip_port = 0
@@ -109,14 +110,14 @@ class Dashboard:
     def _update(self, message: Message, view: MeshView | None, wall: int, now: float) -> Sequence[Event]:
         events = self._journal.update(message, view, wall)
         self._counters.count(message, view)
-        self._outside.update(message)
+        self._external_domains.update(message)
         match message:
             case m.MeshAnnounced():
                 self.meshes.setdefault(message.mesh, MeshView(message.mesh, message.name)).update(message, self.node)
             case m.MeshStopped():
                 self.meshes.pop(message.mesh, None)
             case m.SupervisorReport():
-                before, self._supervised = self._supervised, message
+                before, self._supervision = self._supervision, message
                 ended = {actor.name for actor in before.actors} - {actor.name for actor in message.actors}
                 self._forget_actors(ended)
             case m.Reconfigured():
@@ -135,9 +136,9 @@ class Dashboard:
             case m.ResolvedAvoided():
                 self._avoids_resolved = message.is_avoided
             case m.DomainsApplied():
-                self._applied[message.source] = message.domains
+                self._applied_domains[message.source] = message.domains
             case m.DnsRecordsApplied():
-                self._names_in_force[message.source] = message
+                self._record_reports[message.source] = message
             case m.ShortNamesDecided():
                 self._short_names[message.source] = message
             case m.MetricsServed():
@@ -172,7 +173,7 @@ class Dashboard:
             self._unrouted = frozenset()
         for actor in ended:
             self._short_names.pop(actor, None)
-            self._names_in_force.pop(actor, None)
+            self._record_reports.pop(actor, None)
             self._journal.problems.forget_actor(actor)
 
     def find(self, text: str) -> MeshView:
@@ -202,8 +203,7 @@ class Dashboard:
         return {"mesh": view.reference, "members": members, "statics": statics}
 
     def events(self, text: str | None, run: str | None, since: int | None, last: int | None) -> Events:
-        """The events in all meshes or in one. `since` is the number of the first event in this `run`. Without it, the
-        `last` events are returned."""
+        """The events of one mesh or all: from the number `since` in this `run`, or else the `last` ones."""
         newest = min(max(last or 0, 0), MAX_EVENTS)
         return self._journal.since(run or "", since, newest, self.find(text).name if text else "")
 
@@ -219,7 +219,7 @@ class Dashboard:
 
     def lookup(self, wall: int, mesh: str = "") -> Lookup:
         """A resolver for the names in one mesh, or in all meshes. Raises `LocalError`."""
-        return Lookup({view.id: view for view in self.matching(mesh)}, self._outside, self.zone, wall)
+        return Lookup({view.id: view for view in self.matching(mesh)}, self._external_domains, self.zone, wall)
 
     def route_reports(self, wall: int) -> RouteReports:
         expected = forecast(self.node, self._effective_policy(), self.meshes, (), wall)
@@ -228,25 +228,22 @@ class Dashboard:
     def _effective_policy(self) -> RoutePolicy:
         """The route policy, without the networks that this node does not reach at the moment."""
         reached = not self.policy.probed or (self._uplink is not None and self._uplink.reached)
-        behind = self.policy.behind - self._unrouted if reached else frozenset()
+        advertised = self.policy.behind - self._unrouted if reached else frozenset()
         shares = reachable_shares(self.policy.shares, self._unrouted)
-        return replace(self.policy, probed=False, awaits_host=False, behind=behind, shares=shares)
+        return replace(self.policy, probed=False, awaits_host=False, behind=advertised, shares=shares)
 
     def rules(self, text: str, wall: int) -> RulesReport:
         """The report on the access rules (ACL) of a mesh. Raises `LocalError`."""
         return RulesReport(self.find(text), {view.id: view.name for view in self.meshes.values()}, wall)
 
     def names(self, view: MeshView) -> NamesReport:
-        services = self._name_services
-        is_applied = all(self._applied.get(each) == self._outside.accepted for each in services)
+        services, domains = self._name_services, self._external_domains
+        is_applied = all(self._applied_domains.get(each) == domains.accepted for each in services)
         lacks_upstream = "dns" in services and self._dns is not None and self._dns.lacks_upstream
-        return NamesReport(
-            view, self._outside, self.zone, services, is_applied=is_applied, lacks_upstream=lacks_upstream
-        )
+        return NamesReport(view, domains, self.zone, services, is_applied=is_applied, lacks_upstream=lacks_upstream)
 
     def plan(self, text: str, without: Collection[str], wall: int) -> InterfacePlan:
-        """The configuration of a mesh's interface, and what would change, now or if some nodes were gone. Raises
-        `LocalError`."""
+        """A mesh's interface and its pending changes, as if the nodes `without` had failed. Raises `LocalError`."""
         view, gone = self.find(text), self._find_other_nodes(without)
         routes = view.routes
         if gone:
@@ -275,7 +272,7 @@ class Dashboard:
             "meshes": [mesh_row(view, self.node, self.dns_names()) for view in views],
             "actors": [
                 ActorRow(name=each.name, state=each.state, restarts=each.restarts, last_error=each.last_error)
-                for each in self._supervised.actors
+                for each in self._supervision.actors
             ],
             "gossip": _gossip_status(self._gossip_port, self._gossip_counters),
             "long_names": fqdn_only,
@@ -295,8 +292,8 @@ class Dashboard:
 
     @property
     def _name_services(self) -> NameServices:
-        actors = {actor.name for actor in self._supervised.actors} - ({"dns"} if self._avoids_resolved else set())
-        return {each: self._names_in_force.get(each) for each in ("hosts", "dns") if each in actors}
+        actors = {actor.name for actor in self._supervision.actors} - ({"dns"} if self._avoids_resolved else set())
+        return {each: self._record_reports.get(each) for each in ("hosts", "dns") if each in actors}
 
     @property
     def _short_names_in_force(self) -> m.ShortNamesDecided | None:
@@ -317,10 +314,8 @@ class Dashboard:
             found += unreachable_member_notes(view, self.node, now)
             found += tcp_fallback_notes(view, self.node, now)
             if not isolation_problems(view, self.node):
-                found += map(
-                    view.with_admin_hint,
-                    offline_member_notes(view, self.node, now, is_own_fault=is_explained(ALONE, reported)),
-                )
+                offline = offline_member_notes(view, self.node, now, is_own_fault=is_explained(ALONE, reported))
+                found += map(view.with_admin_hint, offline)
         found += general_notes(views, self.node, self._keys_without_backup, self.policy)
         found += withheld_notes(views, self.node, self.policy)
         found += short_name_notes(self._short_names_in_force, self._name)

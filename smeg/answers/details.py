@@ -40,14 +40,12 @@ def details(dashboard: Dashboard, text: str | None, mesh: str | None, now: float
 def _of_host(dashboard: Dashboard, host: Host, now: float, wall: int) -> Details:
     view, address = host.view, str(host.address)
     result: Details = {**_empty(view), "address": address}
-    key = view.table.at(host.address)
+    key, dns_names = view.table.at(host.address), dashboard.dns_names()
     if key is None:
-        devices = device_rows(view, dashboard.node, wall, dashboard.zone, dashboard.dns_names())
+        devices = device_rows(view, dashboard.node, wall, dashboard.zone, dns_names)
         (device,) = (row for row in devices if row["address"] == address)
         return {**result, "ipv4": device["ipv4"], "device": device}
-    (member,) = member_rows(
-        view, dashboard.node, (view.state_of(key),), now, wall, only=key, names=dashboard.dns_names()
-    )
+    (member,) = member_rows(view, dashboard.node, (view.state_of(key),), now, wall, only=key, names=dns_names)
     report, records = dashboard.names(view), view.facts.settings.given_names.by_key.values()
     names = [report.row(each)["name"] for each in records if each.target == key and not each.is_forwarded]
     return {**result, "ipv4": member.get("ipv4"), "member": member, "names": names}

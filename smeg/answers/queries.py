@@ -14,7 +14,7 @@ from smeg.answers.dashboard import Dashboard
 from smeg.answers.details import details
 from smeg.answers.members.device_files import DeviceFiles
 from smeg.answers.members.rows import device_rows
-from smeg.answers.routes.exits import exit_list as exits_answer
+from smeg.answers.routes.exits import exit_list
 from smeg.answers.routes.shares import share_list
 from smeg.answers.status.convergence import convergence
 from smeg.commands import devices, exits, members, meshes, names, node, routes, rules, shares
@@ -67,9 +67,8 @@ def _status(query: Query, arguments: InAnyMesh) -> node.Status:
 
 @answers(node.EVENTS)
 def _events(query: Query, arguments: node.EventsRequest) -> node.Events:
-    return query.dashboard.events(
-        arguments.get("mesh"), arguments.get("run"), arguments.get("since"), arguments.get("last")
-    )
+    mesh, run = arguments.get("mesh"), arguments.get("run")
+    return query.dashboard.events(mesh, run, arguments.get("since"), arguments.get("last"))
 
 
 @answers(meshes.LIST_MESHES)
@@ -106,7 +105,7 @@ def _device_template(query: Query, arguments: InMesh) -> devices.FileTemplate:
 
 @answers(exits.EXITS)
 def _exits(query: Query, arguments: NoArguments) -> exits.ExitList:
-    return exits_answer(query.dashboard.meshes.values(), query.dashboard.node, query.dashboard.policy)
+    return exit_list(query.dashboard.meshes.values(), query.dashboard.node, query.dashboard.policy)
 
 
 @answers(shares.SHARES)

@@ -43,8 +43,7 @@ class Config(FileConfig):
     meshes: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
     """The per-mesh overrides: by the name or id of the mesh, and then by field."""
     exit: ExitOverride = field(default_factory=ExitOverride)
-    """The runtime override of `smeg-cli exit`. It overrides `accept_defaults` and `advertise_defaults`. `exit_in_force`
-    merges it with the other keys."""
+    """The runtime override of `smeg-cli exit`, which beats `accept_defaults` and `advertise_defaults`."""
     shared: LocalShares = field(default_factory=LocalShares)
     """The subnets shared with `smeg-cli share`, in addition to `advertise`. `shared_in_force` adds the key `share`."""
     token: Secret | None = field(default=None, repr=False, kw_only=True)

@@ -49,8 +49,7 @@ class Key(Struct, frozen=True):
 
     @property
     def may_be_none(self) -> bool:
-        """Whether `none` is accepted for an empty list. In a route filter it would be ambiguous: all routes, or
-        none."""
+        """Whether `none` means an empty list. In a route filter it would be ambiguous: all routes, or none."""
         return self.max_values > 0 and self.type is not ROUTE_FILTER
 
 

@@ -13,8 +13,7 @@ from smeg.model.per_mesh_config import without_mesh
 
 
 def lint(text: str, source: str, meshes: Mapping[str, str] | None) -> list[str]:
-    """One `FILE:LINE: text` warning for each finding. `meshes` maps the ids of this node's meshes to their names, and
-    is None if they are unknown."""
+    """Returns `FILE:LINE: text` warnings. `meshes` maps the ids of this node's meshes to their names, if known."""
     parsed = read(text)
     warnings = []
     for endpoint in parsed.values.get("metrics_listen", ()):

@@ -37,8 +37,7 @@ _OF_ONE_MESH = _AllowedKeys(FOR_ONE_MESH)
 
 
 class ParsedFile(YamlReader):
-    """The parsed text: `values` by field of `Config`, the per-mesh overrides in `meshes`, and the errors in
-    `mistakes`."""
+    """The parsed text: `values` by field of `Config`, per-mesh overrides in `meshes`, and errors in `mistakes`."""
 
     def __init__(self, text: str) -> None:
         super().__init__(text)

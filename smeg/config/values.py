@@ -42,8 +42,7 @@ _ENDPOINT = re.compile(r"\[(?P<v6>[^\[\]]*)\](:(?P<port6>[0-9]{1,5}))?|(?P<host>
 
 @dataclass(frozen=True, slots=True)
 class PublicEndpoint:
-    """An IP address (without brackets) or a DNS name, with an optional port. In `publicEndpoint`, the default port is
-    `gossipPort`."""
+    """An IP address (without brackets) or a DNS name, and a port. For `publicEndpoint`, None means `gossipPort`."""
 
     host: str
     port: int | None = None

@@ -55,8 +55,7 @@ def value_text(value: Any) -> str:
 
 
 def commented(config: Config) -> str:
-    """A file with every key, its meaning, unit and default. Each key has the value from `config`, and is commented
-    out."""
+    """A file that documents every key, each with its value from `config` and commented out."""
     parts = [
         "# The configuration of smeg-node. Every line shows a default. To change one, remove the # before it\n"
         "# and edit the value. `smeg-cli config check FILE` finds mistakes.\n"
@@ -80,8 +79,7 @@ def _comment(text: str) -> str:
 
 
 def with_keys(text: str, values: Mapping[str, Any]) -> str:
-    """Replace the values of some keys in the text of a file. Each of these keys must take one line. Everything else
-    stays as it was."""
+    """Set some keys in the text of a file, and leave the rest as it is. Each of these keys must take one line."""
     lines = text.splitlines()
     line_numbers = ParsedFile(text).lines
     for name, value in values.items():

@@ -42,8 +42,7 @@ class YamlReader:
         self.mistakes.append((min(line, self._last_line), f"{path}{': ' if path else ''}{mistake}; {instead}"))
 
     def _root(self, max_length: int, syntax: str) -> MappingNode | None:
-        """The top-level mapping. None if the file is empty, invalid or too long. `syntax` is the text for "expected …"
-        in a syntax error."""
+        """The top-level mapping, or None if the file is empty or invalid. A syntax error says "expected `syntax`"."""
         node = compose(
             self._text, max_length, lambda line, mistake, hint: self.add_mistake(line, "", mistake, hint or syntax)
         )

@@ -47,20 +47,20 @@ def collect_facts(
     addresses = local_addresses()
     resolver_error = None
     if daemon is not None and daemon.zone:
-        resolver_error = _own_zone_error(f"_ns.{daemon.zone}", daemon.serves)
+        resolver_error = _own_zone_error(f"_ns.{daemon.zone}", daemon.dns_addresses)
     return Facts(
         version=__version__,
-        release=os.uname().release,
+        kernel_release=os.uname().release,
         root=os.geteuid() == 0,
         net_admin=_has_capability(_NET_ADMIN),
-        module=_module_state("wireguard"),
+        kernel_module=_module_state("wireguard"),
         program=find_program(config.wireguard_program),
-        tun=_tun_error(),
+        tun_error=_tun_error(),
         ipv6=ipv6_state() != "absent",
         ipv6_disabled=ipv6_state() == "off",
         forwarding=read_kernel_file(CONF / "all" / "forwarding") not in ("", "0"),
         can_forward_per_interface=(CONF / "default" / "force_forwarding").exists(),
-        listening=_bind_errors(config),
+        bind_errors=_bind_errors(config),
         synchronised=_is_clock_synchronised(),
         wall=time.time(),
         installed=Path(installed).stat().st_mtime,
@@ -68,7 +68,7 @@ def collect_facts(
         addresses=addresses,
         links=_interfaces_with(addresses),
         rules_removed=_networkd_removes_rules(),
-        names=_lookup_errors([*own, *names]),
+        lookup_errors=_lookup_errors([*own, *names]),
         resolver_error=resolver_error,
         daemon=daemon,
         daemon_error=daemon_error,

@@ -1,5 +1,4 @@
-"""Names a device's WireGuard config files. wg-quick and the apps name the tunnel after the file, and reject many
-names."""
+"""Names a device's WireGuard config files. wg-quick and the apps use that name for the tunnel, and reject many."""
 
 from __future__ import annotations
 
@@ -20,8 +19,7 @@ def is_valid_file_name(file: str) -> bool:
 
 
 def file_name(device: str, suffix: str = "") -> str:
-    """`device` is a DNS label. A name that has to be altered gets a hash suffix, so that similar names stay
-    distinct."""
+    """`device` is a DNS label. An altered name gets a hash suffix, so that similar names stay distinct."""
     name = readable(device)
     if is_valid_file_name(unchanged := f"{name}{suffix}.conf"):
         return unchanged

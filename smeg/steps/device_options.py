@@ -1,5 +1,4 @@
-"""Validates the user's options for a device's WireGuard config file: `--networks`, `--endpoint`, `--dns` and
-`--mtu`."""
+"""Validates the options for a device's WireGuard config file: `--networks`, `--endpoint`, `--dns` and `--mtu`."""
 
 from __future__ import annotations
 

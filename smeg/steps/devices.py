@@ -264,8 +264,7 @@ class RemovedDevice(DeletedDevice):
 
 
 def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
-    """Remove a device of this node, or else evict that of another peer. `text` is its name, `NAME.PEER`, its FQDN or an
-    address."""
+    """Remove a device of this node, or else evict that of another peer. `text`: name, `NAME.PEER`, FQDN or address."""
     name = _canonical_identifier(ask, mesh, text)
     if removed := _try_remove_own(ask, mesh, name):
         return removed
@@ -286,8 +285,7 @@ def remove_device(ask: Ask, mesh: str, text: str) -> RemovedDevice:
 
 
 def own_device_name(ask: Ask, mesh: str, text: str) -> str:
-    """The name of the device of this node that `text` means, as in `remove_device`. If there is no such device, the
-    daemon will refuse the result."""
+    """The name of this node's device that `text` refers to. An unknown name is left for the daemon to refuse."""
     if "." not in text and ":" not in text:
         return text
     name, rows = _canonical_identifier(ask, mesh, text), ask(LIST_DEVICES({"mesh": mesh}))["devices"]

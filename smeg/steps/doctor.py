@@ -1,5 +1,4 @@
-"""Gathers the facts for `smeg-cli doctor`: from the host, from the daemon, and from members that probe this host's
-ports.
+"""Gathers the facts for `smeg-cli doctor`: from the host, the daemon, and members that probe this host's ports.
 
 `smeg/answers/doctor/checks.py` turns the facts into findings with advice.
 """
@@ -49,11 +48,8 @@ class Checkup(TypedDict):
 
 
 def commands_to_open_ports(ask: Ask, code_port: int = 0) -> list[str]:
-    """The commands that open the active firewall for other members. Empty if its rules already allow the ports.
-
-    `code_port` is the TCP port that serves an invitation code, or 0. No member is asked to probe the ports, because
-    there may be no other member yet.
-    """
+    """The commands that open the active firewall for other members, judged by its rules alone, because there may be no
+    member yet to probe it. `code_port` is the TCP port that serves an invitation code, or 0."""
     config, _ = _config_or_defaults(None)
     return commands_to_open(_with_firewalls(_gather_facts(ask, config, code_port), config), config)
 
@@ -158,7 +154,7 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
         problems=tuple((each["message"], each["hint"]) for each in status.get("problems", ())),
         notes=tuple((each["message"], each["hint"]) for each in status.get("notes", ())),
         backends=frozenset(str(mesh["backend"]) for mesh in meshes if mesh.get("backend")),
-        serves=dns_addresses,
+        dns_addresses=dns_addresses,
         tunnels=tuple((str(mesh.get("interface")), mesh.get("port") or 0) for mesh in meshes),
         is_client=bool(meshes) and all(mesh.get("role") == "client" for mesh in meshes),
         has_public_peers=all(any(map(_is_other_public_peer, rows)) for _, rows in by_mesh),

@@ -20,8 +20,7 @@ from smeg.ports import in_words, inviter_ports
 CODE_SECONDS = 600
 """Seconds for which a code is valid."""
 CODE_TOKEN_SECONDS = 3600
-"""Seconds for which the token behind a code is valid. This is longer, because the clocks of two machines may differ by
-minutes."""
+"""The lifetime of the token that a code fetches. It is longer, to allow for clock skew."""
 
 
 def new_token(ask: Ask, arguments: InviteRequest) -> str:

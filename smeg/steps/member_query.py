@@ -21,8 +21,7 @@ OLD_FIELDS: Mapping[str, Callable[[MemberRow], Any]] = {
     "wgEndpoint": lambda row: next(iter(row.get("endpoints") or []), None),
     "type": lambda row: row.get("role"),
 }
-"""The field names of smegd, the predecessor of smegmesh. A field is added to the rows only if the expression uses
-it."""
+"""The field names of smegd, the predecessor of smegmesh. Each is added only if the expression uses it."""
 
 
 def search(expression: str, members: list[MemberRow]) -> Any:

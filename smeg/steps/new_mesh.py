@@ -29,8 +29,7 @@ def create_mesh(ask: Ask, name: str, ipv4: str | None = None) -> JoinedMesh:
 
 
 def _unused_range(mesh_id: str) -> str:
-    """The IPv4 network derived from the mesh id, or another one if it overlaps a route of this host. `NO_IPV4` if none
-    is free."""
+    """The IPv4 network derived from the mesh id, or another if it overlaps a local route. `NO_IPV4` if none is free."""
     derived = derived_network(mesh_id)
     routed = routed_ipv4()
     if not any(map(derived.overlaps, routed)):

@@ -36,8 +36,7 @@ def share_warnings(
 
 
 def _default_route_warning(network: Network, routes: Collection[ListedRoute]) -> Iterator[Problem]:
-    """Warn if only a default route, including that of a full-tunnel VPN, leads to the subnet. This can be intended, as
-    for another subnet in a cloud."""
+    """Warn if only a default route (or a full-tunnel VPN) leads to the subnet. In a cloud, that may be intended."""
     outside = (each for each in routes if not each.interface.startswith(MESH_PREFIX) and each.interface != DEAD_END)
     usable = [each for each in outside if each.kind in ("unicast", "local") and not each.is_own]
     if usable and all(each.is_wide for each in usable):

@@ -1,5 +1,4 @@
-"""Makes this host a subnet router (`smeg-cli share`): checks for conflicts, gets the permission, and shares the
-subnet."""
+"""Makes this host a subnet router (`smeg-cli share`), after checking for conflicts and getting the permission."""
 
 from __future__ import annotations
 

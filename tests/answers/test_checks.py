@@ -36,23 +36,23 @@ def arrivals(**arrived: bool) -> tuple[MeshPortTest, ...]:
 
 WELL = Facts(
     version="1.0",
-    release="6.18",
+    kernel_release="6.18",
     root=True,
     net_admin=True,
-    module="loaded",
+    kernel_module="loaded",
     program=None,
-    tun="",
+    tun_error="",
     ipv6=True,
     ipv6_disabled=False,
     forwarding=False,
     can_forward_per_interface=True,
-    listening={("tcp", 51800): "", ("udp", 51820): ""},
+    bind_errors={("tcp", 51800): "", ("udp", 51820): ""},
     synchronised=True,
     wall=2.0,
     installed=1.0,
     link=("eth0", 1500),
     addresses=("2600::1",),
-    names={"a.example": ""},
+    lookup_errors={"a.example": ""},
     daemon=DaemonFacts("1.0", 51800, rights={"user": "smeg-node", "capabilities": [], "helper": True, "why_root": ""}),
 )
 
@@ -71,7 +71,7 @@ def states_by_topic(found: Facts, text: str = "") -> dict[str, State]:
 
 
 def test_wireguard_is_good_if_the_daemon_has_real_interfaces() -> None:
-    blind = replace(WELL, module=None, tun=None)
+    blind = replace(WELL, kernel_module=None, tun_error=None)
     assert states_by_topic(blind)["wireguard"] is State.WRONG
     working = replace(blind, daemon=DaemonFacts("1.0", 51800, backends=frozenset({"userspace"})))
     assert states_by_topic(working)["wireguard"] is State.GOOD
@@ -83,7 +83,9 @@ def test_wireguard_is_good_if_the_daemon_has_real_interfaces() -> None:
     ("tun", "remedy"), [(None, "give a container /dev/net/tun"), ("Permission denied", "chmod 666 /dev/net/tun")]
 )
 def test_wireguard_go_without_a_usable_device_gets_the_remedy_for_containers(tun: str | None, remedy: str) -> None:
-    contained = replace(WELL, module=None, program="wireguard-go", tun=tun, daemon=DaemonFacts("1.0", 51800))
+    contained = replace(
+        WELL, kernel_module=None, program="wireguard-go", tun_error=tun, daemon=DaemonFacts("1.0", 51800)
+    )
     (found,) = [each for each in findings(contained, CONFIG) if each.topic == "wireguard"]
     assert found.state is State.WRONG
     assert remedy in found.hint
@@ -106,12 +108,12 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
         ),
         ({"daemon": DaemonFacts("0.9", 51800)}, "", "version", State.WARNING),
         ({"daemon": DaemonFacts("1.0", 1, (("no device", ""),))}, "", "daemon", State.WRONG),
-        ({"module": None}, "", "wireguard", State.WRONG),
-        ({"module": None, "program": "/bin/wireguard-go", "tun": None}, "", "wireguard", State.WRONG),
-        ({"module": None, "program": "/bin/wireguard-go"}, "", "wireguard", State.GOOD),
-        ({"module": None, "program": "/bin/wireguard-go"}, "backend: kernel", "wireguard", State.WRONG),
+        ({"kernel_module": None}, "", "wireguard", State.WRONG),
+        ({"kernel_module": None, "program": "/bin/wireguard-go", "tun_error": None}, "", "wireguard", State.WRONG),
+        ({"kernel_module": None, "program": "/bin/wireguard-go"}, "", "wireguard", State.GOOD),
+        ({"kernel_module": None, "program": "/bin/wireguard-go"}, "backend: kernel", "wireguard", State.WRONG),
         (
-            {"module": None, "program": "/bin/wireguard-go", "slow_program": ("0.0.1", False)},
+            {"kernel_module": None, "program": "/bin/wireguard-go", "slow_program": ("0.0.1", False)},
             "",
             "wireguard",
             State.WARNING,
@@ -130,10 +132,10 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
         ({"forwarding": True}, "advertiseDefaults: true", "forwarding", State.GOOD),
         ({"can_forward_per_interface": False}, "role: client", "forwarding", State.GOOD),
         ({"can_forward_per_interface": False}, "metered: true", "forwarding", State.GOOD),
-        ({"daemon": None, "listening": {("tcp", 51800): "in use"}}, "metered: true", "ports", State.GOOD),
-        ({"daemon": None, "listening": {("tcp", 51800): "in use"}}, "", "ports", State.WRONG),
-        ({"daemon": None, "listening": {("udp", 51820): "in use"}}, "", "ports", State.WARNING),
-        ({"listening": {("tcp", 51800): "in use"}}, "", "ports", State.GOOD),
+        ({"daemon": None, "bind_errors": {("tcp", 51800): "in use"}}, "metered: true", "ports", State.GOOD),
+        ({"daemon": None, "bind_errors": {("tcp", 51800): "in use"}}, "", "ports", State.WRONG),
+        ({"daemon": None, "bind_errors": {("udp", 51820): "in use"}}, "", "ports", State.WARNING),
+        ({"bind_errors": {("tcp", 51800): "in use"}}, "", "ports", State.GOOD),
         ({"addresses": ()}, "", "endpoint", State.WRONG),
         ({"addresses": ("10.0.0.1", "fd00::1")}, "", "endpoint", State.GOOD),
         ({"addresses": ("10.0.0.1", "fd00::1")}, "role: peer", "endpoint", State.WARNING),
@@ -157,15 +159,15 @@ def test_every_check_has_a_result_on_a_healthy_host() -> None:
         ({"firewalls": (Firewall("Docker", False),)}, "", "firewall", State.GOOD),
         ({"firewalls": (Firewall("ufw", False, outgoing=("ufw allow out 1/tcp",)),)}, "", "firewall", State.WARNING),
         ({"firewall_errors": ("not permitted",)}, "", "firewall", State.UNKNOWN),
-        ({"names": {"a.example": "no such name", "b.example": ""}}, "", "dns", State.WRONG),
+        ({"lookup_errors": {"a.example": "no such name", "b.example": ""}}, "", "dns", State.WRONG),
         (
-            {"resolver_error": "no such name", "daemon": DaemonFacts("1.0", 1, serves=("[::1]:53",))},
+            {"resolver_error": "no such name", "daemon": DaemonFacts("1.0", 1, dns_addresses=("[::1]:53",))},
             "",
             "dns",
             State.WARNING,
         ),
         (
-            {"resolver_error": "", "daemon": DaemonFacts("1.0", 1, serves=("[::1]:53",)), "names": {}},
+            {"resolver_error": "", "daemon": DaemonFacts("1.0", 1, dns_addresses=("[::1]:53",)), "lookup_errors": {}},
             "",
             "dns",
             State.GOOD,
@@ -283,9 +285,9 @@ def test_without_a_test_the_active_firewall_and_its_commands_are_named(test: Mes
 @given(
     st.fixed_dictionaries(
         {
-            "module": st.sampled_from(["loaded", "there", None]),
+            "kernel_module": st.sampled_from(["loaded", "there", None]),
             "program": st.sampled_from(["/bin/wireguard-go", None]),
-            "tun": st.sampled_from(["", "denied", None]),
+            "tun_error": st.sampled_from(["", "denied", None]),
             "ipv6": st.booleans(),
             "forwarding": st.booleans(),
             "can_forward_per_interface": st.booleans(),
@@ -295,7 +297,7 @@ def test_without_a_test_the_active_firewall_and_its_commands_are_named(test: Mes
             "daemon": st.sampled_from([None, DaemonFacts("1.0", 0), DaemonFacts("2.0", 5, (("p", ""),))]),
             "firewalls": st.sampled_from([(), (UFW,)]),
             "tests": st.builds(arrivals, tcp=st.booleans(), udp=st.booleans(), ping=st.booleans()) | st.just(()),
-            "names": st.dictionaries(st.text(max_size=3), st.sampled_from(["", "gone"]), max_size=2),
+            "lookup_errors": st.dictionaries(st.text(max_size=3), st.sampled_from(["", "gone"]), max_size=2),
         }
     ),
     st.sampled_from(["", "role: client", "backend: userspace", "advertiseRoutes: true", "gossipPort: 0"]),
@@ -309,7 +311,7 @@ def test_every_warning_and_error_has_a_hint(changes: dict[str, Any], text: str) 
 def test_a_user_who_may_not_ask_the_daemon_is_not_told_that_its_port_is_taken() -> None:
     refused = Problem("no-permission", "user 1000 has no permission", "run this as root")
     taken = {("tcp", 51800): "Address already in use", ("udp", 51820): "Address already in use"}
-    seen = replace(WELL, daemon=None, net_admin=False, listening=taken)
+    seen = replace(WELL, daemon=None, net_admin=False, bind_errors=taken)
     assert (states_by_topic(seen)["ports"], states_by_topic(seen)["permission"]) == (State.WRONG, State.WARNING)
     found = states_by_topic(replace(seen, daemon_error=refused))
     assert found["ports"] is State.UNKNOWN
@@ -322,7 +324,7 @@ def test_a_port_that_is_taken_is_seen_on_this_host() -> None:
         taken.listen()
         port = taken.getsockname()[1]
         found = collect_facts(config(f'gossipPort: {port}\ngossipAddress: "::1"'), None, None, [])
-    assert found.listening["tcp", port]
+    assert found.bind_errors["tcp", port]
     assert found.version == __version__
     assert found.wall > found.installed
 

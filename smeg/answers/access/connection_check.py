@@ -37,8 +37,7 @@ class ConnectionCheck:
         self._other_meshes = {each: name for each, name in meshes.items() if each != mesh}
 
     def answer(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> AccessVerdict:
-        """`resolve` replaces the name of a DNS record by its target. Keywords and groups of the rules take precedence
-        over DNS records. Raises `LocalError`."""
+        """`resolve` maps a DNS record's name to its target, unless it is a keyword or group. Raises `LocalError`."""
         try:
             services = read_service(port) if port else EVERYTHING
         except ValueError as error:
@@ -71,8 +70,7 @@ class ConnectionCheck:
         }
 
     def _stale_binding_note(self, host: Entity) -> str:
-        """Rules bind names to node ids when they are signed. Explain if this member's name is bound to an older
-        node."""
+        """Signing binds the names in the rules to node ids. Explain if this member's name is bound to an older node."""
         ids = self._signed.names.get(host.name, ())
         if host.kind is not Kind.MEMBER or not ids or host.id in ids:
             return ""

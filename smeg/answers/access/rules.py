@@ -1,5 +1,4 @@
-"""Reports on a mesh's access rules (ACL): their text, which members enforce them, and the effect of a proposed
-change."""
+"""Reports on a mesh's access rules (ACL): their text, who enforces them, and the effect of a proposed change."""
 
 from __future__ import annotations
 
@@ -103,8 +102,7 @@ class RulesReport:
         return founders[0] if len(founders) == 1 else "an admin"
 
     def _enforcement_rows(self, signed: SignedRules) -> list[EnforcingMember]:
-        """A row for each member. Versions before `FIXED_IN` have a bug that makes them allow too much under some
-        rules."""
+        """A row for each member. A bug makes versions before `FIXED_IN` allow too much under some rules."""
         table = self._view.table
         older = {key for key, member in table.items() if is_before(member.record, FIXED_IN)}
         holes = wrongly_allowed(signed.access(self._entities), older) if older and signed.text is not None else {}
@@ -138,8 +136,7 @@ class RulesReport:
         }
 
     def check(self, text: str, connection: Incoming | None = None) -> CheckedRules:
-        """Validate proposed rules, and list the access that members would gain or lose. `connection` is the user's own
-        ssh session, for a lockout warning."""
+        """Validate proposed rules, and diff their effect. `connection` is the user's ssh session, to detect lockout."""
         former = map(node_id, self._view.former_members.nodes())
         checked = check_proposal(text, self._entities, self._meshes, rules_of(self._current), former)
         signed = checked.signed
@@ -165,8 +162,7 @@ class RulesReport:
         }
 
     def why(self, source: str, destination: str, port: str, resolve: Callable[[str], str] = str) -> Allowed:
-        """Whether the rules allow a connection, and by which rule. `resolve` replaces the name of a DNS record by its
-        target. Raises `LocalError`."""
+        """Whether the rules allow a connection, and by which rule. See `ConnectionCheck.answer`."""
         signed = rules_of(self._current)
         meshes = {self._view.id: self._view.name, **self._meshes}
         question = ConnectionCheck(signed, self._entities, self._view.id, meshes, self._view.pruned)

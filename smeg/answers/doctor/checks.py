@@ -72,29 +72,29 @@ def _wireguard(facts: Facts, config: Config) -> Iterable[Finding]:
         yield Finding("wireguard", State.WARNING, "the backend is dry-run, so there is no interface and no traffic",
                       "set `backend: auto` in the configuration")  # fmt: skip
         return
-    has_kernel = facts.module is not None
-    is_tun_denied = facts.root and bool(facts.tun)
-    userspace = facts.program is not None and facts.tun is not None and not is_tun_denied
+    has_kernel = facts.kernel_module is not None
+    is_tun_denied = facts.root and bool(facts.tun_error)
+    userspace = facts.program is not None and facts.tun_error is not None and not is_tun_denied
     if config.backend in ("auto", "kernel") and has_kernel:
-        detail = "has WireGuard" if facts.module == "loaded" else "can load WireGuard when needed"
-        yield Finding("wireguard", State.GOOD, f"kernel {facts.release} {detail}")
+        detail = "has WireGuard" if facts.kernel_module == "loaded" else "can load WireGuard when needed"
+        yield Finding("wireguard", State.GOOD, f"kernel {facts.kernel_release} {detail}")
     elif config.backend in ("auto", "userspace") and userspace:
         is_fallback = config.backend == "auto"
         detail = "the kernel has no WireGuard, so " if is_fallback else ""
         yield Finding("wireguard", State.GOOD, f"{detail}smeg-node uses {facts.program} (userspace)")
         yield from _speed(facts)
-        if facts.tun and facts.daemon is None and not facts.access_denied:
-            yield Finding("wireguard", State.WARNING, f"this user cannot open /dev/net/tun: {facts.tun}",
+        if facts.tun_error and facts.daemon is None and not facts.access_denied:
+            yield Finding("wireguard", State.WARNING, f"this user cannot open /dev/net/tun: {facts.tun_error}",
                           "start smeg-node as root, or give its user access to the device")  # fmt: skip
     elif facts.daemon is not None and facts.daemon.backends & {"kernel", "userspace"}:
         detail = " and ".join(sorted(facts.daemon.backends))
         yield Finding("wireguard", State.GOOD, f"smeg-node has WireGuard interfaces (backend: {detail})")
         yield from _speed(facts)
     else:
-        missing = [] if has_kernel else [f"kernel {facts.release} has no WireGuard"]
+        missing = [] if has_kernel else [f"kernel {facts.kernel_release} has no WireGuard"]
         missing += [] if facts.program else [f"{config.wireguard_program} is not installed"]
-        missing += [] if facts.tun is not None else ["there is no /dev/net/tun"]
-        missing += [f"root cannot open /dev/net/tun: {facts.tun}"] if is_tun_denied else []
+        missing += [] if facts.tun_error is not None else ["there is no /dev/net/tun"]
+        missing += [f"root cannot open /dev/net/tun: {facts.tun_error}"] if is_tun_denied else []
         hint = "run `modprobe wireguard`, or install wireguard-go and run `modprobe tun`"
         if facts.program and not userspace and config.backend != "kernel":
             hint = NO_BACKEND.hint("closed_tun" if is_tun_denied else "tun")
@@ -146,7 +146,7 @@ def _ports(facts: Facts, config: Config) -> Iterable[Finding]:
     if config.is_client:
         yield Finding("ports", State.GOOD, "not tested: a client needs no open port")
         return
-    for (protocol, port), error in facts.listening.items():
+    for (protocol, port), error in facts.bind_errors.items():
         label = f"{protocol.upper()} port {port}"
         if not error:
             yield Finding("ports", State.GOOD, f"{label} is free")
@@ -234,13 +234,13 @@ def _routing_rules(facts: Facts, config: Config) -> Iterable[Finding]:
 
 
 def _dns(facts: Facts, config: Config) -> Iterable[Finding]:
-    for name, error in facts.names.items():
+    for name, error in facts.lookup_errors.items():
         if error:
             hint = "correct the endpoint, or check the resolver in /etc/resolv.conf"
             yield Finding("dns", State.WRONG, f"cannot resolve {name}: {error}", hint)
-    if facts.names and not any(facts.names.values()):
-        yield Finding("dns", State.GOOD, f"the names of endpoints resolve: {', '.join(sorted(facts.names))}")
-    served = " and ".join(facts.daemon.serves) if facts.daemon is not None else ""
+    if facts.lookup_errors and not any(facts.lookup_errors.values()):
+        yield Finding("dns", State.GOOD, f"the names of endpoints resolve: {', '.join(sorted(facts.lookup_errors))}")
+    served = " and ".join(facts.daemon.dns_addresses) if facts.daemon is not None else ""
     if facts.resolver_error:
         message = (
             f"smeg-node serves DNS at {served}, but this host's resolver does not query it: {facts.resolver_error}"

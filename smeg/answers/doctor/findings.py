@@ -38,8 +38,7 @@ class DaemonFacts(Struct, frozen=True):
     notes: tuple[tuple[str, str], ...] = ()
     backends: frozenset[str] = frozenset()
     """The WireGuard backends in use. They are known to work, even if this process cannot detect them."""
-    serves: tuple[str, ...] = ()
-    """The addresses at which it answers DNS queries."""
+    dns_addresses: tuple[str, ...] = ()
     tunnels: tuple[tuple[str, int], ...] = ()
     """The names of its interfaces, each with its UDP port."""
     is_client: bool = False
@@ -71,8 +70,7 @@ class MeshPortTest(Struct, frozen=True):
     port: int
     """The UDP port of this interface."""
     results: tuple[PortTest, ...] = ()
-    """For each member: its name as `member`, and whether `tcp`, `udp` and `ping` arrived. Skipped probes are
-    missing."""
+    """For each `member`: whether its `tcp`, `udp` and `ping` probes arrived. Skipped probes are missing."""
     unanswered: tuple[str, ...] = ()
     """Members that were asked and have not answered."""
     too_old: tuple[str, ...] = ()
@@ -84,8 +82,7 @@ class Firewall(Struct, frozen=True):
 
     name: str
     """`ufw`, `firewalld`, `Docker`, `nftables` or `iptables`."""
-    closes: bool
-    """Whether it drops incoming packets unless a rule accepts them."""
+    drops_by_default: bool
     ports: Mapping[Port, tuple[str, ...]] = field(default_factory=dict)
     """The commands that open each port of this host. There are none if a rule already opens the port."""
     pings: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -99,23 +96,22 @@ class Facts(Struct, frozen=True):
 
     version: str
     """The version of smeg-cli."""
-    release: str
-    """The kernel release, as in `uname -r`."""
+    kernel_release: str
     root: bool
     net_admin: bool
     """Whether this process may create network interfaces."""
-    module: str | None
+    kernel_module: str | None
     """The state of the WireGuard kernel module: `loaded`, `there` if it can be loaded, or None."""
     program: str | None
     """The path of the userspace WireGuard implementation."""
-    tun: str | None
+    tun_error: str | None
     """The reason why /dev/net/tun cannot be used. Empty if it can be used, None if it does not exist."""
     ipv6: bool
     ipv6_disabled: bool
     forwarding: bool
     can_forward_per_interface: bool
     """Whether the kernel can turn on forwarding for a single interface."""
-    listening: Mapping[tuple[str, int], str] = field(default_factory=dict)
+    bind_errors: Mapping[tuple[str, int], str] = field(default_factory=dict)
     """The error in binding each protocol and port. Empty if it can be bound."""
     synchronised: bool | None = None
     """Whether the kernel's clock is synchronised."""
@@ -138,7 +134,7 @@ class Facts(Struct, frozen=True):
     """Whether systemd-networkd removes smeg-node's policy routing rules."""
     firewall_errors: tuple[str, ...] = ()
     """The errors in reading the firewalls, usually for lack of permission."""
-    names: Mapping[str, str] = field(default_factory=dict)
+    lookup_errors: Mapping[str, str] = field(default_factory=dict)
     """For each host name in an endpoint, the reason why it cannot be resolved. Empty if it can."""
     resolver_error: str | None = None
     """Why this host's resolver does not query the daemon. Empty if it does, None if the daemon serves no DNS."""
@@ -146,11 +142,10 @@ class Facts(Struct, frozen=True):
     """The TCP port on which this host serves an invitation code. 0 if there is none."""
     daemon: DaemonFacts | None = None
     daemon_error: Problem | None = None
-    """The reason why no daemon answers, if none does."""
 
     @property
     def access_denied(self) -> bool:
-        """Whether a daemon may be running that this user is not allowed to ask."""
+        """Whether a daemon may be running that this user is not allowed to query."""
         return self.daemon_error is not None and self.daemon_error.code == "no-permission"
 
     @property

@@ -14,8 +14,7 @@ from smeg.ports import in_words, inviter_ports
 
 
 def lan_only_warning(mesh: str, members: Sequence[MemberRow], config: Config) -> tuple[str, str] | None:
-    """A message and a hint if no peer of this mesh has a public address. None if the user has chosen this host's
-    address with `publicEndpoint`."""
+    """A message and a hint if no peer has a public address, unless the user has set `publicEndpoint`."""
     peers = [row for row in members if row.get("role") == "peer"]
     published = [parse_endpoint(each) for row in peers for each in row.get("endpoints") or ()]
     if config.public_endpoint or not published or any(may_be_public_ipv4(each.host) for each in published):

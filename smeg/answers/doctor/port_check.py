@@ -75,7 +75,7 @@ def commands_to_open(facts: Facts, config: Config) -> list[str]:
 
 def _blocking_firewalls(facts: Facts) -> list[Firewall]:
     """The firewalls that drop by default. If no member responds, all firewalls are suspect."""
-    return [firewall for firewall in facts.firewalls if firewall.closes or _nobody_answers(facts)]
+    return [firewall for firewall in facts.firewalls if firewall.drops_by_default or _nobody_answers(facts)]
 
 
 def _nobody_answers(facts: Facts) -> bool:
@@ -122,36 +122,36 @@ def _gossip_port(facts: Facts, config: Config) -> int:
 
 
 def _test_findings(test: MeshPortTest, facts: Facts, config: Config) -> Iterator[Finding]:
-    client = config.is_client or (facts.daemon is not None and facts.daemon.is_client)
     if _needs_no_port(test, facts, config):
         yield _NO_PORT_NEEDED
-    good: list[str] = []
-    for port, label, reached, missed, is_doubtful in _results(test, facts, config):
-        if not missed:
-            good.append(label)
-            continue
-        message = f"packets from {with_and(missed)} to {label} of this host did not arrive"
-        message += f", but those from {with_and(reached)} did" if reached else ""
-        if is_doubtful:
-            message += f", but the network of {with_and(missed)} may block UDP"
-        elif client and port is not None and not reached:
-            message += ", so this node can only be a client"
-        names = [firewall.name for firewall in facts.firewalls]
-        message += f"; active here: {with_and(names)}" if names else ""
-        state = State.WARNING if reached or client or port is None else State.WRONG
-        if is_doubtful:
-            state = State.WARNING if names else State.UNKNOWN
-        elif port is None and not names and facts.daemon is not None and facts.daemon.problems:
-            # Pings need a tunnel, and the daemon's problem may be the reason why there is none.
-            state = State.UNKNOWN
-        hint = _how_to_open(facts, config, port, test.interface)
-        yield Finding("firewall", state, message, f"if that network allows UDP: {hint}" if is_doubtful else hint)
-    if good:
+    results = list(_results(test, facts, config))
+    yield from (_missed_probe_finding(each, test.interface, facts, config) for each in results if each.missed)
+    if good := [each.label for each in results if not each.missed]:
         members = with_and([result["member"] for result in test.results])
         yield Finding("firewall", State.GOOD, f"{members} reached {with_and(good)} of this host")
     if old := [result["member"] for result in test.results if "ping" not in result]:
         message = f"{with_and(old)} cannot test yet whether pings through {test.interface} get here"
         yield Finding("firewall", State.UNKNOWN, message, "upgrade smegmesh there")
+
+
+def _missed_probe_finding(result: _Result, interface: str, facts: Facts, config: Config) -> Finding:
+    port, label, reached, missed, is_doubtful = result
+    is_client = config.is_client or (facts.daemon is not None and facts.daemon.is_client)
+    active = f"; active here: {with_and([each.name for each in facts.firewalls])}" if facts.firewalls else ""
+    message = f"packets from {with_and(missed)} to {label} of this host did not arrive"
+    message += f", but those from {with_and(reached)} did" if reached else ""
+    hint = _how_to_open(facts, config, port, interface)
+    if is_doubtful:
+        message += f", but the network of {with_and(missed)} may block UDP"
+        state, hint = State.WARNING if active else State.UNKNOWN, f"if that network allows UDP: {hint}"
+    elif port is None and not active and facts.daemon is not None and facts.daemon.problems:
+        state = State.UNKNOWN  # Pings need a tunnel, and the daemon's problem may be why there is none.
+    elif port is None or reached:
+        state = State.WARNING
+    else:
+        message += ", so this node can only be a client" if is_client else ""
+        state = State.WARNING if is_client else State.WRONG
+    return Finding("firewall", state, message + active, hint)
 
 
 def _unreached_ports(facts: Facts, config: Config) -> list[Port]:

@@ -28,8 +28,7 @@ from smeg.model.membership.annex_table import Annexes
 
 MAX_EVENTS = 4096
 MAX_PER_CHANGE = 32
-"""The limit for events of one kind from one change. One more event counts the rest. Otherwise joining a mesh of
-thousands would flush the buffer."""
+"""Further events of one kind from one change are only counted, so that joining a large mesh cannot flush the buffer."""
 
 _KIND_BY_REASON: Mapping[str, str] = {
     "leave": "left",

@@ -89,8 +89,8 @@ def graph_of(
     routes: Iterable[RouteRow],
     devices: Iterable[DeviceRow] = (),
 ) -> Graph:
-    """`members` is by mesh id. `routes` has the rows of all meshes. Missing values are left out, because the daemon may
-    be older."""
+    """`members` is by mesh id. `routes` covers all meshes. Any field may be missing, because the daemon may be
+    older."""
     graph = Graph()
     mesh_keys: dict[str, str] = {}
     meshes_of: dict[str, set[str]] = {}

@@ -1,7 +1,6 @@
 """Writes metrics in the Prometheus text exposition format, version 0.0.4.
 
-The official client library is not used, because it adds 9 MB to a daemon, mostly for its bundled servers. The tests
-parse the output with that library.
+The official client library would add 9 MB to a daemon, so only the tests use it, to parse the output.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
 """Defines every Prometheus metric: its name, its help text, and the function that reads its values.
 
-A new metric needs one entry in `METRICS`; `python -m tests.generated_pages` then adds it to the manual. To count
-something in a mesh, use `MeshCounters.messages` (every message that the Control actor receives) or
-`MeshCounters.events` (every event of `smeg-cli watch`). A change between snapshots needs its own counter, like
-`route_changes`.
+A new metric needs one entry in `METRICS`; `python -m tests.generated_pages` then adds it to the manual. For counts,
+use `MeshCounters.messages` (every message that the Control actor receives) or `MeshCounters.events` (every event of
+`smeg-cli watch`). A change between snapshots needs its own counter, like `route_changes`.
 
 Labels have low cardinality, such as a mesh, a role or a reason. They are never a member or an address.
 
@@ -40,8 +39,7 @@ ALARMS = (
 MAX_LABEL_VALUES = 64
 """The cardinality limit for a label that other nodes can influence. Further values are counted as `other`."""
 RECENT_HANDSHAKE = 180.0
-"""Seconds for which a handshake counts as recent. An active tunnel rekeys after 120 s (WireGuard paper, section
-6.1)."""
+"""In seconds. An active tunnel rekeys after 120 s (WireGuard paper, section 6.1)."""
 DROPPED = (
     "bad-channel", "bad-hello", "bad-mesh-id", "claimed-id", "datagram", "evicted", "guest-channel", "guest-rate",
     "late", "member-rate", "no-answer", "no-connection", "no-user-id", "queue-full", "receiver-rate", "server-channel",

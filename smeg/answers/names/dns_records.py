@@ -51,7 +51,7 @@ class NamesReport:
     def __init__(
         self,
         view: MeshView,
-        outside: ExternalDomains,
+        external_domains: ExternalDomains,
         zone: str,
         services: NameServices,
         *,
@@ -59,7 +59,7 @@ class NamesReport:
         lacks_upstream: bool = False,
     ) -> None:
         self._view = view
-        self._outside = outside
+        self._external_domains = external_domains
         self._zone = f"{view.name}.{zone}"
         self._services = services
         self._is_applied = is_applied
@@ -104,7 +104,7 @@ class NamesReport:
                     yield NAME_GIVEN.problem(message)
 
     def _accepted(self) -> list[str]:
-        return sorted(domain for domain, mesh in self._outside.accepted.items() if mesh == self._view.id)
+        return sorted(domain for domain, mesh in self._external_domains.accepted.items() if mesh == self._view.id)
 
     def _not_found_notes(self, names: list[DnsRecord]) -> Iterator[Problem]:
         """One note for each kind of failure."""
@@ -142,9 +142,9 @@ class NamesReport:
     def _state(self, name: DnsRecord) -> NameState:
         if not any(self._exists(each.host) for each in name.servers):
             return "no-target"
-        if name.is_outside and self._outside.mesh_of(name.base) != self._view.id:
+        if name.is_outside and self._external_domains.mesh_of(name.base) != self._view.id:
             return "not-accepted"
-        if name.is_outside and name.is_exact and self._outside.is_endpoint(name.base):
+        if name.is_outside and name.is_exact and self._external_domains.is_endpoint(name.base):
             return "endpoint"
         if not self._services:
             return "not-served"

@@ -118,8 +118,7 @@ def _describe_attempts(view: MeshView, dialled: Sequence[DialledEndpoint]) -> st
 
 
 def describe_dial_results(dialled: Sequence[DialledEndpoint], peer: NodeKey) -> str:
-    """For example `at 203.0.113.7:51800 (refused) and at [2001:db8::7]:51800 (no route)`. Empty if the peer was not
-    dialled."""
+    """Such as `at 203.0.113.7:51800 (refused) and at [2001:db8::7]:51800 (no route)`. Empty if not dialled."""
     return " and ".join(_describe_attempt(each) for each in dialled if each.peer == peer)
 
 
@@ -160,6 +159,5 @@ def _remedy_for_timeout(peer: Record, dialled: Sequence[DialledEndpoint]) -> tup
 
 
 def _blocking_exits(view: MeshView, own: NodeKey, policy: RoutePolicy | None) -> list[str]:
-    """The exit nodes of this mesh for which the kill switch blocks this host's internet, and so a portal's login
-    page."""
+    """The exit nodes of this mesh whose kill switch also blocks the login page of a captive portal."""
     return [] if policy is None or policy.or_direct or policy.paused_until else names_of_used_exits(view, own, policy)

@@ -127,8 +127,7 @@ class PathReport:
         return f"{text}: {reason}" if reason else text
 
     def fields(self, member: NodeKey) -> PathFields:
-        """The response fields for the path to a member: its kind, reason and age, and its RTT and loss if it is in
-        use."""
+        """The response fields for a path: its kind, reason and age, and its RTT and loss if it is in use."""
         path, view = self.path(member), self._view
         reason = self.reason(member)
         fields: PathFields = {"path": path.kind, "tried": []}

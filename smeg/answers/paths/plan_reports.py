@@ -1,5 +1,4 @@
-"""Builds the response to `plan`: the interface's configuration, and the changes that are due or that failures would
-cause."""
+"""Builds the response to `plan`: the WireGuard interface, and the changes that are due or that failures would cause."""
 
 from __future__ import annotations
 
@@ -63,8 +62,7 @@ def describe_interface(view: MeshView, operations: list[OperationRow]) -> Interf
 def pending_operations(
     view: MeshView, own: NodeKey, routes: m.RoutesChanged | None, without: frozenset[NodeKey], keepalive: int
 ) -> list[OperationRow]:
-    """The operations that would bring the interface to its desired state with these routes, if the nodes in `without`
-    had failed. Raises `LocalError`."""
+    """The changes to the interface for these routes, if the nodes in `without` had failed. Raises `LocalError`."""
     applied = applied_plan(view)
     inputs = View(view.id, own, view.table, view.pruned | without, (), applied.listen_port, applied.mtu, keepalive)
     inputs = replace(inputs, rekeyed=_rekeyed(view, own, applied))
@@ -110,8 +108,7 @@ def _names_by_wireguard_key(view: MeshView) -> dict[bytes, str]:
 
 
 def _operation_row(operation: Operation, applied: InterfaceState, names: Mapping[bytes, str]) -> OperationRow:
-    """The row for one operation: its kind, its subject, and the prefixes that it adds (`gains`) and removes
-    (`loses`)."""
+    """`gains` and `loses` in the row are the prefixes that the operation adds and removes."""
     match operation:
         case SetInterface(listen_port, mtu):
             return _change("set-interface", f"port {listen_port}, MTU {mtu}")

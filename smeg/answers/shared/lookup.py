@@ -39,14 +39,13 @@ class RecordMatch(Struct, frozen=True):
 
 class Lookup(Struct, frozen=True):
     views: Views
-    outside: ExternalDomains
+    external_domains: ExternalDomains
     zone: str
     wall: int
     """Unix time."""
 
     def find_record(self, text: str) -> RecordMatch | None:
-        """The DNS record that matches a text. None if there is none, or a host takes precedence. Raises
-        `LocalError`."""
+        """The DNS record that matches the text, unless a host takes precedence. Raises `LocalError`."""
         matches = [each for each in self._matches(text) if not self._is_overridden(each, text)]
         accepted = [each for each in matches if self._is_accepted(each)]
         if len(accepted) > 1:
@@ -55,8 +54,7 @@ class Lookup(Struct, frozen=True):
         return next(iter(accepted or matches), None)
 
     def resolve_record(self, text: str) -> str:
-        """If the text matches a DNS record, the address or FQDN of its target. Otherwise the text. Raises
-        `LocalError`."""
+        """Replace the name of a DNS record by its target's address or FQDN. Other text stays. Raises `LocalError`."""
         match = self.find_record(text)
         if match is None:
             return text
@@ -109,11 +107,10 @@ class Lookup(Struct, frozen=True):
                     yield RecordMatch(view, name)
 
     def _is_accepted(self, match: RecordMatch) -> bool:
-        return not match.name.is_outside or self.outside.mesh_of(match.name.base) == match.view.id
+        return not match.name.is_outside or self.external_domains.mesh_of(match.name.base) == match.view.id
 
     def _is_overridden(self, match: RecordMatch, text: str) -> bool:
-        """Whether a member or a device takes precedence over the record. A record in one mesh never shadows the members
-        of another mesh."""
+        """Whether a member or a device takes precedence. A record never shadows the members of another mesh."""
         key = match.name.key
         if len(key) >= SHORT_ID_LENGTH and any(node_id(each).startswith(key) for each in match.view.table):
             return True

@@ -1,7 +1,6 @@
 """Caches the newest snapshot from each actor of one mesh, so that responses can be built without asking the actors.
 
-To use a new snapshot, give it a field and a case in `MeshView.update`, and add the Control actor to its receivers in
-`actors/runtimes/wiring.py`.
+A new snapshot needs a case in `MeshView.update`, and the Control actor as a receiver in `actors/runtimes/wiring.py`.
 """
 
 from __future__ import annotations
@@ -298,8 +297,8 @@ class MeshView(Struct):
         return {"node": node_id(key), "name": self.display_name(key)}
 
     def advertiser(self, key: NodeKey, own: NodeKey) -> Advertiser:
-        """The response fields for an exit node or subnet router. It counts as alive if only its daemon is down, because
-        it still forwards packets."""
+        """The response fields for an exit node or subnet router. With only its daemon down, it still forwards
+        packets."""
         state = "self" if key == own else self.state_of(key)
         return {**self.node_reference(key), "mesh": self.name, "state": "alive" if state == "daemon-down" else state}
 

@@ -1,7 +1,6 @@
 """Tracks the path to each member, when it last changed, and which endpoints were tried without success.
 
-Throughout, `wall` is Unix time and `now` is monotonic seconds. A member is absent if it is pruned or its daemon is
-down.
+`wall` is Unix time and `now` is monotonic seconds. A member is absent if it is pruned or its daemon is down.
 """
 
 from __future__ import annotations

@@ -1,5 +1,4 @@
-"""Builds the notes of `status` and `doctor`: warnings that a node's owner should see, but that leave the node
-healthy."""
+"""Builds the notes of `status` and `doctor`: warnings for a node's owner that leave the node healthy."""
 
 from __future__ import annotations
 

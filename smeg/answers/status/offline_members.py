@@ -84,8 +84,7 @@ def _replaced_note(view: MeshView, old: Member, purposes: list[str]) -> Problem:
 
 
 def _is_public_peer(member: Member) -> bool:
-    """Whether members in other networks can connect to this member. A public IPv6 address says little: laptops at
-    home have such addresses, too."""
+    """Whether other networks can connect to this member. IPv6 does not count: laptops have public addresses too."""
     record = member.record
     is_diallable = member.role is Role.PEER and record.diallable and not record.client
     return is_diallable and any(may_be_public_ipv4(endpoint.host) for endpoint in record.gossip)

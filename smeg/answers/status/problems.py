@@ -51,8 +51,7 @@ class ReportedProblems:
 
 
 def name_conflicts(view: MeshView, own: NodeKey) -> list[Problem]:
-    """Problems if this node's name or alias is another member's alias. Members of one token may share an alias, and get
-    only a note."""
+    """Problems if this node's name or alias is another member's alias. Within one token, sharing is only a note."""
     member = view.table.get(own)
     if member is None:
         return []
@@ -79,8 +78,7 @@ def path_problems(view: MeshView, own: NodeKey, now: float, policy: RoutePolicy 
 
 
 def _unreachable_peers(view: MeshView, own: NodeKey, now: float) -> list[Problem]:
-    """One problem for all live peers that packets do not reach. A stopped daemon removes its tunnels, so a peer whose
-    daemon is down does not count."""
+    """One problem for all unreachable live peers. Those whose daemons are down have removed their tunnels anyway."""
     running = (key for key in view.silent_tunnels if key in view.table and key not in view.down)
     silent = list(filter(view.table.rings.is_peer, running))
     if not silent or view.hears_nobody:

@@ -42,8 +42,7 @@ class SubnetRouter(Struct, frozen=True):
 
 
 def subnet_routers_for(views: Iterable[MeshView], address: Address) -> list[SubnetRouter]:
-    """The routers whose real or mapped subnet contains the address, best first: by longest prefix, site and
-    liveness."""
+    """The routers whose real or mapped subnet contains the address, sorted by longest prefix, site and liveness."""
     found = (
         each
         for view in views

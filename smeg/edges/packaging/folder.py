@@ -1,7 +1,6 @@
 """Adds the launchers, the installer, the sources and the manifest to a folder into which smegmesh was installed.
 
-The finished folder does not contain its own path, so it is relocatable. Run as a script, this module finalises its own
-virtual environment.
+The finished folder is relocatable. Run as a script, this module finalises its own virtual environment.
 """
 
 from __future__ import annotations

@@ -1,5 +1,4 @@
-"""Provides the build toolchain (Python, uv, Go, LLVM, nfpm) in pinned versions, mostly from conda-forge via
-micromamba."""
+"""Provides the pinned build toolchain (Python, uv, Go, LLVM, nfpm), mostly from conda-forge via micromamba."""
 
 from __future__ import annotations
 

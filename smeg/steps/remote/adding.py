@@ -1,5 +1,4 @@
-"""Adds a machine to a mesh over ssh: installs smegmesh if needed, runs `smeg-cli up` with a token, and tests the
-result.
+"""Adds a machine to a mesh over ssh: installs smegmesh if needed, joins it with a token, and tests the result.
 
 The new node may be unable to dial any member, for example if the only member is a laptop behind NAT. So the token also
 names a loopback port on the new node, which ssh forwards to this machine's daemon. After the join, the members know the

@@ -33,9 +33,8 @@ class Build:
 
 
 class Builds:
-    """The available builds. A tar file is preferred to this machine's installation, and the installation to its
-    sources. The constructor reads the manifests, and raises `LocalError` (`bad-package`). Call `close` to delete
-    temporary files."""
+    """The available builds. A tar file is preferred to this machine's installation, and that to its sources. The
+    constructor reads the manifests, and may raise `LocalError` (`bad-package`). `close` deletes temporary files."""
 
     def __init__(self, files: Sequence[Path], *, only_sources: bool = False) -> None:
         self.only_sources = only_sources

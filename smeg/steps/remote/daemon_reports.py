@@ -55,10 +55,7 @@ def unreachable_error(
     observation: str, remote: DaemonReport, local: DaemonReport, port_advice: Sequence[str], is_port_closed: bool
 ) -> LocalError:
     """The error for a new member that has joined, but does not respond. `observation` says what this machine saw.
-
-    `port_advice` is empty if the member needs no open ports. It is shown if a port was found closed, or if neither
-    daemon knows a cause.
-    """
+    `port_advice`, empty for a client, is shown if a port was found closed, or if neither daemon knows a cause."""
     local_causes = local.without_symptoms().problems
     knows_cause = bool(local_causes or remote.without_symptoms().problems)
     # A symptom's hint is to open ports on the other members. That is needless if the new member accepts connections.

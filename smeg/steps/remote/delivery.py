@@ -1,7 +1,6 @@
 """Stages a build of smegmesh on another machine: copies a self-contained build, or builds the sources there.
 
-Staging never touches the machine's installation or service. So an upgrade can build for an hour before its rollback
-timer starts.
+Staging never touches the installation or the service, so a long build does not count against the rollback timer.
 """
 
 from __future__ import annotations
@@ -43,8 +42,7 @@ class Delivery:
         return found
 
     def deliver(self) -> str:
-        """Upload, and build if necessary. Returns the remote folder for `RemoteMachine.install`. Raises
-        `LocalError`."""
+        """Upload, and build if necessary. Returns the folder for `RemoteMachine.install`. Raises `LocalError`."""
         what = "the sources of smegmesh" if self._build.is_sources else "smegmesh"
         self._progress(f"copying {what} {self._build.manifest.full_version}")
         upload = self._upload()
@@ -57,8 +55,7 @@ class Delivery:
         return upload
 
     def discard(self, upload: str) -> None:
-        """Delete an upload that will not be installed. A failure is only reported, so that it masks no earlier
-        error."""
+        """Delete an unused upload. A failure is only reported, so that it masks no earlier error."""
         try:
             self._machine.delete(upload)
         except LocalError as error:

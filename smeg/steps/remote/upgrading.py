@@ -1,10 +1,9 @@
 """Upgrades one member over ssh, at its mesh address, with automatic rollback (commit-confirmed).
 
 The new version is first copied to the member or built there (`delivery.py`). Then the installer starts a rollback
-timer, and switches to the new version. This machine confirms the upgrade once the member has responded for some
-seconds, and neither daemon has a new problem. Otherwise the timer restores the previous version, so a member that the
-upgrade has cut off recovers by itself. Problems that the previous version did not check for (`overlooked`) do not count
-as new.
+timer, and switches over. This machine confirms the upgrade once the member has responded for some seconds, and neither
+daemon has a new problem. Otherwise the timer restores the previous version, so a member that was cut off recovers by
+itself. Problems that the previous version did not check for (`overlooked`) do not count as new.
 """
 
 from __future__ import annotations
@@ -177,8 +176,7 @@ class Upgrader:
         raise LocalError("upgrade-failed", f"with the new version, {reason}", hint)
 
     def _problems(self, status: RemoteStatus) -> dict[tuple[str, str], str]:
-        """The messages of both daemons' problems, by machine and code. Messages differ between versions; codes do
-        not."""
+        """The problems of both daemons, by machine and code, because messages differ between versions."""
         there = {("there", each.code): f"it reports: {each.message}" for each in status.problems}
         own = self.own.ask(STATUS({}))["problems"]
         return there | {("here", each["code"]): f"this machine reports: {each['message']}" for each in own}
