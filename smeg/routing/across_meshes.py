@@ -1,4 +1,4 @@
-"""The questions of the routing table that concern several of its meshes at once."""
+"""Computes the parts of the routing state that depend on several of this node's meshes at once."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ from smeg.routing.routed_mesh import RoutedMesh
 
 
 def ambiguous_names(meshes: Collection[RoutedMesh], configured: Container[str]) -> frozenset[str]:
-    """The ids of the meshes that share a name for which there are settings. These apply to neither mesh, because the
-    founder of a mesh can choose any name."""
+    """The ids of the meshes that have the same name, if the configuration has a section for that name. The section
+    applies to none of them, because a mesh's creator can choose any name."""
     names = Counter(mesh.name for mesh in meshes)
     return frozenset(mesh.id for mesh in meshes if mesh.name and names[mesh.name] > 1 and mesh.name in configured)
 
 
 def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, str]]:
-    """The pairs of meshes that other nodes bridge, but this node does not: a mesh that it keeps apart, and one that it
-    bridges. This node cannot tell their packets apart when both pass through it."""
+    """The pairs (a mesh that this node does not bridge, a mesh that it bridges) that other nodes connect. This node
+    cannot tell their packets apart when both pass through it."""
     joined = [mesh for mesh in meshes if mesh.position is not None]
-    apart = {mesh.id for mesh in joined if not mesh.policy.bridge}
+    unbridged = {mesh.id for mesh in joined if not mesh.policy.bridge}
     bridged = [mesh for mesh in joined if mesh.policy.bridge]
-    if not apart or len(bridged) < 2:
+    if not unbridged or len(bridged) < 2:
         return frozenset()
     return frozenset(
         (hop.mesh, mesh.id)
@@ -36,13 +36,12 @@ def bridged_by_others(meshes: Collection[RoutedMesh]) -> frozenset[tuple[str, st
         for advertisement in advertisements.values()
         for route in advertisement.routes
         for hop in route.hops
-        if hop.mesh in apart
+        if hop.mesh in unbridged
     )
 
 
 def with_names(advertisement: Advertisement, own_name: str, meshes: Mapping[str, RoutedMesh]) -> Advertisement:
-    """Add the names of this node and of the mesh that the route crosses. People in other meshes cannot find them
-    out."""
+    """Add this node's name and the crossed mesh's name to the last hop, for display in meshes that know neither."""
     routes = []
     for route in advertisement.routes:
         *before, last = route.hops
@@ -67,13 +66,12 @@ def hop_proofs(
 
 
 def own_chain(own: NodeKey, policy: RoutePolicy, meshes: Mapping[str, RoutedMesh]) -> ExitChain:
-    """The exits through which this node passes on the traffic that it gets as an exit."""
+    """The chain of exit nodes to which this node forwards the traffic that it receives as an exit node."""
     if not policy.is_chained_exit:
         return ExitChain()
     if not policy.general.exit:
         return ExitChain(is_open=True)
-    named = max((mesh.received.named_exit for mesh in meshes.values()), default="") or policy.general.exit
+    next_exit = max((mesh.received.named_exit for mesh in meshes.values()), default="") or policy.general.exit
     known = (each for mesh in sorted(meshes) for each in meshes[mesh].received.chains.items())
-    return chain_through(
-        node_id(own), named, next((chain for key, chain in known if node_id(key) == named), ExitChain())
-    )
+    its_chain = next((chain for key, chain in known if node_id(key) == next_exit), ExitChain())
+    return chain_through(node_id(own), next_exit, its_chain)

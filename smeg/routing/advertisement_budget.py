@@ -1,8 +1,8 @@
-"""Chooses which advertisements a bridge makes if there is not enough room for all. Each neighbour gets an equal share.
+"""Selects the route advertisements that a bridge publishes when not all fit, by hierarchical round robin.
 
-A member of a mesh could invent hundreds of meshes and advertise routes into them. Bridges would pass these on, and each
-bridge has only limited room. So the room is divided hop by hop, as the routes branch. A node that advertises too much,
-or pretends that nodes beyond it do, only fills its own share.
+A malicious member could invent hundreds of meshes and advertise routes into them, and a bridge can re-advertise only a
+limited number. So the budget is divided equally among the neighbours, and again at each hop where routes branch. A node
+that advertises too much, or pretends that nodes beyond it do, only exhausts its own share.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ class Selection(Struct, frozen=True):
     foreign_proofs: Certificates
     """The certificates for the hops of these advertisements."""
     left_out: int
-    """The number of advertisements for which there is no room."""
+    """The number of advertisements that exceed the budget."""
 
 
 def select_advertisements(
     into: str, advertisements: Mapping[IPv6Network, Advertisement], foreign_proofs: Certificates, max_annexes: int
 ) -> Selection:
-    """Choose as many advertisements as fit into `max_annexes` annexes. Each advertisement and each certificate takes
-    one annex."""
-    kept: dict[IPv6Network, Advertisement] = {}
+    """Select the advertisements for the mesh `into` that fit into `max_annexes` annexes. Each advertisement and each
+    certificate takes one annex."""
+    selected: dict[IPv6Network, Advertisement] = {}
     proofs: dict[tuple[str, NodeKey], tuple[bytes, ...]] = {}
     certificates: set[bytes] = set()
     shortest_first = sorted(advertisements.values(), key=lambda each: (each.length, each.prefix))
@@ -44,22 +44,22 @@ def select_advertisements(
             for membership in memberships(route, into)
             if membership in foreign_proofs
         }
-        added = set(chain.from_iterable(needed.values())) - certificates
-        if len(kept) + len(certificates) + len(added) < max_annexes:
-            kept[advertisement.prefix] = advertisement
+        new_certificates = set(chain.from_iterable(needed.values())) - certificates
+        if len(selected) + len(certificates) + len(new_certificates) < max_annexes:
+            selected[advertisement.prefix] = advertisement
             proofs |= needed
-            certificates |= added
-    return Selection(kept, proofs, len(advertisements) - len(kept))
+            certificates |= new_certificates
+    return Selection(selected, proofs, len(advertisements) - len(selected))
 
 
 def _round_robin(advertisements: list[Advertisement], depth: int) -> Iterable[Advertisement]:
-    """Sort advertisements in the order in which they get room. All their routes have the same last `depth` hops, which
-    are the nearest to this node."""
-    ending = [advertisement for advertisement in advertisements if advertisement.length == depth]
+    """Order the advertisements fairly among their branches. All their routes share the last `depth` hops, which are the
+    nearest to this node."""
+    ending_here = [advertisement for advertisement in advertisements if advertisement.length == depth]
     branches: dict[NodeKey, list[Advertisement]] = {}
     for advertisement in advertisements:
         if advertisement.length > depth:
             branches.setdefault(advertisement.routes[0].hops[-depth - 1].node, []).append(advertisement)
     ordered = [_round_robin(branch, depth + 1) for _, branch in sorted(branches.items())]
     rounds = chain.from_iterable(zip_longest(*ordered))
-    return [*ending, *(advertisement for advertisement in rounds if advertisement is not None)]
+    return [*ending_here, *(advertisement for advertisement in rounds if advertisement is not None)]

@@ -1,7 +1,7 @@
-"""The annexes for advertisements: one for each prefix, and one for each certificate that proves the hops.
+"""Encodes route advertisements as annexes: one for each prefix, and one for each certificate that proves a hop.
 
-The bridges on the routes have most of their issuers in common. So each certificate has an annex of its own, and is
-published only once. This file only checks the form.
+The bridges on the routes have most of their issuers in common, so each certificate has its own annex, and is published
+only once. This module checks only the syntax; `member_advertisements.py` verifies the signatures.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from smeg.prefixes import read_prefix
 
 _ADVERTISEMENT_LABEL_PREFIX = "offer:"
 _CERTIFICATE_LABEL_PREFIX = "paper:"
-_HASH = 16
+_HASH_BYTES = 16
 """Bytes of a certificate's hash in its label. The label only has to differ from the other labels of the same node."""
 
 
@@ -40,7 +40,7 @@ def annex_bodies(
     """The bodies of a bridge's annexes in a mesh, by label: its signed advertisements, and the certificates that prove
     their hops."""
     proofs = {
-        _CERTIFICATE_LABEL_PREFIX + base32(document_hash(raw)[:_HASH]): raw
+        _CERTIFICATE_LABEL_PREFIX + base32(document_hash(raw)[:_HASH_BYTES]): raw
         for certificates in foreign_proofs.values()
         for raw in certificates
     }
@@ -48,14 +48,14 @@ def annex_bodies(
     # certificates does not count.
     found = dict(sorted(proofs.items()))
     for prefix, advertisement in sorted(advertisements.items()):
-        found[f"{_ADVERTISEMENT_LABEL_PREFIX}{prefix}"] = _packed(
+        found[f"{_ADVERTISEMENT_LABEL_PREFIX}{prefix}"] = _pack_what_fits(
             [sign_route(route, prefix, mesh, seed) for route in advertisement.routes]
         )
     return found
 
 
-def _packed(routes: list[AdvertisedRoute]) -> bytes:
-    """Pack as many routes as fit into one annex. Those with the most parts of the prefix come first."""
+def _pack_what_fits(routes: list[AdvertisedRoute]) -> bytes:
+    """Pack as many routes as fit into one annex. Those whose mask covers the most of the prefix come first."""
     kept: list[AdvertisedRoute] = []
     for route in sorted(routes, key=lambda route: (-route.mask.bit_count(), route.mask)):
         if len(pack_routes([*kept, route])) <= MAX_ROUTE_BYTES:
@@ -64,17 +64,15 @@ def _packed(routes: list[AdvertisedRoute]) -> bytes:
 
 
 def is_certificate(label: str) -> bool:
-    """Whether this is the label of a certificate."""
     return label.startswith(_CERTIFICATE_LABEL_PREFIX)
 
 
 def is_for_routes(label: str) -> bool:
-    """Whether an annex with this label advertises a prefix, or proves who does."""
+    """Whether an annex with this label advertises a prefix, or holds a certificate for a hop."""
     return label.startswith((_ADVERTISEMENT_LABEL_PREFIX, _CERTIFICATE_LABEL_PREFIX))
 
 
 def certificates(annexes: Mapping[str, Annex]) -> list[bytes]:
-    """The certificates among the annexes of a member."""
     found = [(label, annex.body) for label, annex in annexes.items() if is_certificate(label) and annex.body]
     return [body for _, body in sorted(found)]
 
@@ -111,7 +109,7 @@ def read_advertisement(prefix: IPv6Network, annex: Annex) -> Advertisement:
 
 
 def originated_networks(node: NodeKey, annexes: Mapping[str, Annex]) -> list[IPv6Network]:
-    """The networks directly behind a member that it advertises: neither other meshes nor the internet."""
+    """The subnets that a member originates itself: neither routes into other meshes nor the default route."""
     found = []
     for prefix, annex in sorted(advertised(annexes).items()):
         with suppress(RemoteError):

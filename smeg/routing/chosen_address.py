@@ -1,7 +1,7 @@
-"""Decides when this node may take the IPv4 address that its user has chosen (`ipv4Address`).
+"""Decides when this node may take the static IPv4 address from its configuration (`ipv4Address`).
 
-It takes the address only while no node publishes that number, not even one that is quarantined or has expired. Two
-nodes that take it at the same time both give way (`claims.py`), and then try again in the order of their keys.
+Nodes publish only the *host number*, the host part of the address. A node takes it only while no other publishes it,
+not even a quarantined or expired one. Two nodes that take it at once both yield (`claims.py`), and retry in key order.
 """
 
 from __future__ import annotations
@@ -20,22 +20,22 @@ from smeg.routing import problems
 from smeg.routing.claims import TENTATIVE_SECONDS
 
 BACKOFF = 2 * TENTATIVE_SECONDS
-"""Seconds that a node waits for each rival with a lower key, after it has given way."""
+"""The retry delay after yielding, in seconds for each competitor with a lower key."""
 
 
 class ChosenAddress:
-    """`own` is this node."""
+    """The configured address of the node `own` in one mesh."""
 
     def __init__(self, mesh: str, own: NodeKey) -> None:
         self._own = own
         self.address: IPv4Address | None = None
         self.nodes = m.MembersChanged(mesh, Members())
-        """For the name of a holder that is not a member."""
+        """Used to name the address's current holder, which need not be a member."""
         self.retry_at = 0.0
 
     @property
     def number(self) -> int:
-        """0 if no address is chosen, or an unfit one."""
+        """The host number; 0 if no address is configured, or it is outside the range for members."""
         return 0 if self.address is None else ipv4.number_of(self.address)
 
     def back_off(self, competitors: Collection[NodeKey], now: float) -> None:
@@ -45,7 +45,7 @@ class ChosenAddress:
         return bool(self.number) and self.number not in taken and now >= self.retry_at
 
     def problem(self, held: int, facts: MeshFacts) -> Problem | None:
-        """Why this node has the number `held` instead. That is 0 if it needs no address."""
+        """Why this node lacks the configured address, if it does. `held` is its actual host number, or 0."""
         if self.address is None or 0 < held == self.number:
             return None
         if not self.number:

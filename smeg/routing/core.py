@@ -1,18 +1,17 @@
-"""The core of the routing table: chooses the routes of all meshes, and what this node advertises in each.
+"""Chooses the routes of all meshes, and what this node advertises in each. A sans-I/O state machine (`smeg.core`).
 
-`handle` stores the snapshots of each mesh in its `RoutedMesh`. Then `act` takes these steps:
+`handle` stores the latest inputs of each mesh in its `RoutedMesh`. Then `act` takes these steps:
 
-1. `_receive` verifies the advertisements in the members' annexes, and passes the valid ones to the `PathVector`. The
-   advertisements of a member that counts as dead are left out, so the death of a bridge is like a withdrawal.
-2. The `PathVector` chooses the shortest routes. To prevent loops, it waits a second before it takes a longer one.
-3. `_update_offers` holds back those of this node's own networks that do not work (`own_offers.py`).
-4. `RoutesChanged` gives the routes to the WireGuard device actor, which sets them in WireGuard and the kernel.
+1. `_receive` verifies the advertisements in the members' annexes, and passes the valid ones to the `PathVector`. A dead
+   member's advertisements are dropped, so the failure of a bridge acts as a withdrawal.
+2. The `PathVector` chooses the shortest routes, with a hold-down before a longer one to prevent loops.
+3. `_update_offers` withholds this node's *offers* (its subnets and exit node service) that do not work.
+4. `RoutesChanged` gives the routes to the WireGuard device actor, which installs them in WireGuard and the kernel.
 5. `AdvertisementsChanged` gives this node's own advertisements to `smeg.local`, which signs and publishes them.
 
-A node in several meshes has an address in each. Packets from its address in a mesh have to take the route that an
-ordinary member of that mesh with this address would take, because other nodes accept them only on that route. So there
-is one table for forwarded packets, and another one for each address. The table for an address knows only that mesh, and
-this node's own advertisements in it.
+A node in several meshes has an address in each. WireGuard checks source addresses, so packets from each address have to
+take the route that an ordinary member of that mesh would take. Hence there is one table for forwarded packets, and an
+*own table* for each address, which knows only that mesh and this node's own advertisements in it.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ Otherwise a restarted daemon would withdraw its advertisements and then make the
 WITHDRAWN_WITHIN = max(GRACE, AFTER_START) + 0.2
 """Seconds after the start within which old advertisements are withdrawn."""
 MAX_PROBLEMS = 8
-"""Problems of one mesh that are reported at a time."""
+"""The maximum number of problems that are reported for one mesh."""
 EXPIRY_EVERY = 60.0
 """Seconds between two checks whether certificates of other meshes have expired, by the wall clock."""
 
@@ -64,20 +63,21 @@ class RoutingTable(Scheduled):
         self._wall = wall
         self._verifier = verifier or Verifier()
         self._meshes: dict[str, RoutedMesh] = {}
-        self._reached = UplinkHealth()
-        self._originated = self._reached.behind(policy)
-        """The prefixes behind this node that it can reach now."""
+        self._health = UplinkHealth()
+        self._originated = self._health.behind(policy)
+        """The prefixes that this node originates, and can currently reach."""
         self._table = PathVector(own, self._originated, policy.weight)
         self._table.set_chained_exit(policy.is_chained_exit)
         self._changed_meshes: set[str] = set()
         """The meshes whose input has changed."""
         self._early_reports: dict[str, m.AdvertisementsChecked] = {}
-        """The reports about meshes that are not known yet. A restarted actor gets its snapshots in any order."""
+        """The Host actor's reports for meshes that are not known yet: a restarted actor gets its inputs in any
+        order."""
         self._overlays: frozenset[IPv6Network] = frozenset()
         self._expiry_at: float | None = None
         self._bridged_by_others: frozenset[tuple[str, str]] = frozenset()
 
-    # The interface of a core.
+    # The interface of `smeg.core`.
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
@@ -97,7 +97,8 @@ class RoutingTable(Scheduled):
                 routed.ipv4.set_down(message.down, now)
                 routed.faulty_exits.down = message.down
             case m.TunnelsPolled(mesh) if mesh in self._meshes:
-                if self._meshes[mesh].lost.set_tunnels(message):
+                has_lost_member = self._meshes[mesh].lost.set_tunnels(message)
+                if has_lost_member:
                     self._mark_changed(mesh).received.set_pruned(self._meshes[mesh].lost.keys, now)
             case m.OwnCertificates():
                 self._mark_changed(message.mesh).own_certificates = message.certificates
@@ -117,12 +118,12 @@ class RoutingTable(Scheduled):
                     routed.withdraw_routes_through(message.mesh)
                 self._set_policies()
             case m.UplinkChanged():
-                self._reached.uplink = message.reached
+                self._health.uplink = message.reached
                 self._update_originated()
             case m.ExitDegraded():
-                self._reached.impairments[message.source] = message.reason
+                self._health.impairments[message.source] = message.reason
             case m.NetworksLost():
-                self._reached.lost = message.networks
+                self._health.lost = message.networks
                 self._changed_meshes |= self._meshes.keys()
                 self._update_originated()
             case m.AdvertisementsChecked(mesh) if mesh in self._meshes:
@@ -135,7 +136,7 @@ class RoutingTable(Scheduled):
 
     def act(self, schedule: Schedule) -> list[Message]:
         self._receive_all(schedule.now)
-        self._changed_meshes = self._meshes_to_recheck(schedule)
+        self._changed_meshes = self._poll_timers(schedule)
         self._bridged_by_others = bridged_by_others(self._meshes.values())
         self._update_own_tables()
         changed = self._table.settle(schedule)
@@ -154,7 +155,7 @@ class RoutingTable(Scheduled):
     def _reconfigure(self, policy: RoutePolicy) -> None:
         # If probing is only turned on now, the uplink counts as working until a probe fails.
         if not (self._policy.probed and policy.probed):
-            self._reached.uplink = True
+            self._health.uplink = True
         for routed in self._meshes.values():
             if policy.ipv4_for_all != self._policy.ipv4_for_all:
                 routed.must_publish = True
@@ -168,11 +169,11 @@ class RoutingTable(Scheduled):
         self._set_policies()
 
     def _restore_distances(self, own: Mapping[str, Annex], now: float) -> None:
-        """Take over the distances in this node's advertisements from before its start. Other nodes use them until they
+        """Restore the distances from the advertisements published before the restart. Other nodes use those until they
         are withdrawn."""
         for prefix, annex in advertised(own).items():
             if prefix == DEFAULT and self._policy.is_chained_exit:
-                # The chains of exits keep loops out, and a wait would cost the packets of this exit's users.
+                # Exit chains have their own loop detection, and a hold-down would drop the users' packets.
                 continue
             with suppress(RemoteError):
                 self._table.restore_distance(
@@ -180,7 +181,7 @@ class RoutingTable(Scheduled):
                 )
 
     def _update_originated(self) -> None:
-        self._originated = self._reached.behind(self._policy)
+        self._originated = self._health.behind(self._policy)
         for table in self._tables():
             table.set_originated(self._originated)
 
@@ -193,7 +194,7 @@ class RoutingTable(Scheduled):
         return self._table
 
     def _mark_changed(self, mesh: str) -> RoutedMesh:
-        """Mark a mesh as changed, and return it."""
+        """Mark a mesh as changed, creating it if necessary, and return it."""
         self._changed_meshes.add(mesh)
         if mesh not in self._meshes:
             self._meshes[mesh] = RoutedMesh(mesh, self._own, self._verifier)
@@ -202,7 +203,6 @@ class RoutingTable(Scheduled):
         return self._meshes[mesh]
 
     def _set_policies(self) -> None:
-        """Find the policy of each mesh."""
         ambiguous = ambiguous_names(self._meshes.values(), self._policy.meshes)
         for mesh, routed in self._meshes.items():
             policy = self._policy.of(mesh, "" if mesh in ambiguous else routed.name)
@@ -210,8 +210,8 @@ class RoutingTable(Scheduled):
                 routed.policy = policy
                 self._changed_meshes.add(mesh)
 
-    def _meshes_to_recheck(self, schedule: Schedule) -> set[str]:
-        """The meshes whose advertisements have to be checked again now, although nothing has come from them."""
+    def _poll_timers(self, schedule: Schedule) -> set[str]:
+        """The meshes whose timers are due. Also arms the timer for certificate expiry."""
         if self._expiry_at is None and any(routed.received.may_expire for routed in self._meshes.values()):
             self._expiry_at = schedule.now + EXPIRY_EVERY
         if schedule.is_due(self._expiry_at):
@@ -236,7 +236,7 @@ class RoutingTable(Scheduled):
         if any(routed.received.proofs_changed for routed in self._meshes.values()):
             for routed in self._meshes.values():
                 routed.received.proofs_changed = False
-                # Advertisements that are passed on may need the new certificates.
+                # Advertisements that are re-advertised may need the new certificates.
                 routed.must_publish = True
 
     def _receive(self, mesh: str, now: float) -> None:
@@ -246,7 +246,7 @@ class RoutingTable(Scheduled):
         routed.position = part_of(routed.received.members[self._own].address)
         self._table.join(mesh, routed.position, routed.policy.bridge)
         routed.update_static_clients()
-        routed.update_ipv4(reached(self._policy.shares, self._reached.lost), self._policy.ipv4, self._wall(), now)
+        routed.update_ipv4(reached(self._policy.shares, self._health.lost), self._policy.ipv4, self._wall(), now)
         policy = routed.received.with_exit_id(routed.policy)
         routed.received.find_loops(policy, self._policy.is_chained_exit)
         changed = routed.received.update(policy, self._overlays, self._grant, self._wall(), now)
@@ -262,8 +262,8 @@ class RoutingTable(Scheduled):
         routed = self._meshes.get(mesh)
         return routed.grant(node) if routed is not None else None
 
-    def _bridge_problem(self, apart: str, bridged: str) -> Problem:
-        return bridged_around(self._meshes[apart].name, self._meshes[bridged].name)
+    def _bridge_problem(self, unbridged: str, bridged: str) -> Problem:
+        return bridged_around(self._meshes[unbridged].name, self._meshes[bridged].name)
 
     def _update_own_tables(self) -> None:
         """If this node has several addresses, keep a table for each of them."""
@@ -274,18 +274,18 @@ class RoutingTable(Scheduled):
     # Routes and own advertisements.
 
     def _update_offers(self) -> set[IPv6Network]:
-        """Decide in each mesh which offers to hold back. Returns the prefixes for which that has changed."""
+        """Decide in each mesh which offers to withhold. Returns the prefixes for which that has changed."""
         exit_failure = ""
         if self._lacks_exit() and not self._policy.or_direct:
             exit_failure = LOOP if any(routed.received.looping for routed in self._meshes.values()) else NO_EXIT
         chain = own_chain(self._own, self._policy, self._meshes)
         changed: set[IPv6Network] = set()
         for routed in self._meshes.values():
-            changed |= routed.update_offers(self._policy, self._reached, exit_failure, chain)
+            changed |= routed.update_offers(self._policy, self._health, exit_failure, chain)
         return changed
 
     def _lacks_exit(self) -> bool:
-        """Whether this node is an exit that is set to use another one, and has none."""
+        """Whether this node is an exit node that is set to use another one, and has none."""
         return self._policy.is_chained_exit and not self._table.chosen(DEFAULT)
 
     def _update_routes(self, changed: Iterable[IPv6Network]) -> None:
@@ -302,7 +302,7 @@ class RoutingTable(Scheduled):
         advertisement = self._table.advertisement(routed.id, prefix)
         if advertisement is None:
             routed.refused.discard(prefix)
-        elif routed.may_advertise(advertisement):
+        elif routed.admit_advertisement(advertisement):
             advertisement = with_names(advertisement, routed.received.members[self._own].record.name, self._meshes)
         else:
             advertisement = None
@@ -350,7 +350,6 @@ class RoutingTable(Scheduled):
         return {mesh: self._problems_in(mesh) for mesh in self._meshes}
 
     def _problems_in(self, mesh: str) -> list[Problem]:
-        """The present problems, but no more than a person would read."""
         routed = self._meshes[mesh]
         found, own = list(routed.ipv4.problems()), routed.received.members.get(self._own)
         name = own.record.name if own is not None else "NODE"
@@ -358,7 +357,9 @@ class RoutingTable(Scheduled):
             is_offered = any(other.may_offer(prefix) for other in self._meshes.values() if other is not routed)
             found.append((offer_limited if is_offered else advertise_refused)(unmapped(prefix), routed.name, name))
         found += [
-            self._bridge_problem(apart, other) for apart, other in sorted(self._bridged_by_others) if apart == mesh
+            self._bridge_problem(unbridged, other)
+            for unbridged, other in sorted(self._bridged_by_others)
+            if unbridged == mesh
         ]
         if mesh in ambiguous_names(self._meshes.values(), self._policy.meshes):
             found.append(duplicate_mesh_name(routed.name, mesh))

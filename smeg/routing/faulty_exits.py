@@ -1,11 +1,11 @@
-"""Decides how the user of exits gets around those that are advertised, but do not work completely.
+"""Fails over from exit nodes that are advertised, but only partly work.
 
-| The exit | Its user |
+| The exit node | This node |
 |---|---|
-| is impaired: it reports that its DNS servers or the internet do not answer | sends all traffic to other exits |
-| has no daemon, which would answer DNS queries | sends only the queries to another exit, so its connections go on |
+| is impaired: it reports that its DNS servers or the internet do not respond | sends all traffic to other exit nodes |
+| has no running daemon to answer DNS | sends only DNS queries to another exit node, so connections continue |
 
-If there is no other exit, the user stays, and has a problem.
+If there is no other exit node, this node keeps using the faulty one, and reports a problem.
 """
 
 from __future__ import annotations
@@ -22,18 +22,18 @@ from smeg.routing.received_advertisements import ReceivedAdvertisements
 
 
 class FaultyExits:
-    """The exits of one mesh that this node accepts."""
+    """The health of the exit nodes in one mesh that this node's policy accepts."""
 
     def __init__(self) -> None:
         self.down: frozenset[NodeKey] = frozenset()
         """All members whose daemon is down while their host is up."""
         self.impaired: dict[NodeKey, str] = {}
-        """The reason of each impaired exit."""
+        """The reason that each impaired exit node reports."""
         self._names: dict[NodeKey, str] = {}
         self._answering_dns: frozenset[NodeKey] = frozenset()
 
     def update(self, received: ReceivedAdvertisements, with_ipv4: Collection[NodeKey]) -> None:
-        """An exit without an IPv4 address comes from `advertiseDefaults`, and answers no queries."""
+        """An exit node without an IPv4 address was set up with `advertiseDefaults`, and has no DNS server."""
         exits = {node: received.members[node].record for node, offers in received.valid().items() if DEFAULT in offers}
         withheld = withheld_offers(received.members, received.annexes) if exits else {}
         self.impaired = {node: withheld[node][DEFAULT] for node in exits if DEFAULT in withheld.get(node, ())}
@@ -43,7 +43,8 @@ class FaultyExits:
         )
 
     def dns_fallback(self, used: Collection[NodeKey]) -> NodeKey | None:
-        """The exit that gets all queries while the daemon of a `used` exit is down."""
+        """The exit node that gets all DNS queries while the daemon of a `used` one is down. None if not needed or
+        found."""
         if not self._without_daemon(used):
             return None
         return min(self._answering_dns - self.down, key=lambda node: (node in self.impaired, node), default=None)

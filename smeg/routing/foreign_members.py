@@ -1,7 +1,7 @@
-"""Verifies members of meshes to which this node does not belong, by certificates that a bridge has published.
+"""Verifies members of meshes to which this node does not belong, using certificates that a bridge has published.
 
-The certificates lead back to the mesh's root key, whose hash is the mesh's id. So no other node has to be asked. But
-this node does not learn whether a member has been evicted since. It believes a certificate until it expires.
+The certificates chain up to the mesh's root key, whose hash is the mesh's id, so verification works offline. There is
+no revocation: this node does not learn of evictions there, and trusts a certificate until it expires.
 """
 
 from __future__ import annotations
@@ -35,8 +35,7 @@ class _Proof:
         try:
             certified = self.chain.verify_credential(key, published)
         except RemoteError:
-            # This certificate alone proves nothing, or an issuer is missing. The other certificates may still prove
-            # something.
+            # The certificate is invalid, or its issuer is missing. The other certificates may still be valid.
             return
         known = self.certified_nodes.get(certified.node)
         if known is None or known.expires < certified.expires:
@@ -44,8 +43,8 @@ class _Proof:
 
 
 _proofs: WeakValueDictionary[tuple[str, frozenset[bytes]], _Proof] = WeakValueDictionary()
-"""By mesh and the hashes of its certificates. If a bridge with hundreds of certificates adds one, only those of the
-same mesh have to be verified again."""
+"""A cache by mesh and certificate hashes. If a bridge with hundreds of certificates adds one, only those of the same
+mesh have to be verified again."""
 
 
 class ForeignMembers:
@@ -53,7 +52,8 @@ class ForeignMembers:
 
     def __init__(self, certificates: Iterable[bytes], verifier: Verifier) -> None:
         self._proofs = {
-            mesh: _prove(mesh, published, verifier) for mesh, published in _by_mesh(certificates, verifier).items()
+            mesh: _cached_proof(mesh, published, verifier)
+            for mesh, published in _by_mesh(certificates, verifier).items()
         }
 
     def grant(self, mesh: str, node: NodeKey, wall: int) -> Grant | None:
@@ -75,11 +75,11 @@ class ForeignMembers:
         return min((certified.expires for certified in certified_nodes if certified.expires > wall), default=None)
 
 
-def _prove(mesh: str, published: Mapping[bytes, Certificate], verifier: Verifier) -> _Proof:
-    name = mesh, frozenset(published)
-    found = _proofs.get(name)
+def _cached_proof(mesh: str, published: Mapping[bytes, Certificate], verifier: Verifier) -> _Proof:
+    cache_key = mesh, frozenset(published)
+    found = _proofs.get(cache_key)
     if found is None:
-        found = _proofs[name] = _Proof(mesh, published, verifier)
+        found = _proofs[cache_key] = _Proof(mesh, published, verifier)
     return found
 
 

@@ -1,4 +1,7 @@
-"""The IPv4 destinations at members of release 3. These know no addresses of devices, so a device's peer translates."""
+"""Finds the IPv4 destinations at members of release 3, which do not know the addresses of devices (such as phones).
+
+A device's peer masquerades its packets to these destinations.
+"""
 
 from __future__ import annotations
 
@@ -14,36 +17,36 @@ from smeg.model.tracked_map import changed_keys
 
 
 class LegacyDestinations:
-    """Follows one snapshot after another, and looks only at the members that have changed."""
+    """Updated incrementally, from the members that have changed."""
 
     def __init__(self) -> None:
         self._members = Members()
         self._addresses: Mapping[NodeKey, IPv6Network] = {}
-        self._older: dict[NodeKey, IPv6Network] = {}
-        """The older members that have an IPv4 address."""
+        self._legacy: dict[NodeKey, IPv6Network] = {}
+        """The IPv4 address of each member of release 3 that has one."""
         self._routes: Sequence[Route] = ()
         self.networks: tuple[IPv4Network, ...] = ()
 
     def update(self, members: Members, addresses: Mapping[NodeKey, IPv6Network], routes: Sequence[Route]) -> bool:
-        """`addresses` are those of the members, and `routes` lead to shared networks. Both have mapped prefixes.
+        """`addresses` are those of the members, and `routes` lead to shared subnets, both as IPv4-mapped IPv6 prefixes.
         Returns whether `networks` has changed."""
         changed = members.changed_since(self._members) | changed_keys(self._addresses, addresses)
-        before = {key: self._older.pop(key) for key in changed if key in self._older}
-        older = (key for key in changed if key in members and members[key].record.protocol < Since.DEVICE_NUMBERS)
-        after = {key: addresses[key] for key in older if key in addresses}
-        self._older |= after
+        before = {key: self._legacy.pop(key) for key in changed if key in self._legacy}
+        legacy = (key for key in changed if key in members and members[key].record.protocol < Since.DEVICE_NUMBERS)
+        after = {key: addresses[key] for key in legacy if key in addresses}
+        self._legacy |= after
         is_same = before == after and routes == self._routes
         self._members, self._addresses, self._routes = members, addresses, routes
         if is_same:
             return False
-        networks = map(unmapped, sorted((*self._older.values(), *self._shared())))
+        networks = map(unmapped, sorted((*self._legacy.values(), *self._shared())))
         last, self.networks = self.networks, tuple(each for each in networks if isinstance(each, IPv4Network))
         return last != self.networks
 
     def _shared(self) -> Iterator[IPv6Network]:
-        """The networks behind older members, without the narrower ones that newer members share."""
-        newer = [route.prefix for route in self._routes if route.via not in self._older]
-        for network in (route.prefix for route in self._routes if route.via in self._older):
+        """The subnets of the legacy members, without the more specific ones that newer members share."""
+        newer = [route.prefix for route in self._routes if route.via not in self._legacy]
+        for network in (route.prefix for route in self._routes if route.via in self._legacy):
             yield from _without(network, (each for each in newer if each.subnet_of(network)))
 
 

@@ -1,9 +1,9 @@
-"""The advertisements of one member in one mesh, verified at a limited cost.
+"""Verifies one member's route advertisements in one mesh, incrementally and with a rate limit.
 
-Each advertisement is read, and its signatures are verified, only once. When something changes, only look-ups are needed
-to find out whether its hops are proven and its prefix is allowed. If a member changes its advertisements all the time,
-they are checked less and less often; until then the earlier ones count. The simulator's nodes share the verified
-advertisements, which saves most of their memory and time.
+As in BGPsec, every hop of a route is signed. Each advertisement is parsed and its signatures are verified only once;
+later changes need only lookups, of the hops' certificates and the allowed prefixes. A token bucket delays the checks of
+a member whose advertisements keep changing, and its previous ones count meanwhile. A process-wide cache lets the
+simulator's nodes share verified advertisements, which saves most of their memory and time.
 """
 
 from __future__ import annotations
@@ -29,14 +29,13 @@ from smeg.routing.foreign_members import ForeignMembers
 MARTIANS = tuple(IPv6Network(text) for text in ("::/127", "fe80::/10", "ff00::/8"))
 """No route may cover any of these: the unspecified and the loopback address, link-local addresses, multicast."""
 MIN_PREFIX_LENGTH = 8
-"""The length of the widest prefix that is allowed apart from the default route. Otherwise two halves of the address
-space could be a hidden default route."""
+"""The shortest prefix allowed, except for the default route. Otherwise two /1 routes could be a hidden default."""
 CHECK_RATE = 128 * 1024.0
 """Bytes of one member's annexes that are verified per second."""
 CHECK_BURST = 16 * 1024 * 1024.0
-"""Bytes that are verified after a pause: twice as much as a member can publish."""
+"""The capacity of the token bucket, in bytes: twice as much as a member can publish."""
 ANNEX_COST = 16
-"""Bytes that count for each annex, even if it has not changed."""
+"""The fixed cost of each annex, in bytes, even if it has not changed."""
 CERTIFICATE_SHARE = 4
 """Only a quarter of the size of certificates counts, because most of them were verified before."""
 OwnGrant = Callable[[str, NodeKey], Grant | None]
@@ -44,7 +43,7 @@ OwnGrant = Callable[[str, NodeKey], Grant | None]
 _Verified = Advertisement | RemoteError
 
 _advertisements: WeakValueDictionary[tuple[str, NodeKey, str, bytes], Advertisement] = WeakValueDictionary()
-"""By mesh, author, label and body. These advertisements are complete, and every hop is signed."""
+"""The cache of advertisements with valid syntax and signatures, by mesh, author, label and body."""
 
 
 class MemberAdvertisements:
@@ -59,12 +58,12 @@ class MemberAdvertisements:
         """The member's certificate, the prefixes of the own meshes, and the time (seconds since 1970) at the last
         check."""
         self._certificates: tuple[bytes, ...] = ()
-        self._read: dict[str, _Verified] = {}
-        """The advertisement in each annex, by label."""
+        self._parsed: dict[str, _Verified] = {}
+        """The parsed advertisement or the error for each annex, by label."""
         self._valid: dict[str, Advertisement] = {}
-        """The valid ones, by label. There is only one for each prefix, because the prefix in a label has to be in its
-        normal form."""
-        self._refused: dict[str, str] = {}
+        """The valid ones, by label. There is only one for each prefix, because the prefix in a label has to be in
+        canonical form."""
+        self._rejected: dict[str, str] = {}
         """The reasons why the others are not valid, by label."""
         self.problem: Problem | None = None
         """The problem to show while some of the advertisements are rejected."""
@@ -102,9 +101,9 @@ class MemberAdvertisements:
             self._rate_limit.spend(now, cost)
         if self._is_current(member.certified, overlays, wall):
             # The valid advertisements are still valid. Only the rejected ones have to be checked again.
-            changed |= self._refused.keys()
+            changed |= self._rejected.keys()
         else:
-            changed |= self._read.keys()
+            changed |= self._parsed.keys()
         self._checked = member.certified, overlays, wall
         self.until = self.foreign_proofs.next_expiry(wall)
         self._validate(changed, member, overlays, own_grant, wall)
@@ -136,22 +135,22 @@ class MemberAdvertisements:
         for label in sorted(changed):
             prefix, annex = advertised_prefix(label), annexes.get(label)
             if prefix is None or annex is None or not annex.body:
-                self._read.pop(label, None)
+                self._parsed.pop(label, None)
             else:
                 cost += len(annex.body)
-                self._read[label] = self._verify(prefix, annex)
+                self._parsed[label] = self._verify(prefix, annex)
         return cost, changed
 
     def _verify(self, prefix: IPv6Network, annex: Annex) -> _Verified:
-        name = (self._into, self._node, annex.label, annex.body)
-        found = _advertisements.get(name)
+        cache_key = (self._into, self._node, annex.label, annex.body)
+        found = _advertisements.get(cache_key)
         if found is None:
             try:
                 found = read_advertisement(prefix, annex)
                 check_signed(found, self._into, self._node)
             except RemoteError as error:
                 return error
-            _advertisements[name] = found
+            _advertisements[cache_key] = found
         return found
 
     def _validate(
@@ -159,35 +158,35 @@ class MemberAdvertisements:
     ) -> None:
         """Check the advertisements with these labels. Nothing has changed for the others."""
 
-        def allowed(mesh: str, node: NodeKey) -> Grant | None:
+        def grant_of(mesh: str, node: NodeKey) -> Grant | None:
             return own_grant(mesh, node) or self.foreign_proofs.grant(mesh, node, wall)
 
-        refused = dict(self._refused)
+        rejected = dict(self._rejected)
         for label in sorted(labels):
             self._valid.pop(label, None)
-            refused.pop(label, None)
-            found = self._read.get(label)
+            rejected.pop(label, None)
+            found = self._parsed.get(label)
             try:
                 if isinstance(found, RemoteError):
                     raise found
                 if found is not None:
-                    check_allowed(found, self._into, self._node, allowed)
+                    check_allowed(found, self._into, self._node, grant_of)
                     _check_prefix(found, overlays)
                     self._valid[label] = found
             except RemoteError as error:
-                refused[label] = error.problem.message
+                rejected[label] = error.problem.message
         self.advertisements = {advertisement.prefix: advertisement for advertisement in self._valid.values()}
-        before, self._refused = self._refused, dict(sorted(refused.items()))
-        if refused != before:
-            self.problem = self._problem(member, list(self._refused)) if refused else None
+        before, self._rejected = self._rejected, dict(sorted(rejected.items()))
+        if rejected != before:
+            self.problem = self._problem(member, list(self._rejected)) if rejected else None
 
-    def _problem(self, member: Member, refused: list[str]) -> Problem:
+    def _problem(self, member: Member, rejected: list[str]) -> Problem:
         """One problem for all rejected advertisements, because a member may have a thousand of them."""
-        first, *more = refused
+        first, *more = rejected
         others = f", and {len(more)} others" if more else ""
         author = f"{member.record.name} ({node_id(self._node)[:8]})"
         what = f"{author} advertises {advertised_prefix(first)}, which this node rejects"
-        return ROUTE_REFUSED.problem(f"{what}: {self._refused[first]}{others}")
+        return ROUTE_REFUSED.problem(f"{what}: {self._rejected[first]}{others}")
 
 
 def _check_prefix(advertisement: Advertisement, overlays: Iterable[IPv6Network]) -> None:
@@ -196,5 +195,5 @@ def _check_prefix(advertisement: Advertisement, overlays: Iterable[IPv6Network])
         return
     if prefix.prefixlen < MIN_PREFIX_LENGTH:
         raise RemoteError("not-allowed", f"{prefix} is wider than a /{MIN_PREFIX_LENGTH}")
-    if any(prefix.overlaps(never) for never in (*MARTIANS, *overlays)):
+    if any(prefix.overlaps(reserved) for reserved in (*MARTIANS, *overlays)):
         raise RemoteError("not-allowed", f"{prefix} covers addresses that no route may cover")

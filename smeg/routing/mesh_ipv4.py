@@ -1,10 +1,11 @@
-"""IPv4 in one mesh: this node's address, the addresses of the others, and the networks that members share.
+"""Allocates this node's IPv4 address and mapped subnets in one mesh, and selects the router for each shared subnet.
 
-Unless an admin has given all members IPv4 addresses, a member has one only while it uses an exit for IPv4 or is one, or
-while any member shares a network or asks for IPv4, or while a device has an IPv4 address.
+A node publishes its address as a host *number* within the mesh's network. A *range* is a mapped subnet: a part of that
+network which is 1:1 NATed to a shared subnet. A new node picks either only once it knows those of the others, and
+`claims.py` resolves the conflicts that remain.
 
-A newcomer takes a number or a range only when it knows those of the others. If two members have the same all the same,
-`claims` decides which one gives way.
+Unless an admin has enabled IPv4 for all, a member has an address only while it uses or is an IPv4 exit node, any member
+shares a subnet or asks for IPv4, or a device has an IPv4 address.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from smeg.routing.chosen_address import ChosenAddress
 from smeg.routing.claims import Conflict, OwnClaims
 
 TAKEOVER_DELAY = 3.0
-"""Seconds for which a member's daemon may be down before another member takes over its shared networks. A restart is
+"""Seconds for which a member's daemon may be down before another member takes over its shared subnets. A restart is
 quicker, and then no connection is reset."""
 REPORTED_FOR = 24 * 3600.0
 """Seconds for which `status` says that this node has lost its address or a range."""
@@ -48,15 +49,15 @@ class MeshIpv4:
         """The number of this node's address; 0 if it needs none."""
         self.chosen = ChosenAddress(mesh, own)
         self._former_number = 0
-        """The number from before it took the chosen one. It returns there if it has to give way."""
+        """The number from before the configured one was taken. The node falls back to it after losing a conflict."""
         self.shares: tuple[Share, ...] = ()
-        """The networks that this node is to share, with their ranges."""
+        """The subnets that this node is configured to share, with their ranges."""
         self.offered: tuple[Share, ...] = ()
-        """The `shares` that it publishes."""
+        """The `shares` that this node publishes."""
         self.imports = PrefixFilter()
-        """The user's filter for the networks of other members."""
+        """The user's filter for the subnets of other members."""
         self.refused: frozenset[IPv4Network] = frozenset()
-        """The networks that it should share, but that its certificate does not allow."""
+        """The configured subnets that this node's certificate does not allow."""
         self.initial_sync = InitialSync.COMPLETE
         self.taken_numbers: frozenset[int] | None = None
         """See `MembersChanged`."""
@@ -65,18 +66,18 @@ class MeshIpv4:
         """The claims that this node has given up, while its annexes still have them."""
         self._lost_ranges: set[Range] = set()
         self.held_for: Mapping[str, int] = {}
-        """For how many seconds it has had each claim that is contested."""
+        """The age in seconds of each contested claim."""
         self._losses: list[tuple[float, Problem]] = []
-        """The addresses and ranges that it had to give up, each with the end of the report."""
-        self._lacks: list[Problem] = []
-        """The number and the chosen ranges that it cannot have."""
+        """Problems for the addresses and ranges lost in conflicts, each after the time at which it expires."""
+        self._unmet: list[Problem] = []
+        """Problems for the number and the configured ranges that this node cannot get."""
         self._numbers: Mapping[NodeKey, int] = {}
         """The numbers of the other members. Empty if this node has no address."""
         self._addresses: TrackedMap[NodeKey, IPv6Network] = TrackedMap()
         self._addressed: tuple[IPv4Network, Mapping[NodeKey, int]] = self._network, {}
         """The network and the numbers from which `_addresses` was made."""
         self._gateways: Mapping[IPv4Network, NodeKey] = {}
-        """The member that leads to each shared network."""
+        """The subnet router for each shared subnet."""
         self._down_since: dict[NodeKey, float] = {}
         """The members whose daemon is down while their host is up."""
         self.next_check: float | None = None
@@ -94,14 +95,14 @@ class MeshIpv4:
         wall: int,
         now: float,
     ) -> tuple[bool, bool]:
-        """Choose this node's address and ranges, and the gateway to each shared network.
+        """Choose this node's address and ranges, and the router for each shared subnet.
 
-        `wanted` are the networks that this node is to share now. `needed`: it needs an address in any case. Returns
+        `wanted` are the subnets that this node is to share now. `needed`: it needs an address in any case. Returns
         whether its annexes have changed, and whether the routes have changed."""
         own_before = self.number, self.shares, self.held_for
         routes_before = self._network, self._numbers, self._gateways
         self._network = facts.network
-        self._lacks = []
+        self._unmet = []
         members, annexes, shared = facts.members, facts.annexes, facts.shares
         self._resume(members, annexes, shared.get(self._own, ()), wall, now)
         self._choose_ranges(members, annexes, shared, wanted, now)
@@ -112,11 +113,11 @@ class MeshIpv4:
             self.number = 0
             self._numbers = {}
         if not self.initial_sync.is_awaited and (unmet := self.chosen.problem(self.number, facts)):
-            self._lacks.append(unmet)
+            self._unmet.append(unmet)
         self._claims.hold(_claims(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
         self.held_for = self._claims.contested()
         self._losses = [loss for loss in self._losses if loss[0] > now]
-        self._choose_gateways({**shared, self._own: self._ranked(self.shares, shared)}, pruned, now)
+        self._choose_gateways({**shared, self._own: self._with_ages(self.shares, shared)}, pruned, now)
         own_changed = own_before != (self.number, self.shares, self.held_for)
         return own_changed, routes_before != (self._network, self._numbers, self._gateways)
 
@@ -134,21 +135,21 @@ class MeshIpv4:
         self._gateways = {network: node for network, node in found.items() if self._accepts(network)}
 
     def _accepts(self, network: IPv4Network) -> bool:
-        """The filter is not about the mesh's own network: a range in it takes no address away from this host. The plain
-        addresses of a network belong to one of its sites, and which one is known only when all sites are."""
+        """Ranges bypass the import filter, as they cannot shadow the host's own networks. A subnet's real prefix
+        belongs to one of the sites that share it, so it is routed only once all members are known."""
         return network.subnet_of(self._network) or (self.imports.passes(network) and not self.initial_sync.is_awaited)
 
     def problems(self) -> list[Problem]:
-        return [*self._lacks, *(problem for _, problem in reversed(self._losses))]
+        return [*self._unmet, *(problem for _, problem in reversed(self._losses))]
 
     def hold_back(self, prefixes: Container[IPv6Network]) -> bool:
-        """Offer all `shares` but these, which are mapped prefixes. Returns whether that changes anything."""
+        """Offer all `shares` but these, given as IPv4-mapped prefixes. Returns whether that changes anything."""
         before = self.offered
         self.offered = tuple(share for share in self.shares if ipv4.mapped(share.network) not in prefixes)
         return before != self.offered
 
     def _resume(self, members: Members, annexes: Annexes, published: Collection[Share], wall: int, now: float) -> None:
-        """Go on with the number and the ranges in this node's annexes. They may be from before its start."""
+        """Adopt the number and the ranges in this node's published annexes, which may be from before a restart."""
         number = ipv4.published_numbers({self._own: annexes.get(self._own, {})}).get(self._own, 0)
         claims = _claims(number, published)
         self._given_up &= claims
@@ -157,16 +158,14 @@ class MeshIpv4:
         if number and not self.number and number_claim(number) not in self._given_up:
             self.number = number
 
-    def _gives_up(
-        self, conflict: Conflict, members: Members, annexes: Annexes, loss: Problem | None, now: float
-    ) -> bool:
-        """Whether this node has to give up a claim. Then `loss` is reported, unless the claim was new."""
+    def _defend(self, conflict: Conflict, members: Members, annexes: Annexes, loss: Problem | None, now: float) -> bool:
+        """Returns whether this node keeps the claim. If not, gives it up, and reports `loss` unless tentative."""
         if self._claims.try_keep(conflict, members, annexes, now):
-            return False
+            return True
         self._given_up.add(conflict.claim)
         if loss is not None and not self._claims.is_tentative(conflict.claim, now):
             self._losses.append((now + REPORTED_FOR, loss))
-        return True
+        return False
 
     def _choose_ranges(
         self,
@@ -176,7 +175,8 @@ class MeshIpv4:
         wanted: Collection[Share],
         now: float,
     ) -> None:
-        """`shared` has the networks that each member has published."""
+        """Set `shares`: defend the ranges that this node has, and allocate the missing ones. `shared` has each member's
+        published subnets."""
         grant = members.table[self._own].certified.grant
         allowed = [share for share in wanted if shares.may_share(grant, share)]
         self.refused = frozenset(share.network for share in wanted) - {share.network for share in allowed}
@@ -185,10 +185,13 @@ class MeshIpv4:
             return
         inherited = (each for each in shared.get(self._own, ()) if range_claim(each.range) not in self._given_up)
         held = [share for share in self.shares or inherited if share.range]
-        kept = {share.range: share.location for share in held if self._keeps(share, members, annexes, shared, now)}
+        kept: dict[Range, Location] = {}
+        for share in held:
+            if self._defend_range(share, members, annexes, shared, now):
+                kept[share.range] = share.location
         self._lost_ranges |= {share.range for share in held if isinstance(share.range, int)} - kept.keys()
         others = {node: of_node for node, of_node in shared.items() if node != self._own}
-        # The order counts: if the gateways of a site have several ranges, all take the first.
+        # The order matters: if the routers of one site have several ranges, all of them take the first.
         ranges: dict[Range, Location] = {
             **shares.holders({**others, self._own: held}),
             **shares.holders(others),
@@ -197,12 +200,12 @@ class MeshIpv4:
         if self.initial_sync.is_awaited:
             allowed = [share for share in allowed if share.location in kept.values()]
         chosen = shares.with_ranges(allowed, ranges, self._lost_ranges)
-        self.shares = tuple(self._without_taken_range(share, ranges) for share in chosen)
+        self.shares = tuple(self._drop_taken_range(share, ranges) for share in chosen)
 
-    def _keeps(
+    def _defend_range(
         self, share: Share, members: Members, annexes: Annexes, shared: Mapping[NodeKey, Collection[Share]], now: float
     ) -> bool:
-        """Whether this node keeps the range of one of its shares."""
+        """Resolve any conflict over the range of one of this node's shares. Returns whether this node keeps it."""
         competitors = {
             node: other.location
             for node, of_node in shared.items()
@@ -210,33 +213,34 @@ class MeshIpv4:
             if node != self._own and other.range == share.range and other.location != share.location
         }
         claim = range_claim(share.range)
-        # Another gateway of this site may hold the range for both.
+        # Another router of this site may hold the range for both.
         if not competitors or shares.holders({**shared, self._own: ()})[share.range] == share.location:
             return self._claims.try_keep(Conflict(claim, (), None), members, annexes, now)
         if all(each.range != share.range for each in shared.get(self._own, ())):
-            # The others do not know the range of a share that is held back, so it lasts only until one takes it.
+            # The others do not know the range of a withheld share, so it is lost as soon as another takes it.
             return False
-        winner = shares.holders({**shared, self._own: self._ranked((share,), shared)})[share.range]
+        winner = shares.holders({**shared, self._own: self._with_ages((share,), shared)})[share.range]
         holder = min((node for node, location in competitors.items() if location == winner), default=None)
-        part = shares.range_of(self._network, share)
-        loss = problems.range_lost(share.network, part, members[holder or min(competitors)].record.name)
-        return not self._gives_up(Conflict(claim, competitors, holder), members, annexes, loss, now)
+        mapped = shares.range_of(self._network, share)
+        loss = problems.range_lost(share.network, mapped, members[holder or min(competitors)].record.name)
+        return self._defend(Conflict(claim, competitors, holder), members, annexes, loss, now)
 
-    def _ranked(self, own: Collection[Share], shared: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
+    def _with_ages(self, own: Collection[Share], shared: Mapping[NodeKey, Collection[Share]]) -> tuple[Share, ...]:
         """These shares of this node, with the seniority that the other members see."""
         seconds = {share.range: share.held_for for share in shared.get(self._own, ())}
         return tuple(replace(share, held_for=seconds.get(share.range, 0)) for share in own)
 
-    def _without_taken_range(self, share: Share, ranges: Mapping[Range, Location]) -> Share:
-        """A range that the user has chosen is not replaced by another. It is left out while another site has it."""
+    def _drop_taken_range(self, share: Share, ranges: Mapping[Range, Location]) -> Share:
+        """Drop a configured range while another site has it, and record the problem. It is not replaced by another."""
         if not isinstance(share.range, IPv4Network) or ranges.get(share.range, share.location) == share.location:
             return share
-        self._lacks.append(problems.range_taken(share.network, share.range, ranges[share.range][0]))
+        self._unmet.append(problems.range_taken(share.network, share.range, ranges[share.range][0]))
         return replace(share, range=0)
 
     def _choose_number(self, facts: MeshFacts, wall: int, now: float) -> None:
         kept = facts.numbers.kept
-        if self.number and not self._keeps_number(facts, now):
+        is_kept = self._defend_number(facts, now) if self.number else True
+        if not is_kept:
             if self.number == self.chosen.number:
                 self.chosen.back_off(self._competitors(facts), now)
             self.number = 0
@@ -245,14 +249,16 @@ class MeshIpv4:
             self._former_number, self.number = self.number, self.chosen.number
             self._claims.begin(number_claim(self.number), wall)
         if knows_taken and not self.number:
-            drawn = ipv4.choose_number(self._own, self._former_number, self._taken(facts))
-            self.number = drawn or ipv4.choose_number(self._own, 0, {*kept.values()})
-            self._lacks += [] if self.number else [problems.ipv4_full(self._network)]
-        # A rival that has the number for the moment gets no route, because the address is still this host's.
+            automatic = ipv4.choose_number(self._own, self._former_number, self._taken(facts))
+            self.number = automatic or ipv4.choose_number(self._own, 0, {*kept.values()})
+            if not self.number:
+                self._unmet.append(problems.ipv4_full(self._network))
+        # A competitor with the same number gets no route, because the address is still this host's.
         self._numbers = kept.change(dict.fromkeys((self._own, *self._competitors(facts))))
 
     def _taken(self, facts: MeshFacts) -> Collection[int]:
-        """The published numbers. A node in quarantine, or one whose certificate has ended, may be a member again."""
+        """The published numbers. A node in quarantine, or one whose certificate has expired, may become a member
+        again."""
         publishers = facts.numbers.publishers
         return {*publishers, *self.taken_numbers} if self.taken_numbers else publishers
 
@@ -261,7 +267,7 @@ class MeshIpv4:
         publishers = facts.numbers.publishers.get(self.number, ())
         return sorted(node for node in publishers if node != self._own and node in facts.members)
 
-    def _keeps_number(self, facts: MeshFacts, now: float) -> bool:
+    def _defend_number(self, facts: MeshFacts, now: float) -> bool:
         members, annexes = facts.members, facts.annexes
         competitors = self._competitors(facts)
         holder = next((node for node in competitors if node in facts.numbers.kept), None)
@@ -269,8 +275,8 @@ class MeshIpv4:
         if not competitors:
             return self._claims.try_keep(conflict, members, annexes, now)
         loss = problems.address_lost(self._network[self.number], members[holder or min(competitors)].record.name)
-        # A chosen address is reported as taken, for as long as it is.
-        return not self._gives_up(conflict, members, annexes, None if self.number == self.chosen.number else loss, now)
+        # `ChosenAddress.problem` reports the loss of a configured address instead.
+        return self._defend(conflict, members, annexes, None if self.number == self.chosen.number else loss, now)
 
     @property
     def address(self) -> IPv4Interface | None:
@@ -278,11 +284,11 @@ class MeshIpv4:
         return IPv4Interface((self._network[self.number], self._network.prefixlen)) if self.number else None
 
     def beyond(self) -> tuple[IPv4Network, ...]:
-        """The networks that are reached through other members, without their ranges."""
+        """The subnets that are reached through other members, without their ranges."""
         return tuple(network for network in sorted(self._gateways) if not network.subnet_of(self._network))
 
     def addresses(self) -> Mapping[NodeKey, IPv6Network]:
-        """The addresses of the other members, as mapped IPv6 prefixes."""
+        """The addresses of the other members, as IPv4-mapped IPv6 prefixes."""
         (network, before), numbers = self._addressed, self._numbers
         changed = changed_keys(before, numbers) if network == self._network else {*before, *numbers}
         first = int(self._network.network_address)
@@ -293,7 +299,7 @@ class MeshIpv4:
         return self._addresses
 
     def routes(self, exits: Collection[NodeKey]) -> tuple[Route, ...]:
-        """The IPv4 networks that lie behind other members, as mapped IPv6 prefixes. `exits` are the exits in use."""
+        """The IPv4 routes through other members, as IPv4-mapped IPv6 prefixes. `exits` are the exit nodes in use."""
         return (
             *(Route(ipv4.mapped(network), node) for network, node in sorted(self._gateways.items())),
             *(Route(ipv4.ALL_IPV4, node) for node in exits if node in self._numbers),

@@ -1,12 +1,12 @@
-"""Decides which of the networks behind this node, and whether its exit, it advertises in one mesh.
+"""Decides which of this node's *offers*, its subnets and its exit node service, it advertises in one mesh.
 
-A node advertises only what works. An offer is withheld while the host has no way there, while the host could not be set
-up for it, and, for an exit that needs another one, while there is none. Then another member takes over. IPv4 networks
-are mapped prefixes here, and `DEFAULT` stands for the exit.
+An offer is withheld, so that another member takes over, if the host has no route to it, if the host's setup for it has
+failed, or if a chained exit node has lost its upstream exit node. IPv4 subnets are IPv4-mapped IPv6 prefixes here, and
+`DEFAULT` stands for the exit node service.
 
-A new offer waits until the host has been set up for it. An offer from before the start of the daemon does not: the host
-still has what the earlier daemon left, and members are using it. An offer that was set up stays until it fails, even if
-a later report leaves it out: a withdrawal would reset the connections of its users.
+A new offer waits until the Host actor reports that it is set up. One from before a restart does not, because the kernel
+still has the previous daemon's setup. An offer that was set up stays until it fails, even if a later report omits it: a
+withdrawal would reset its users' connections.
 """
 
 from __future__ import annotations
@@ -30,18 +30,18 @@ LOOP = "the exit that it is set to use leads back to it"
 
 
 class UplinkHealth:
-    """The results of the prober, and the signs of a faulty exit. Both hold for all meshes."""
+    """The results of the health checks of this node's uplink and subnets. They apply to all meshes."""
 
     def __init__(self) -> None:
         self.uplink: bool | None = None
         """None until the first probe has ended."""
         self.lost: frozenset[IPv6Network] = frozenset()
-        """Networks behind this node to which its host has no route."""
+        """This node's subnets to which its host has no route."""
         self.impairments: dict[str, str] = {}
         """The `reason` of each `ExitDegraded`, by its source."""
 
     def behind(self, policy: RoutePolicy) -> frozenset[IPv6Network]:
-        """The IPv6 prefixes behind this node that it can reach now."""
+        """The IPv6 prefixes that this node originates, and can currently reach."""
         return policy.behind - self.lost if self.uplink or not policy.probed else frozenset()
 
     def failures(self, policy: RoutePolicy) -> Withheld:
@@ -57,12 +57,12 @@ class OwnOffers:
         self.failures: Withheld = {}
         """The offers that do not work."""
         self.impaired: Withheld = {}
-        """The exit, if it is still advertised, but only as a last resort."""
+        """The exit node service with its fault, if it is still advertised, but only as a last resort."""
         self.held_back: frozenset[IPv6Network] = frozenset()
         """The offers not to advertise: the `failures`, and those that have not been checked yet."""
 
     def inherit(self, own: Mapping[str, Annex]) -> None:
-        """Take over the offers in this node's annexes from before its start."""
+        """Adopt the offers that this node published before its restart."""
         shared = shares.read_body(own[shares.LABEL].body) if shares.LABEL in own else ()
         published = frozenset((*advertised(own), *(ipv4.mapped(share.network) for share in shared)))
         self._set_up |= published - self._report.failed
@@ -71,16 +71,16 @@ class OwnOffers:
         self._report = report
         self._set_up = (self._set_up | report.checked) - report.failed
 
-    def update(self, policy: RoutePolicy, reached: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
-        """`exit_failure` is the reason why the exit cannot pass traffic on, or empty. Returns the offers that are held
-        back now and were not, or the other way round."""
+    def update(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
+        """`exit_failure` is why this exit node cannot forward traffic, or empty. Returns the offers that have entered
+        or left `held_back`."""
         wanted, report = policy.offers, self._report
         failures = {DEFAULT: exit_failure} if exit_failure else {}
-        failures |= reached.failures(policy)
-        # Other hosts show the reason, and "this host" in the quotation must not seem to mean them.
+        failures |= health.failures(policy)
+        # Quoted, because other hosts display the reason, where "this host" would seem to mean them.
         failures |= dict.fromkeys(report.failed, f'it reports "{report.reason}"')
         self.failures = {prefix: reason for prefix, reason in failures.items() if prefix in wanted}
-        impairment = max(reached.impairments.values(), default="")
+        impairment = max(health.impairments.values(), default="")
         self.impaired = {DEFAULT: impairment} if impairment and DEFAULT in wanted else {}
         self._set_up &= wanted
         unchecked = wanted - report.checked - self._set_up if policy.awaits_host else frozenset()

@@ -1,18 +1,18 @@
-"""The path vector: chooses this node's route to each prefix from the advertisements of bridges, and makes its own.
+"""Implements a BGP-like path-vector protocol: selects the best route to each prefix, and builds own advertisements.
 
-A bridge advertises into each mesh the prefixes of its other meshes, each with the meshes that the route crosses. A
-route that crosses one of this node's own meshes is a loop, and is ignored. The shortest route is used. Between equally
-short ones, `_split_load` chooses for each part of the prefix, by the costs of `smeg.model.routes.load_balancing`. But
-if several members have the prefix behind them, and no other node depends on the choice, all of these routes are
-returned.
+A bridge advertises into each mesh the prefixes of its other meshes, each with the list of meshes crossed, like an AS
+path. A route that crosses one of this node's own meshes is a loop, and is ignored. The shortest route wins. Equally
+short routes share the load (`smeg.model.routes.load_balancing`):
 
-Packets never loop, not even while a change spreads, as long as that takes less than `HOLD_DOWN`. Each node
-has a *distance* to a prefix: the number of meshes that its route crosses. A node that sends to another node is always
-further away than that one. These rules keep this true:
+- A mesh's prefix has `PARTS` equal *parts*, and a `mask` has a bit for each. Every part gets one route. A node's
+  *position* is the part with its address; a hop's `near` and `far` are its positions towards and away from the prefix.
+- A prefix that several members originate, such as the default route, is spread over them by rendezvous hashing.
 
-1. A node may change at once to a route that is not longer than its distance.
-2. If only longer routes are left, it first advertises that it has none, and uses none for `HOLD_DOWN`. By then all
-   nodes know. Then it may use a longer route.
+Packets never loop as long as a change propagates within `HOLD_DOWN`. A node's *distance* to a prefix is the length of
+its route, and is always greater than that of its next hop. As in DUAL's feasibility condition:
+
+1. A node may switch at once to a route that is not longer than its distance.
+2. If only longer routes are left, it withdraws its route, and uses none for `HOLD_DOWN`. By then all nodes know.
 3. What it advertised before a restart counts as its distance, too.
 
 Signatures, and the permissions in certificates, are checked before an advertisement gets here.
@@ -50,8 +50,8 @@ HOLD_DOWN = 1.0
 """Seconds without a route before a longer one is used. This is four times as long as a change takes to reach a mesh of
 thousands."""
 GLOBAL_UNICAST = IPv6Network("2000::/3")
-"""The prefix that is split among exits instead of the default route. The rest of the address space carries no traffic
-(RFC 4291, section 2.4)."""
+"""The prefix that is split among exit nodes instead of the default route. The rest of the address space carries no
+traffic (RFC 4291, section 2.4)."""
 _NO_COSTS = (0,) * PARTS
 
 
@@ -68,13 +68,11 @@ class CandidateRoute(Struct, frozen=True):
 
     @property
     def is_originator(self) -> bool:
-        """Whether the next hop has the prefix behind itself."""
+        """Whether the next hop originates the prefix, as a subnet router or an exit node does."""
         return not self.route.hops[-1].mesh
 
 
 class _OwnMesh(Struct):
-    """One of this node's own meshes."""
-
     position: int
     """The part of the mesh's prefix that has this node's address."""
     bridged: bool
@@ -82,22 +80,23 @@ class _OwnMesh(Struct):
     advertisements: dict[NodeKey, Advertisements] = field(default_factory=dict)
     """The advertisements of live members, by member."""
     impaired_exits: frozenset[NodeKey] = frozenset()
+    """The exit nodes that report a broken uplink or DNS."""
 
 
-class _State(Struct):
+class _PrefixState(Struct):
     """This node's route to one prefix."""
 
     distance: int | None = None
     """None while there is no route."""
     chosen: tuple[CandidateRoute, ...] = ()
     held_until: float | None = None
-    """Until when no route is used, because only longer ones are left."""
+    """The end of the hold-down."""
     old_until: float = 0.0
-    """Until when an advertisement from before the start of this node may still be in use."""
+    """Until when an advertisement from before this node's restart may still be in use."""
 
 
 class PathVector:
-    """`originated` are the prefixes behind this node itself."""
+    """`originated` are the prefixes that this node originates. `weight` is its share in load balancing."""
 
     def __init__(self, own: NodeKey, originated: Iterable[IPv6Network] = (), weight: int = 1) -> None:
         self._own = own
@@ -107,17 +106,17 @@ class PathVector:
         self._meshes: dict[str, _OwnMesh] = {}
         self._overlays: dict[IPv6Network, str] = {}
         """The prefixes of the own meshes."""
-        self._states: dict[IPv6Network, _State] = {}
+        self._states: dict[IPv6Network, _PrefixState] = {}
         self._dirty: set[IPv6Network] = set()
         self._topology_changed = False
-        """Whether the own meshes, or the prefixes behind this node, have changed since the last `settle`."""
+        """Whether the own meshes, or the originated prefixes, have changed since the last `settle`."""
         self._formerly_own: set[IPv6Network] = set()
-        """Prefixes that belonged to an own mesh or were behind this node before."""
+        """Prefixes that belonged to an own mesh or were originated here before."""
 
     # Input.
 
     def join(self, mesh: str, position: int, bridged: bool) -> None:
-        """This node is a member of a mesh, and has this position in it."""
+        """Add or update one of this node's own meshes."""
         own_mesh = self._meshes.get(mesh)
         if own_mesh is None:
             self._meshes[mesh] = _OwnMesh(position, bridged)
@@ -136,15 +135,14 @@ class PathVector:
             self._update_overlays()
 
     def set_originated(self, originated: Iterable[IPv6Network]) -> None:
-        """Set the prefixes behind this node."""
         before, self._originated = self._originated, frozenset(originated)
         if before != self._originated:
             self._formerly_own |= before
             self._topology_changed = True
 
     def set_chained_exit(self, is_chained: bool) -> None:
-        """Set whether this node chooses a default route although it has that prefix behind itself. The advertisements
-        that would make a loop of it must not be received (`smeg.model.routes.exit_chains`)."""
+        """A *chained* exit node originates the default route, but also uses another exit node. The caller has to filter
+        out the advertisements that would form a loop (`smeg.model.routes.exit_chains`)."""
         self._is_chained_exit = is_chained
         self.recompute_all()
 
@@ -171,15 +169,15 @@ class PathVector:
         self._dirty |= {p for p in before.keys() | advertisements.keys() if before.get(p) is not advertisements.get(p)}
 
     def set_impaired_exits(self, mesh: str, exits: frozenset[NodeKey]) -> None:
-        """These exits are chosen only if there is no other."""
+        """These exit nodes are chosen only if there is no other."""
         if exits != self._meshes[mesh].impaired_exits:
             self._meshes[mesh].impaired_exits = exits
             self._dirty.add(DEFAULT)
 
     def restore_distance(self, prefix: IPv6Network, distance: int, until: float) -> None:
-        """Take over the distance of an advertisement from before the start of this node. Other nodes may use that
-        advertisement until then."""
-        state = self._states.setdefault(prefix, _State())
+        """Restore the distance of an advertisement from before this node's restart, which may be in use until
+        `until`."""
+        state = self._states.setdefault(prefix, _PrefixState())
         state.distance = distance if state.distance is None else min(distance, state.distance)
         state.old_until = until
         self._dirty.add(prefix)
@@ -187,16 +185,16 @@ class PathVector:
     # Choosing routes.
 
     def settle(self, schedule: Schedule) -> set[IPv6Network]:
-        """Choose again where something has changed. Returns the prefixes for which this node's route or its
-        advertisements may have changed."""
+        """Rerun route selection where the input has changed. Returns the prefixes whose route or advertisement may have
+        changed."""
         due = {prefix for prefix, state in self._states.items() if schedule.is_due(state.held_until)}
         if self._topology_changed:
             due |= self._advertised_prefixes() | self._states.keys() | self._formerly_own
         changed: set[IPv6Network] = set()
         for prefix in sorted(self._dirty | due | self._advertised_inside(self._dirty)):
-            state = self._states.setdefault(prefix, _State())
+            state = self._states.setdefault(prefix, _PrefixState())
             before = state.chosen
-            self._choose(prefix, state, schedule)
+            self._select(prefix, state, schedule)
             if state.chosen != before:
                 changed.add(prefix)
             if not state.chosen and state.held_until is None:
@@ -208,11 +206,11 @@ class PathVector:
         self._topology_changed = False
         return changed
 
-    def _choose(self, prefix: IPv6Network, state: _State, schedule: Schedule) -> None:
-        found = self.candidates(prefix)
+    def _select(self, prefix: IPv6Network, state: _PrefixState, schedule: Schedule) -> None:
+        routes = self.candidates(prefix)
         if prefix == DEFAULT:
-            found = [each for each in found if each.via not in self._meshes[each.mesh].impaired_exits] or found
-        shortest = min((len(candidate.route.hops) for candidate in found), default=None)
+            routes = [each for each in routes if each.via not in self._meshes[each.mesh].impaired_exits] or routes
+        shortest = min((len(candidate.route.hops) for candidate in routes), default=None)
         is_transit = self._is_transit() or schedule.now < state.old_until
         if state.distance is not None and is_transit and (shortest is None or shortest > state.distance):
             if state.held_until is None:
@@ -222,7 +220,7 @@ class PathVector:
                 return
         state.distance = shortest
         state.held_until = None
-        state.chosen = self._split_load([candidate for candidate in found if len(candidate.route.hops) == shortest])
+        state.chosen = self._split_load([candidate for candidate in routes if len(candidate.route.hops) == shortest])
 
     def candidates(self, prefix: IPv6Network) -> list[CandidateRoute]:
         """All advertised routes to a prefix that are not loops."""
@@ -244,8 +242,8 @@ class PathVector:
         ]
 
     def _is_within_a_mesh(self, prefix: IPv6Network) -> bool:
-        """Whether a prefix lies inside a mesh to which there is a proven route. Then no node can claim it as a network
-        behind itself."""
+        """Whether a prefix lies inside a mesh to which there is a verified route. No node may originate such a
+        prefix."""
         if prefix.prefixlen < OVERLAY_BITS:
             return False
         overlay = prefix.supernet(new_prefix=OVERLAY_BITS)
@@ -276,19 +274,19 @@ class PathVector:
         """Whether other nodes may send packets to each other through this node."""
         return sum(own_mesh.bridged for own_mesh in self._meshes.values()) > 1
 
-    def _split_load(self, found: list[CandidateRoute]) -> tuple[CandidateRoute, ...]:
+    def _split_load(self, routes: list[CandidateRoute]) -> tuple[CandidateRoute, ...]:
         """For each part of a prefix, the cheapest of these equally long routes."""
-        if len(found) <= 1:
-            return tuple(found)
-        if not self._is_transit() and all(candidate.is_originator for candidate in found):
-            return tuple(sorted(found, key=lambda candidate: (candidate.mesh, candidate.via)))
-        costs = [self._costs(candidate) for candidate in found]
+        if len(routes) <= 1:
+            return tuple(routes)
+        if not self._is_transit() and all(candidate.is_originator for candidate in routes):
+            return tuple(sorted(routes, key=lambda candidate: (candidate.mesh, candidate.via)))
+        costs = [self._costs(candidate) for candidate in routes]
         masks: dict[int, int] = {}
         for part, costs_of_part in enumerate(zip(*costs, strict=True)):
             best = costs_of_part.index(min(costs_of_part))
-            if found[best].route.mask >> part & 1:
+            if routes[best].route.mask >> part & 1:
                 masks[best] = masks.get(best, 0) | 1 << part
-        return tuple(replace(found[best], mask=mask) for best, mask in masks.items())
+        return tuple(replace(routes[best], mask=mask) for best, mask in masks.items())
 
     def _costs(self, candidate: CandidateRoute) -> list[tuple[float, int]]:
         """The cost of a route from here to each part of a prefix, infinite for the parts that it does not reach. Both
@@ -303,25 +301,24 @@ class PathVector:
         by_part = link_costs(first.mesh, first.near) if first.mesh else _NO_COSTS
         common = sum(link_costs(hop.mesh, before.far)[hop.near] for before, hop in pairwise(route.hops))
         common += link_costs(candidate.mesh, route.hops[-1].far)[self._meshes[candidate.mesh].position]
-        # The weight of a node with the prefix behind itself does not count, because the other end does not know it.
+        # The weight of the originator does not count, because the other end does not know it.
         common += sum(bridge_cost(hop.weight) for hop in route.hops if hop.mesh)
         return [(cost + common if route.mask >> part & 1 else inf, tie_breakers) for part, cost in enumerate(by_part)]
 
     # Output.
 
     def prefixes(self) -> list[IPv6Network]:
-        """All advertised prefixes, sorted."""
         return sorted(self._advertised_prefixes())
 
     def chosen(self, prefix: IPv6Network) -> tuple[CandidateRoute, ...]:
         """The routes to a prefix that are used; none if it cannot be reached. Each part of the prefix has only one
-        route, except if several exits lead to it. Then `next_hops` chooses among them."""
+        route, unless several members originate it. Then `next_hops` chooses among them."""
         state = self._states.get(prefix)
         return state.chosen if state is not None else ()
 
     def next_hops(self, prefix: IPv6Network, shard_bits: int) -> list[tuple[str, Route]]:
-        """The chosen routes as interfaces need them: only the next member, each with its mesh. If several members have
-        the prefix behind them, it is split into `2**shard_bits` parts, and rendezvous hashing chooses for each."""
+        """The chosen routes as (mesh, next hop route). A prefix that several members originate is split into
+        `2**shard_bits` subprefixes, and rendezvous hashing assigns each to one of them."""
         chosen = self.chosen(prefix)
         if not chosen:
             return []
@@ -332,7 +329,7 @@ class PathVector:
             return [(chosen[0].mesh, Route(prefix, chosen[0].via))]
         meshes = {each.via: each.mesh for each in chosen}
         weights = {each.via: each.route.hops[0].weight for each in chosen}
-        gateways = {part: rendezvous(self._own, part, weights) for part in _split(prefix, shard_bits)}
+        gateways = {part: rendezvous(self._own, part, weights) for part in _shard(prefix, shard_bits)}
         return [(meshes[via], Route(part, via)) for part, via in gateways.items()]
 
     def advertisement(self, mesh: str, prefix: IPv6Network) -> Advertisement | None:
@@ -359,7 +356,7 @@ class PathVector:
         return Hop(towards, self._own, self._meshes[towards].position, into.position, self._weight, mask)
 
 
-def _split(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
+def _shard(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
     if not bits:
         return [prefix]
     return [prefix, *shards(GLOBAL_UNICAST, bits)] if prefix == DEFAULT else shards(prefix, bits)

@@ -1,7 +1,7 @@
-"""Decides from single attempts whether this node still reaches the networks that it advertises.
+"""Turns probe results into the health of the networks that this node advertises, with hysteresis.
 
-A network is given up soon after attempts fail. Otherwise an exit without an uplink would lose its share of all traffic.
-It is advertised again only after a while, so that an unstable uplink does not move all traffic back and forth.
+A network counts as down soon after probes fail, because an exit node without an uplink blackholes its share of all
+traffic. It counts as up again only after a while, so that a flapping uplink does not move traffic back and forth.
 """
 
 from __future__ import annotations
@@ -10,27 +10,25 @@ from collections.abc import Iterable, Mapping
 from ipaddress import IPv6Network
 
 PROBE_INTERVAL = 2.0
-"""Seconds between two attempts."""
 TIMEOUT = 1.5
-"""Seconds that an attempt may take."""
+"""The timeout of a probe. All times are in seconds."""
 LOST_AFTER = 2
-"""Failed attempts in a row after which the network counts as lost."""
+"""The number of consecutive failures after which a network counts as down."""
 RECOVERED_AFTER = 10.0
-"""Seconds in which every attempt has to succeed before the network counts as reached again. The very first attempt
-counts at once."""
+"""How long all probes have to succeed before a network counts as up again. The very first probe counts at once."""
 
 
 class HealthCheck:
-    """Whether one destination counts as reached, by the results of the latest attempts."""
+    """Whether one destination is reachable, judged by the latest probes."""
 
     def __init__(self) -> None:
         self.reached: bool | None = None
-        """None until the first attempt has ended."""
+        """None until the first probe has ended."""
         self._failures = 0
         self._good_since: float | None = None
 
     def record(self, reached: bool, now: float) -> bool:
-        """Count the result of an attempt. Returns whether `reached` has changed."""
+        """Count the result of a probe. Returns whether `reached` has changed."""
         before = self.reached
         if reached:
             self._failures = 0
@@ -46,27 +44,25 @@ class HealthCheck:
 
 
 class OfferedNetworks:
-    """The networks that a node advertises, and whether its host has routes to them.
+    """Checks whether the host still has routes to the subnets that this node advertises.
 
-    The router of an office often has a default route, too, which leads elsewhere. So a network counts as lost if it is
-    reached less directly than ever before. A number says how directly it is reached, and 0 means not at all.
-    """
+    A subnet router often has a default route, too, which leads elsewhere. So each route gets a score for how direct it
+    is (0: no route), and a subnet counts as lost while its score is below the best that it has ever had."""
 
     def __init__(self, networks: Iterable[IPv6Network]) -> None:
-        self._probings = {network: HealthCheck() for network in networks}
-        self._best = dict.fromkeys(self._probings, 1)
+        self._checks = {network: HealthCheck() for network in networks}
+        self._best = dict.fromkeys(self._checks, 1)
 
     @property
     def lost(self) -> frozenset[IPv6Network]:
-        return frozenset(network for network, probing in self._probings.items() if probing.reached is False)
+        return frozenset(network for network, check in self._checks.items() if check.reached is False)
 
     def record(self, reaches: Mapping[IPv6Network, tuple[int, int]], now: float) -> bool:
-        """Count the results of a check. `reaches` has two numbers for each network: how directly it is reached now, and
-        how directly it would be if all links were connected. Returns whether the result for any network has changed."""
+        """`reaches` has two scores for each subnet: the current one, and the one that it would have with all links up.
+        Returns whether `lost` may have changed."""
         changed = False
-        for network, probing in self._probings.items():
-            reach, possible = reaches.get(network, (0, 0))
+        for network, check in self._checks.items():
+            score, possible = reaches.get(network, (0, 0))
             self._best[network] = max(self._best[network], possible)
-            if probing.record(reach >= self._best[network], now):
-                changed = True
+            changed |= check.record(score >= self._best[network], now)
         return changed

@@ -1,4 +1,4 @@
-"""The problems that people are shown when routes cannot be as the configuration says."""
+"""Builds the problems that `status` shows when routes or IPv4 addresses cannot be set up as configured."""
 
 from __future__ import annotations
 
@@ -53,14 +53,14 @@ def networks_lost(networks: Iterable[IPv6Network]) -> Problem:
 
 
 def bridged_around(apart: str, bridged: str) -> Problem:
-    """`apart` and `bridged` are the names of two own meshes."""
-    what = f"other nodes bridge {apart} and {bridged}, but this node does not: traffic between them may be lost here"
-    return BRIDGED_AROUND.problem(what)
+    """The arguments are the names of two of this node's meshes. It does not bridge `apart`."""
+    message = f"other nodes bridge {apart} and {bridged}, but this node does not: traffic between them may be lost here"
+    return BRIDGED_AROUND.problem(message)
 
 
 def duplicate_mesh_name(name: str, mesh: str) -> Problem:
-    what = f"two meshes of this node are called {name}, so the settings for that name apply to neither"
-    return NAME_DOUBLED.problem(what, mesh=mesh)
+    message = f"two meshes of this node are called {name}, so the settings for that name apply to neither"
+    return NAME_DOUBLED.problem(message, mesh=mesh)
 
 
 def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
@@ -89,13 +89,13 @@ def address_unused(chosen: IPv4Address) -> Problem:
     return IPV4_UNUSED.problem(f"this node does not use the IPv4 address {chosen}, because IPv4 is off in the mesh")
 
 
-def range_lost(network: IPv4Network, part: IPv4Network | None, competitor: str) -> Problem:
-    message = f"{network} no longer has the mapped subnet {part}: {competitor} had taken it, too, and keeps it"
+def range_lost(network: IPv4Network, mapped: IPv4Network | None, competitor: str) -> Problem:
+    message = f"{network} no longer has the mapped subnet {mapped}: {competitor} had taken it, too, and keeps it"
     return RANGE_CHANGED.problem(message)
 
 
-def range_taken(network: IPv4Network, part: IPv4Network, site: str) -> Problem:
-    message = f"{network} is shared without a mapped subnet, because the site {site} has {part}"
+def range_taken(network: IPv4Network, mapped: IPv4Network, site: str) -> Problem:
+    message = f"{network} is shared without a mapped subnet, because the site {site} has {mapped}"
     return RANGE_TAKEN.problem(message, network=network)
 
 
@@ -105,17 +105,16 @@ def ipv4_full(mesh: IPv4Network) -> Problem:
 
 
 def exit_loop(names: Iterable[str]) -> Problem:
-    """`names` are the exits that this one is set to use, but does not."""
+    """`names` are the exit nodes that this one is set to use, but does not."""
     message = f"this exit node does not use {' or '.join(sorted(names)[:3])}, because that could cause a routing loop"
     return EXIT_LOOP.problem(message)
 
 
 def exit_gone(name: str, blocks_ipv4: bool, blocks_devices: bool = False) -> Problem:
-    """`blocks_devices`: whether the block also stops the DNS queries that this peer passes on for its devices."""
+    """`blocks_devices`: whether the kill switch also blocks the DNS queries that this peer forwards for devices."""
     why = f"the exit node {name} is unavailable" if name else "there is no exit node"
-    message = (
-        f"{'Traffic' if blocks_ipv4 else 'IPv6 traffic'} to the internet is blocked by the kill switch, because {why}"
-    )
+    traffic = "Traffic" if blocks_ipv4 else "IPv6 traffic"
+    message = f"{traffic} to the internet is blocked by the kill switch, because {why}"
     if blocks_devices:
         also = "this also blocks the DNS queries of this peer's devices to the internet, even without --exit"
         return EXIT_GONE.problem(f"{message}; {also}", "devices")

@@ -1,10 +1,10 @@
-"""The verified advertisements of the members of one mesh. They are the input of the path vector.
+"""Keeps the verified and filtered route advertisements of one mesh's members, like BGP's Adj-RIB-In after policy.
 
-An advertisement counts if its author is a live member, every hop is signed and proven (`member_advertisements`), and
-the user's filter accepts it. An exit does not count if it would lead back to this node.
+An advertisement counts if its author is a live member, every hop is signed by a certified member
+(`member_advertisements.py`), and the user's import filter accepts it. An exit node does not count if it uses this one.
 
-A node that comes back may still advertise outdated routes over other bridges, which could now form a loop. So these
-routes count only after the node has had time to withdraw them.
+A node that recovers from a failure may still advertise stale routes through other bridges, which could now form a loop.
+So those routes count only after the node has had time to withdraw them.
 
 Only nodes that advertise something are checked, so a change among thousands of members costs little.
 """
@@ -35,7 +35,7 @@ AFTER_START = 3.0
 """Seconds after its start before a node updates the advertisements that it made earlier."""
 AFTER_RETURN = AFTER_START + 1.0
 """Seconds before all routes of a node that has come back count again. It withdraws outdated ones after `AFTER_START`,
-and the news needs some time."""
+and that update takes time to spread."""
 
 
 class ReceivedAdvertisements:
@@ -50,45 +50,45 @@ class ReceivedAdvertisements:
         """The members that count as dead."""
         self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
         self.chains: Mapping[NodeKey, ExitChain] = {}
-        """The chains of the other exits that use exits. Empty unless this node is such an exit, too."""
+        """For each exit node that uses other exit nodes, their chain. Empty unless this node is such an exit node,
+        too."""
         self.looping: frozenset[NodeKey] = frozenset()
-        """The exits that this node is set to use, but that would lead back to it."""
+        """The exit nodes that this node is set to use, but that would lead back to it."""
         self.named_exit = ""
-        """The id of the exit that the policy names. Empty if it names none, or none was found."""
+        """The id of the exit node that the policy names. Empty if it names none, or none was found."""
         self._verified: dict[NodeKey, MemberAdvertisements] = {}
         self._valid: dict[NodeKey, Advertisements] = {}
-        self._returned: dict[NodeKey, float] = {}
+        self._recovered: dict[NodeKey, float] = {}
         """The nodes that have come back, and when all of their routes count again."""
         self.proofs_changed = False
         """Whether the certificates of any member have changed since this was last set to False."""
 
     def set_pruned(self, pruned: frozenset[NodeKey], now: float) -> None:
-        """Set the members that count as dead."""
-        self._returned = {node: at for node, at in self._returned.items() if node not in pruned and at > now}
-        self._returned |= {node: now + AFTER_RETURN for node in self.pruned - pruned if node in self._verified}
+        self._recovered = {node: at for node, at in self._recovered.items() if node not in pruned and at > now}
+        self._recovered |= {node: now + AFTER_RETURN for node in self.pruned - pruned if node in self._verified}
         self.pruned = pruned
 
     def with_exit_id(self, policy: MeshPolicy) -> MeshPolicy:
-        """The policy with the id of the exit that it names, if there is one. Of several with one name, a living one is
-        chosen."""
+        """Resolve the policy's exit node to an id, store that in `named_exit`, and return the policy with it. Among
+        nodes with the same name, a live one is preferred."""
         self.named_exit = ""
         if not policy.exit:
             return policy
-        # An exit that withholds its route because of a loop still has its chain.
+        # An exit node that withholds its route because of a loop still publishes its chain.
         nodes = authors(self.annexes, is_for_routes).union(labelled(self.annexes, exit_chains.LABEL)) - {self._own}
         exits = [each for each in map(self.members.get, nodes) if each is not None and each.certified.grant.exit]
-        named = [each.key for each in exits if names_exit(policy.exit, node_id(each.key), each.record.name)]
+        matches = [each.key for each in exits if names_exit(policy.exit, node_id(each.key), each.record.name)]
         if (owner := owner_of_id(self.members.ranks.keys, policy.exit)) is not None:
-            named = [node for node in named if node == owner]
-        if named:
+            matches = [node for node in matches if node == owner]
+        if matches:
             best = min(
-                named, key=lambda node: (node in self.pruned, DEFAULT not in advertised(self.annexes[node]), node)
+                matches, key=lambda node: (node in self.pruned, DEFAULT not in advertised(self.annexes[node]), node)
             )
             self.named_exit = node_id(best)
         return replace(policy, exit=self.named_exit or policy.exit)
 
     def find_loops(self, policy: MeshPolicy, is_chained_exit: bool) -> None:
-        """Update `chains` and `looping`. The next `update` leaves these exits out."""
+        """Update `chains` and `looping`. The next `update` ignores the looping exit nodes."""
         self.chains = {
             node: exit_chains.chain_of(self.annexes[node])
             for node in (labelled(self.annexes, exit_chains.LABEL) if is_chained_exit else ())
@@ -103,12 +103,12 @@ class ReceivedAdvertisements:
     def update(
         self, policy: MeshPolicy, overlays: frozenset[IPv6Network], own_grant: OwnGrant, wall: int, now: float
     ) -> dict[NodeKey, Advertisements]:
-        """The advertisements of each member for which they have changed. `overlays` are the prefixes of all own
-        meshes."""
+        """Check all advertisers again. Returns the advertisements of the members for which they have changed.
+        `overlays` are the prefixes of all own meshes."""
         changed: dict[NodeKey, Advertisements] = {}
-        self._returned = {node: at for node, at in self._returned.items() if at > now}
+        self._recovered = {node: at for node, at in self._recovered.items() if at > now}
         for node in sorted(authors(self.annexes, is_for_routes) | self._verified.keys()):
-            advertisements = self._advertisements(node, policy, overlays, own_grant, wall, now)
+            advertisements = self._check_member(node, policy, overlays, own_grant, wall, now)
             before = self._valid.get(node, {})
             if advertisements is before:
                 continue
@@ -123,7 +123,7 @@ class ReceivedAdvertisements:
         return changed
 
     def refused(self) -> list[Problem]:
-        """The present problems: one for each member with advertisements that are rejected."""
+        """One problem for each member with rejected advertisements."""
         return [verified.problem for _, verified in sorted(self._verified.items()) if verified.problem is not None]
 
     def valid(self) -> Mapping[NodeKey, Advertisements]:
@@ -141,11 +141,11 @@ class ReceivedAdvertisements:
         return bool(self._verified)
 
     def next_check(self) -> float | None:
-        """When to check a member again that has changed too much or has come back, in monotonic seconds."""
+        """When to check a member again that was rate limited or has recovered, in monotonic seconds."""
         postponed = [verified.check_at for verified in self._verified.values() if verified.check_at is not None]
-        return min([*postponed, *self._returned.values()], default=None)
+        return min([*postponed, *self._recovered.values()], default=None)
 
-    def _advertisements(
+    def _check_member(
         self,
         node: NodeKey,
         policy: MeshPolicy,
@@ -168,7 +168,7 @@ class ReceivedAdvertisements:
         if node in self.pruned:
             return {}
         advertisements = _filtered(verified.advertisements, node, policy, node in self.looping)
-        if node not in self._returned:
+        if node not in self._recovered:
             return advertisements
         return {prefix: advertisement for prefix, advertisement in advertisements.items() if advertisement.length == 1}
 

@@ -1,5 +1,7 @@
-"""One mesh from the point of view of the routing table: its received advertisements, its routes, and what this node
-advertises in it."""
+"""Holds the routing state of one mesh: received advertisements, selected routes, and this node's own advertisements.
+
+An *offer* is a subnet or the exit node service (`DEFAULT`) that this node is configured to advertise.
+"""
 
 from __future__ import annotations
 
@@ -31,8 +33,8 @@ from smeg.routing.unusable_next_hops import UnusableNextHops
 from smeg.schedule import Schedule
 
 ROUTES_INTERVAL = 0.1
-"""Seconds between two changes of one interface's routes. The first change is sent at once. Changes that follow closely
-are sent together."""
+"""The minimum time between route updates for one interface, in seconds. The first change is sent at once, and later
+ones are batched."""
 Routes = dict[IPv6Network, tuple[Route, ...]]
 
 
@@ -51,7 +53,7 @@ class RoutedMesh:
         self.started_at: float | None = None
         self.name = ""
         self.position: int | None = None
-        """The part of the mesh's prefix that has this node's address; None until the node takes part in routing."""
+        """The index of the slice of the mesh's prefix with this node's address; None until it takes part in routing."""
         self.own_table: PathVector | None = None
         """The table for packets from this node's address in this mesh. None if the node has no other address."""
         self.advertisements: dict[IPv6Network, Advertisement] = {}
@@ -68,13 +70,13 @@ class RoutedMesh:
         """The offers that this node would advertise in this mesh if they worked."""
         self._forbidden: frozenset[IPv6Network] = frozenset()
         self.chain = ExitChain()
-        """The exits that this node uses while it is one in this mesh."""
+        """The exit nodes that this node uses in turn, while it is an exit node in this mesh."""
         self.refused: set[IPv6Network] = set()
-        """Prefixes behind this node that its certificate does not allow."""
+        """The originated prefixes that this node's certificate does not allow."""
         self._static_client_routes: Routes = {}
-        """Routes to static clients, through the peers that vouch for them."""
+        """Routes to static clients (plain WireGuard devices), through the peers that serve them."""
         self._device_ipv4: Mapping[IPv6Network, IPv6Network] = {}
-        self._older = LegacyDestinations()
+        self._legacy = LegacyDestinations()
         self.ipv4 = MeshIpv4(mesh, own)
         self._routes: Routes = {}
         self._own_routes: Routes = {}
@@ -98,7 +100,6 @@ class RoutedMesh:
         return member.certified.grant if member is not None else None
 
     def update_static_clients(self) -> None:
-        """Update the routes to static clients."""
         routes: Routes = {
             (prefix := host_prefix(address)): (Route(prefix, via, True),)
             for address, (via, _) in self.facts.devices.items()
@@ -111,23 +112,23 @@ class RoutedMesh:
             self._routes_changed = True
 
     def update_ipv4(self, wanted: Collection[Share], needed: bool, wall: int, now: float) -> None:
-        """Update the IPv4 addresses and the shared networks: see `MeshIpv4.update`."""
+        """Update the IPv4 addresses and the shared subnets: see `MeshIpv4.update`."""
         wanted = [share for share in wanted if self.policy.exports.passes(share.network)]
         self.ipv4.imports, self.ipv4.chosen.address = self.policy.imports, self.policy.ipv4_address
         own_changed, routes_changed = self.ipv4.update(self.facts, self.received.pruned, wanted, needed, wall, now)
         if self._device_ipv4:
-            routes_changed |= self._older.update(self.facts.members, self.ipv4.addresses(), self.ipv4.routes(()))
+            routes_changed |= self._legacy.update(self.facts.members, self.ipv4.addresses(), self.ipv4.routes(()))
         if own_changed:
             self.must_publish = True
         if own_changed or routes_changed:
             self._routes_changed = True
 
-    def _exits(self) -> list[NodeKey]:
-        """The exits that this node uses for IPv4."""
+    def _ipv4_exits(self) -> list[NodeKey]:
+        """The exit nodes that this node uses for IPv4."""
         return [route.via for route in self._routes.get(DEFAULT, ()) if route.prefix == DEFAULT]
 
     def used_exits(self) -> set[NodeKey]:
-        """The exits that get any part of this node's traffic."""
+        """The exit nodes that get any part of this node's traffic."""
         return {route.via for route in self._routes.get(DEFAULT, ())}
 
     def update_dns_fallback(self) -> None:
@@ -135,7 +136,7 @@ class RoutedMesh:
         self._routes_changed |= self._dns_fallback != before
 
     def next_check(self) -> float | None:
-        """When to update the advertisements and shared networks again, even if nothing is received."""
+        """When to update the advertisements and shared subnets again, even if nothing is received."""
         return min((at for at in (self.received.next_check(), self.ipv4.next_check) if at is not None), default=None)
 
     def update_own_table(self, originated: Iterable[IPv6Network], has_other_addresses: bool) -> None:
@@ -169,15 +170,14 @@ class RoutedMesh:
         for prefix in sorted(self.own_table.settle(schedule)):
             next_hops = self.own_table.next_hops(prefix, shard_bits) if prefix != DEFAULT else []
             routes = tuple(route for _, route in next_hops if route.via != self._own)
-            if _set_routes(self._own_routes, prefix, routes):
-                self._routes_changed = True
+            self._routes_changed |= _set_routes(self._own_routes, prefix, routes)
 
     def update_offers(
-        self, policy: RoutePolicy, reached: UplinkHealth, exit_failure: str, chain: ExitChain
+        self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str, chain: ExitChain
     ) -> frozenset[IPv6Network]:
-        """Decide which offers to hold back: see `OwnOffers.update`. Returns the IPv6 prefixes whose advertisements have
+        """Decide which offers to withhold: see `OwnOffers.update`. Returns the IPv6 prefixes whose advertisements have
         to be updated."""
-        changed = self.offers.update(policy, reached, exit_failure)
+        changed = self.offers.update(policy, health, exit_failure)
         forbidden = frozenset(each for each in policy.offers if not self.may_offer(each))
         self._routes_changed |= forbidden != self._forbidden
         self._forbidden = forbidden
@@ -185,7 +185,8 @@ class RoutedMesh:
         faults = {**self.offers.impaired, **self.offers.failures}
         self.withheld = {prefix: why for prefix, why in faults.items() if self.may_offer(prefix)}
         self.chain = chain if self.may_offer(DEFAULT) else ExitChain()
-        if self.ipv4.hold_back(self.offers.held_back) or before != (self.withheld, self.chain):
+        has_ipv4_changed = self.ipv4.hold_back(self.offers.held_back)
+        if has_ipv4_changed or before != (self.withheld, self.chain):
             self.must_publish = True
         return changed & policy.originated
 
@@ -194,14 +195,14 @@ class RoutedMesh:
         is_exported = prefix == DEFAULT or self.policy.exports.passes(unmapped(prefix))
         return is_exported and granted is not None and may_advertise(granted, prefix)
 
-    def may_advertise(self, advertisement: Advertisement) -> bool:
-        """Whether the user's filter and this node's certificate allow it, and it is not held back. Updates
-        `refused`."""
+    def admit_advertisement(self, advertisement: Advertisement) -> bool:
+        """Apply the export filter and the certificate's limits, and record a certificate's refusal in `refused`.
+        Returns whether the advertisement may be published."""
         prefix = advertisement.prefix
         first = advertisement.routes[0].hops[0]
         is_originator = not first.mesh and first.node == self._own
         if prefix == DEFAULT and not is_originator:
-            # A default route from another member is only for this node. Others choose their exits themselves.
+            # A default route from another member is only for this node. Others choose their own exit nodes.
             return False
         if prefix != DEFAULT and not self.policy.exports.passes(prefix):
             return False
@@ -214,7 +215,6 @@ class RoutedMesh:
         return allowed and not (is_originator and prefix in self.offers.held_back)
 
     def set_advertisement(self, prefix: IPv6Network, advertisement: Advertisement | None) -> None:
-        """Set this node's advertisement for a prefix."""
         if advertisement == self.advertisements.get(prefix):
             return
         self.unpublished.add(prefix)
@@ -226,8 +226,7 @@ class RoutedMesh:
             self.own_table.receive(self.id, self._own, dict(self.advertisements))
 
     def publish(self, prefixes: Iterable[IPv6Network]) -> dict[IPv6Network, Advertisement]:
-        """All advertisements to publish now. Only those for `prefixes` are updated; the others stay as they were
-        published last."""
+        """Mark the advertisements for `prefixes` as published, and return all published advertisements."""
         self.must_publish = False
         for prefix in prefixes:
             advertisement = self.advertisements.get(prefix)
@@ -253,7 +252,7 @@ class RoutedMesh:
         return self._next_routes_at if self.position is not None and self._routes_changed else None
 
     def take_routes_message(self, now: float) -> m.RoutesChanged:
-        """The message with all routes of the interface."""
+        """The message with all routes of the interface. Marks them as sent."""
         self._routes_changed = False
         self._next_routes_at = now + ROUTES_INTERVAL
         self.unsent_routes.clear()
@@ -261,7 +260,7 @@ class RoutedMesh:
             prefix: chosen for prefix, chosen in self._own_routes.items() if self._routes.get(prefix) != chosen
         }
         routes = _flatten({**self._routes, **self._static_client_routes})
-        ipv4 = self.ipv4.routes(self._exits())
+        ipv4 = self.ipv4.routes(self._ipv4_exits())
         if self._dns_fallback is not None:
             ipv4 += (Route(mapped_host(int(ANY_DNS_SERVER[0])), self._dns_fallback),)
             routes += (Route(host_prefix(ANY_DNS_SERVER[1]), self._dns_fallback),)
@@ -276,7 +275,7 @@ class RoutedMesh:
             self._forbidden,
             self.ipv4.addresses(),
             self._device_ipv4,
-            self._older.networks if self._device_ipv4 else (),
+            self._legacy.networks if self._device_ipv4 else (),
         )
 
 

@@ -1,8 +1,8 @@
-"""Decides through which members no route may lead: the pruned ones, and those that were shut down.
+"""Tracks the members that must not be next hops: pruned members, and those whose host was shut down.
 
-A member whose daemon is down keeps its routes for `restartGrace`, because its kernel still forwards. But a host that is
-shut down announces a restart, too, and nobody can dial it if it is behind NAT. So the grace ends on this node when the
-member's tunnel falls silent. The member stays lost until its daemon is back: an unused tunnel shows no silence.
+As in BGP graceful restart, a member whose daemon is down keeps its routes for `restartGrace`, because its kernel still
+forwards. But a host that shuts down announces a restart, too, and cannot be probed behind NAT. So the grace period ends
+when its tunnel stops responding. It stays unusable until its daemon is back, as an idle tunnel gives no evidence.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ class UnusableNextHops:
         self._shut_down &= liveness.down
 
     def set_tunnels(self, tunnels: m.TunnelsPolled) -> bool:
-        """Returns whether a member was lost. An older silence is no evidence: a relay or TCP may work around it."""
+        """Returns whether a member became unusable. Only a new tunnel failure counts: an older one may be bypassed by a
+        relay or by TCP."""
         before, self._tunnels = self._tunnels, tunnels
         fell_silent = tunnels.silent.keys() - before.silent.keys()
         lost = (self._liveness.down & (fell_silent | tunnels.silent_through_relay)) - self._shut_down
