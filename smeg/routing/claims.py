@@ -74,7 +74,7 @@ class OwnClaims:
                 age = max(wall - began, 1)
             self._claims[claim] = _Claim(now - (max(age, TENTATIVE_SECONDS) if age > 0 else UNKNOWN_AGE), began=began)
 
-    def hold(self, claims: Collection[str], knows_all: bool, now: float) -> None:
+    def set_claims(self, claims: Collection[str], knows_all: bool, now: float) -> None:
         """Replace the set of current claims. `knows_all`: whether this node has all documents of the mesh."""
         self._claims = {claim: self._claims.get(claim) or _Claim(None) for claim in claims}
         for state in self._claims.values():
@@ -111,7 +111,7 @@ class OwnClaims:
             state.outranked_since = now
         return not seniority.ignores_seniority(members[conflict.holder]) and now < state.outranked_since + YIELD_TIMEOUT
 
-    def contested(self) -> dict[str, int]:
+    def published_values(self) -> dict[str, int]:
         """The values to publish: the age of each contested claim, and the start of each configured claim."""
         starts = {seniority.start_of(claim): state.began for claim, state in self._claims.items() if state.began}
         return starts | {claim: state.seconds for claim, state in self._claims.items() if state.seconds}

@@ -139,7 +139,7 @@ class RoutingTable(Scheduled):
         self._changed_meshes = self._poll_timers(schedule)
         self._bridged_by_others = bridged_by_others(self._meshes.values())
         self._update_own_tables()
-        changed = self._table.settle(schedule)
+        changed = self._table.recompute(schedule)
         self._update_routes(changed | self._update_offers())
         for routed in self._meshes.values():
             routed.update_own_routes(schedule, self._policy.shard_bits)
@@ -247,7 +247,7 @@ class RoutingTable(Scheduled):
         self._table.join(mesh, routed.position, routed.policy.bridge)
         routed.update_static_clients()
         routed.update_ipv4(reached(self._policy.shares, self._health.lost), self._policy.ipv4, self._wall(), now)
-        policy = routed.received.with_exit_id(routed.policy)
+        policy = routed.received.resolve_exit(routed.policy)
         routed.received.find_loops(policy, self._policy.is_chained_exit)
         changed = routed.received.update(policy, self._overlays, self._grant, self._wall(), now)
         routed.faulty_exits.update(routed.received, routed.ipv4.addresses())

@@ -114,8 +114,8 @@ class MeshIpv4:
             self._numbers = {}
         if not self.initial_sync.is_awaited and (unmet := self.chosen.problem(self.number, facts)):
             self._unmet.append(unmet)
-        self._claims.hold(_claims(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
-        self.held_for = self._claims.contested()
+        self._claims.set_claims(_claims(self.number, self.shares), self.initial_sync is InitialSync.COMPLETE, now)
+        self.held_for = self._claims.published_values()
         self._losses = [loss for loss in self._losses if loss[0] > now]
         self._choose_gateways({**shared, self._own: self._with_ages(self.shares, shared)}, pruned, now)
         own_changed = own_before != (self.number, self.shares, self.held_for)

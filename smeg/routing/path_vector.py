@@ -109,7 +109,7 @@ class PathVector:
         self._states: dict[IPv6Network, _PrefixState] = {}
         self._dirty: set[IPv6Network] = set()
         self._topology_changed = False
-        """Whether the own meshes, or the originated prefixes, have changed since the last `settle`."""
+        """Whether the own meshes, or the originated prefixes, have changed since the last `recompute`."""
         self._formerly_own: set[IPv6Network] = set()
         """Prefixes that belonged to an own mesh or were originated here before."""
 
@@ -151,7 +151,7 @@ class PathVector:
         self.recompute_all()
 
     def recompute_all(self) -> None:
-        """Make the next `settle` return all prefixes."""
+        """Make the next `recompute` return all prefixes."""
         self._topology_changed = True
 
     def _update_overlays(self) -> None:
@@ -184,7 +184,7 @@ class PathVector:
 
     # Choosing routes.
 
-    def settle(self, schedule: Schedule) -> set[IPv6Network]:
+    def recompute(self, schedule: Schedule) -> set[IPv6Network]:
         """Rerun route selection where the input has changed. Returns the prefixes whose route or advertisement may have
         changed."""
         due = {prefix for prefix, state in self._states.items() if schedule.is_due(state.held_until)}

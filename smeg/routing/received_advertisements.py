@@ -68,7 +68,7 @@ class ReceivedAdvertisements:
         self._recovered |= {node: now + AFTER_RETURN for node in self.pruned - pruned if node in self._verified}
         self.pruned = pruned
 
-    def with_exit_id(self, policy: MeshPolicy) -> MeshPolicy:
+    def resolve_exit(self, policy: MeshPolicy) -> MeshPolicy:
         """Resolve the policy's exit node to an id, store that in `named_exit`, and return the policy with it. Among
         nodes with the same name, a live one is preferred."""
         self.named_exit = ""

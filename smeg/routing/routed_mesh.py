@@ -167,7 +167,7 @@ class RoutedMesh:
         """Update the routes for packets from this node's own address."""
         if self.own_table is None:
             return
-        for prefix in sorted(self.own_table.settle(schedule)):
+        for prefix in sorted(self.own_table.recompute(schedule)):
             next_hops = self.own_table.next_hops(prefix, shard_bits) if prefix != DEFAULT else []
             routes = tuple(route for _, route in next_hops if route.via != self._own)
             self._routes_changed |= _set_routes(self._own_routes, prefix, routes)

@@ -17,8 +17,8 @@ def test_it_ends_by_a_signal_that_it_obeys_and_by_one_that_it_cannot_ignore() ->
         stubborn.stdout.readline()
         found = OtherProcess.find(stubborn.pid)
         assert found.is_running
-        assert not found.end(signal.SIGTERM, 0.1)
-        assert found.end(signal.SIGKILL, 10)
+        assert not found.signal_and_wait(signal.SIGTERM, 0.1)
+        assert found.signal_and_wait(signal.SIGKILL, 10)
         # The process has ended, although its parent has not read its exit status yet.
         assert OtherProcess.find(stubborn.pid) is None
     assert stubborn.returncode == -signal.SIGKILL
@@ -29,4 +29,4 @@ def test_a_later_process_with_its_number_is_left_alone() -> None:
     former = replace(this, _start_time="1")
     assert this.is_running
     assert not former.is_running
-    assert former.end(signal.SIGKILL, 0)
+    assert former.signal_and_wait(signal.SIGKILL, 0)

@@ -102,7 +102,7 @@ class World:
         if not router.alive:
             return
         schedule = Schedule(self.now)
-        changed = router.table.settle(schedule)
+        changed = router.table.recompute(schedule)
         if changed:
             self.moved_at = self.now
             self._record_loops(router, changed)

@@ -223,7 +223,7 @@ def test_a_mesh_that_is_not_bridged_is_not_advertised() -> None:
     table.join(a, 1, bridged=True)
     table.join(b, 2, bridged=True)
     table.join(c, 3, bridged=False)
-    table.settle(Schedule(0.0))
+    table.recompute(Schedule(0.0))
     assert table.advertisement(a, overlay_prefix(b)) is not None
     assert table.advertisement(a, overlay_prefix(c)) is None
     assert table.advertisement(c, overlay_prefix(a)) is None

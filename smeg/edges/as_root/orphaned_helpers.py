@@ -22,10 +22,10 @@ def kill_orphaned_helpers(daemon: User) -> None:
     for pid in (int(name) for name in os.listdir("/proc") if name.isdecimal()):
         if _is_orphaned(pid, daemon) and (helper := OtherProcess.find(pid)) is not None:
             # Resume a stopped helper first, so that it can kill its hooks and exit.
-            has_exited = helper.end(signal.SIGCONT, _WAIT_SECONDS)
+            has_exited = helper.signal_and_wait(signal.SIGCONT, _WAIT_SECONDS)
             # For a moment, a new child of a helper and the helper of a starting daemon look like orphans, too.
             if not has_exited and _is_orphaned(pid, daemon):
-                helper.end(signal.SIGKILL, _WAIT_SECONDS)
+                helper.signal_and_wait(signal.SIGKILL, _WAIT_SECONDS)
 
 
 def _is_orphaned(pid: int, daemon: User) -> bool:

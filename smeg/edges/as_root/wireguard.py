@@ -41,6 +41,6 @@ def remove(interface: str) -> None:
     with suppress(FileNotFoundError, ConnectionError, BlockingIOError):
         listener = listener_at(path)
         process = OtherProcess.find(listener.pid) if listener.user.uid == 0 else None
-        if process is not None and not process.end(signal.SIGTERM, STOP_SECONDS):
-            process.end(signal.SIGKILL, STOP_SECONDS)
+        if process is not None and not process.signal_and_wait(signal.SIGTERM, STOP_SECONDS):
+            process.signal_and_wait(signal.SIGKILL, STOP_SECONDS)
     path.unlink(missing_ok=True)

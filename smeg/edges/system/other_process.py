@@ -31,7 +31,7 @@ class OtherProcess(Struct, frozen=True):
     def is_running(self) -> bool:
         return _start_time_of(self.pid) == self._start_time
 
-    def end(self, how: signal.Signals, seconds: float) -> bool:
+    def signal_and_wait(self, how: signal.Signals, seconds: float) -> bool:
         """Send a signal, and wait up to `seconds` for the process to exit. Returns whether it has exited."""
         if self.is_running:
             with suppress(ProcessLookupError):
