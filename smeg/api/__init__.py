@@ -1,16 +1,14 @@
-"""`smeg-api`: the REST API and the web UI, in a separate process without privileges. `docs/reference/api.md` is for
-users.
+"""Implements `smeg-api`, the unprivileged process that serves the REST API and the web UI (`docs/reference/api.md`).
 
-A script asks for `GET /api/v2/meshes/home/members`:
+A request such as `GET /api/v2/meshes/home/members` takes this path:
 
 1. `serving.py` accepts the connection, and `guard.py` checks host, origin, token, size and rate.
-2. `app.py` leads to the operation, which `operations.py` has made from the command's declaration in `smeg/commands/`.
-   It checks the arguments, and sends them over the daemon's control socket (`daemon.py`).
-3. The daemon's answer is returned as JSON. An error keeps its code, and gets an HTTP status.
+2. `app.py` routes it to an operation that `operations.py` has generated from a declaration in `smeg/commands/`.
+3. The operation validates the arguments, and sends them over the daemon's control socket (`daemon.py`).
+4. The daemon's response is returned as JSON. An error keeps its code, and gets an HTTP status (`responses.py`).
 
-The files of the topics have only the operations that do more than send one command. The web UI in `page/` uses
-the same operations.
+Operations that do more than send one command are written by hand, in modules such as `devices.py` and `rules.py`.
 
-`smeg-cli web` opens the web UI to a mesh: `web.py` makes a link, `mesh_listeners.py` listens at the node's address
-there, `sign_ins.py` keeps the links and the tokens that they were exchanged for, and `mesh_access.py` checks each use.
+`smeg-cli web` serves the web UI (`page/`) in a mesh: `web.py` creates a one-time login link, `mesh_listeners.py`
+listens at the node's mesh address, `sign_ins.py` stores links and sessions, and `mesh_access.py` authorises requests.
 """

@@ -1,4 +1,4 @@
-"""Operations that grant and revoke the permissions of a member."""
+"""Implements the REST operations that grant and revoke a member's permissions and tags."""
 
 from __future__ import annotations
 

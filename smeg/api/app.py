@@ -1,4 +1,4 @@
-"""The application: all operations, their description, and the web UI. `Guard` wraps it."""
+"""Builds the FastAPI application: all REST operations, the OpenAPI document, and the static files of the web UI."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any, TypedDict
 
 from fastapi import Depends, FastAPI, Security
-from fastapi.routing import APIRoute
 from fastapi.security import HTTPBearer
 from fastapi.staticfiles import StaticFiles
 
@@ -67,12 +66,12 @@ def make_app(daemon: Daemon, mesh_access: MeshAccess | None = None) -> FastAPI:
         docs_url=None,
         redoc_url=None,
         redirect_slashes=False,
-        generate_unique_id_function=_operation_id,
+        generate_unique_id_function=lambda route: route.name,
     )
     app.state.daemon = daemon
     app.state.mesh_access = mesh_access
     errors = _error_responses()
-    # `Guard` checks the token. This only adds it to the description of the API.
+    # The middleware in `guard.py` checks the token. This dependency only documents it in OpenAPI.
     token = Security(HTTPBearer(auto_error=False, description="The API token, or the token of a sign-in."))
     dependencies = [token, Depends(reject_unknown_parameters)]
     for router in (*(topic.router for topic in _TOPICS), declared_operations()):
@@ -90,10 +89,10 @@ def make_app(daemon: Daemon, mesh_access: MeshAccess | None = None) -> FastAPI:
 
 
 def _error_responses() -> dict[int | str, dict[str, Any]]:
-    """The description of the errors that every operation can return.
+    """The OpenAPI entries of the errors that every operation can return.
 
     FastAPI builds a validator for each `model` of each operation, which would take half a second for all statuses. So
-    only one names the model, and the others refer to it.
+    only status 400 names the model, and the others refer to its schema by `$ref`.
     """
     content = {"application/json": {"schema": {"$ref": "#/components/schemas/Failure"}}}
     errors: dict[int | str, dict[str, Any]] = {
@@ -101,7 +100,3 @@ def _error_responses() -> dict[int | str, dict[str, Any]]:
     }
     errors[400] = {"description": _ERROR_STATUSES[400], "model": response_model(Failure)}
     return errors
-
-
-def _operation_id(route: APIRoute) -> str:
-    return route.name

@@ -1,7 +1,5 @@
-"""Sends commands to the daemon over its control socket, with a new connection for each, as `smeg-cli` does.
-
-Its results are passed on unchanged. Only this file translates errors into HTTP statuses.
-"""
+"""Sends commands to the daemon's control socket, on a new connection each, and maps its error codes to HTTP
+statuses."""
 
 from __future__ import annotations
 
@@ -45,8 +43,7 @@ _STATUS: Mapping[str, int] = {
 
 
 def status_of(problem: Problem) -> int:
-    """The HTTP status for a problem: 404 for unknown objects, and 409 for requests that the present state does not
-    allow, unless `_STATUS` has another."""
+    """The HTTP status for an error. Unlisted codes give 404 if they start with `unknown-`, and otherwise 409."""
     if problem.code.startswith("token-"):
         return 400
     return _STATUS.get(problem.code, 404 if problem.code.startswith("unknown-") else 409)
@@ -56,16 +53,16 @@ def status_of(problem: Problem) -> int:
 class Daemon:
     socket: Path
     timeout: float = 10.0
-    """Seconds to wait for an answer."""
+    """Seconds to wait for a response."""
 
     def ask(self, call: Call[R], /) -> R:
-        """Send a command, and return its answer. Blocks. Raises `SmegError`."""
+        """Send a command, and block until its response arrives. Raises `SmegError`."""
         return send(self.socket, call, max(self.timeout, call.timeout_seconds))
 
 
 def _daemon_of(request: Request) -> Daemon:
     daemon = request.app.state.daemon
-    assert isinstance(daemon, Daemon), "the app was made with one"
+    assert isinstance(daemon, Daemon), "`make_app` sets it"
     return daemon
 
 

@@ -1,8 +1,11 @@
-"""Operations that make files for wg-quick: of a new device without smeg-node, or of this node."""
+"""Implements the REST operations that generate wg-quick configuration files, for a device or for this node.
+
+A device may get a second file, which connects to a backup peer (`spare` in the JSON).
+"""
 
 from __future__ import annotations
 
-from typing import Annotated, NotRequired, TypedDict, cast
+from typing import Annotated, NotRequired, TypedDict
 
 from fastapi import APIRouter
 
@@ -31,7 +34,7 @@ class Configuration(TypedDict):
 
 
 class CreatedDevice(NewClient, Configuration, QrField):
-    pass
+    """The new device, with its configuration file."""
 
 
 @operation(router, Http("POST /meshes/{mesh}/devices", status=201, query=("qr",)))
@@ -55,7 +58,7 @@ class FilesWithQr(NewFiles, QrField):
 @operation(router, Http("POST /meshes/{mesh}/device-files", status=201, query=("qr",)))
 def device_add(daemon: Daemon, arguments: CreateFilesRequest) -> FilesWithQr:
     """Add a phone or a computer with the WireGuard app. The answer has the only copy of its private key."""
-    return _files(daemon, arguments, renew=False)
+    return _create_files(daemon, arguments, renew=False)
 
 
 class RenewFilesRequest(CreateFilesRequest):
@@ -71,7 +74,7 @@ def device_renew(daemon: Daemon, arguments: RenewFilesRequest) -> FilesWithQr:
         if arguments.get("spare"):
             raise LocalError("bad-argument", "spare and no_spare contradict each other", "give only one of them")
         arguments["spare"] = ""
-    return _files(daemon, arguments, renew=True)
+    return _create_files(daemon, arguments, renew=True)
 
 
 class DefaultEndpoint(TypedDict):
@@ -88,16 +91,16 @@ def device_endpoint(daemon: Daemon, arguments: InMesh) -> DefaultEndpoint:
     return {"endpoint": device["endpoint"], "warning": warning}
 
 
-def _files(daemon: Daemon, arguments: CreateFilesRequest, renew: bool) -> FilesWithQr:
-    wishes = CreateFilesRequest(**arguments)
-    wants_codes, public_key = wishes.pop("qr", False), wishes.pop("public_key", None)
-    with new_device(daemon.ask, wishes, public_key, renew) as made:
-        files = cast("FilesWithQr", made)
-        if wants_codes and made["has_private_key"]:
-            files["qr"] = svg(made["configuration"])
-            if "spare_configuration" in made:
-                files["spare_qr"] = svg(made["spare_configuration"])
-        return files
+def _create_files(daemon: Daemon, arguments: CreateFilesRequest, *, renew: bool) -> FilesWithQr:
+    options = CreateFilesRequest(**arguments)
+    wants_qr, public_key = options.pop("qr", False), options.pop("public_key", None)
+    with new_device(daemon.ask, options, public_key, renew=renew) as files:
+        response: FilesWithQr = {**files}
+        if wants_qr and files["has_private_key"]:
+            response["qr"] = svg(files["configuration"])
+            if "spare_configuration" in files:
+                response["spare_qr"] = svg(files["spare_configuration"])
+        return response
 
 
 @operation(router, Http("GET /meshes/{mesh}/wg-quick"))

@@ -1,8 +1,7 @@
-"""Events, on request or as a stream of server-sent events (WHATWG HTML, 9.2).
+"""Serves the daemon's events, by polling or as a stream of server-sent events (WHATWG HTML, 9.2).
 
-Each stream asks the daemon twice a second, as `smeg-cli watch` does, and waits for a daemon that is restarted. The id
-of an event consists of the daemon's run and the number of the event. So a client that reconnects with the last id
-misses no events.
+Each stream polls the daemon twice a second, and survives its restart. An event's id is `RUN:NUMBER`, where `RUN`
+identifies the daemon process. So a client that reconnects with `Last-Event-ID` misses no events.
 """
 
 from __future__ import annotations
@@ -20,9 +19,7 @@ from starlette.exceptions import HTTPException
 
 from smeg.answers.events.journal import MAX_EVENTS
 from smeg.api.daemon import Daemon, DaemonParam
-from smeg.api.notations import (
-    OneMesh,
-)
+from smeg.api.notations import OneMesh
 from smeg.api.responses import json
 from smeg.api.schemas import response_model
 from smeg.commands.node import EVENTS, Events, EventsRequest
@@ -35,14 +32,14 @@ MAX_STREAMS = 16
 POLL_INTERVAL_SECONDS = 0.5
 KEEPALIVE_INTERVAL = 10.0
 """Seconds without an event after which a comment is sent, so that both sides notice a broken connection."""
-_PERMITS = BoundedSemaphore(MAX_STREAMS)
+_STREAM_SLOTS = BoundedSemaphore(MAX_STREAMS)
 
 Last = Annotated[int, Query(ge=0, le=MAX_EVENTS, description="The number of past events to begin with.")]
-_Check = Callable[[], Awaitable[bool]]
+_SessionCheck = Callable[[], Awaitable[bool]]
 
 
-def _check_of(request: Request) -> _Check | None:
-    """A function that tells whether the sign-in of a request is still valid."""
+def _session_check(request: Request) -> _SessionCheck | None:
+    """A function that returns whether the browser session of a request is still valid."""
     access = request.app.state.mesh_access
     return None if access is None else partial(access.still_allows, request.scope)
 
@@ -56,81 +53,79 @@ def events(
     since: Annotated[int | None, Query(ge=0, le=2**53, description="`next` of an earlier answer.")] = None,
 ) -> Response:
     """The last events, or those since an earlier answer."""
-    continues = run is not None and since is not None
-    return json(
-        daemon.ask(EVENTS({"mesh": mesh, "run": run, "since": since} if continues else {"mesh": mesh, "last": last}))
-    )
+    if run is not None and since is not None:
+        return json(daemon.ask(EVENTS({"mesh": mesh, "run": run, "since": since})))
+    return json(daemon.ask(EVENTS({"mesh": mesh, "last": last})))
 
 
-@router.get(
-    "/events/stream",
-    responses={200: {"content": {"text/event-stream": {"schema": {"type": "string"}}}}},
-)
+@router.get("/events/stream", responses={200: {"content": {"text/event-stream": {"schema": {"type": "string"}}}}})
 async def stream(
     daemon: DaemonParam,
     mesh: OneMesh = None,
     last: Last = 0,
     last_event_id: Annotated[str | None, Header(max_length=128)] = None,
-    is_allowed: Annotated[_Check | None, Depends(_check_of)] = None,
+    is_allowed: Annotated[_SessionCheck | None, Depends(_session_check)] = None,
 ) -> Response:
     """Events as they happen. The event `away` means that the daemon has stopped, and `there` that it runs."""
-    if not _PERMITS.acquire(blocking=False):
+    if not _STREAM_SLOTS.acquire(blocking=False):
         raise HTTPException(429, f"{MAX_STREAMS} streams are open")
     try:
-        first = _after(mesh, last_event_id) or {"mesh": mesh, "last": last}
-        # An error in the request gets an HTTP status, and is not reported in the stream.
-        answer = await anyio.to_thread.run_sync(daemon.ask, EVENTS(first))
+        first = _resume_request(mesh, last_event_id) or {"mesh": mesh, "last": last}
+        # Poll once before the stream starts, so that a bad request still gets an HTTP error status.
+        batch = await anyio.to_thread.run_sync(daemon.ask, EVENTS(first))
     except BaseException:
-        _PERMITS.release()
+        _STREAM_SLOTS.release()
         raise
-    # nginx would otherwise collect events before it passes them on.
+    # nginx would otherwise buffer the events.
     headers = {"X-Accel-Buffering": "no"}
-    content = _event_stream(daemon, mesh, answer, is_allowed)
+    content = _event_stream(daemon, mesh, batch, is_allowed)
     return StreamingResponse(content, media_type="text/event-stream", headers=headers)
 
 
 async def _event_stream(
-    daemon: Daemon, mesh: str | None, answer: Events, is_allowed: _Check | None
+    daemon: Daemon, mesh: str | None, batch: Events, is_allowed: _SessionCheck | None
 ) -> AsyncIterator[bytes]:
-    """The events in `answer`, and all later ones while the request is allowed. Releases the permit at the end."""
+    """Yield the events in `batch`, then later ones while the session is valid. Releases the stream's slot at the
+    end."""
     try:
-        quiet_seconds = 0.0
+        idle_seconds = 0.0
         daemon_gone = False
-        yield _message("there", {"run": answer.get("run"), "next": answer.get("next")})
+        yield _sse_event("there", {"run": batch.get("run"), "next": batch.get("next")})
         while is_allowed is None or await is_allowed():
-            for event in answer.get("events") or []:
-                yield _message(str(event.get("kind")), event, f"{answer.get('run')}:{event.get('number')}")
-                quiet_seconds = 0.0
-            cursor = EVENTS({"mesh": mesh, "run": answer["run"], "since": answer["next"]})
+            for event in batch.get("events") or []:
+                yield _sse_event(str(event.get("kind")), event, f"{batch.get('run')}:{event.get('number')}")
+                idle_seconds = 0.0
+            next_poll = EVENTS({"mesh": mesh, "run": batch["run"], "since": batch["next"]})
             await anyio.sleep(POLL_INTERVAL_SECONDS)
-            quiet_seconds += POLL_INTERVAL_SECONDS
-            if quiet_seconds >= KEEPALIVE_INTERVAL:
+            idle_seconds += POLL_INTERVAL_SECONDS
+            if idle_seconds >= KEEPALIVE_INTERVAL:
                 yield b": still there\n\n"
-                quiet_seconds = 0.0
+                idle_seconds = 0.0
             try:
-                answer = await anyio.to_thread.run_sync(daemon.ask, cursor)
+                batch = await anyio.to_thread.run_sync(daemon.ask, next_poll)
             except SmegError as error:
-                answer = {**answer, "events": []}
+                batch = {**batch, "events": []}
                 if not daemon_gone:
-                    yield _message("away", problem_fields(error.problem))
+                    yield _sse_event("away", problem_fields(error.problem))
                 daemon_gone = True
                 continue
             if daemon_gone:
-                yield _message("there", {"run": answer.get("run"), "next": answer.get("next")})
+                yield _sse_event("there", {"run": batch.get("run"), "next": batch.get("next")})
                 daemon_gone = False
     finally:
-        _PERMITS.release()
+        _STREAM_SLOTS.release()
 
 
-def _after(mesh: str | None, text: str | None) -> EventsRequest | None:
-    """The arguments that ask for the events after the one with this id. None if the text is not an id."""
+def _resume_request(mesh: str | None, text: str | None) -> EventsRequest | None:
+    """The request for the events after the event id `text`. None if `text` is not a valid id."""
     run, _, number = (text or "").rpartition(":")
     is_id = run and number.isascii() and number.isdigit()
     return {"mesh": mesh, "run": run, "since": int(number) + 1} if is_id else None
 
 
-def _message(kind: str, content: Mapping[str, Any], event_id: str = "") -> bytes:
-    """A server-sent event. JSON has no line breaks, so `content` cannot forge further fields of the stream."""
+def _sse_event(kind: str, content: Mapping[str, Any], event_id: str = "") -> bytes:
+    """Encode a server-sent event. Compact JSON has no line breaks, so `content` cannot inject fields into the
+    stream."""
     name = kind if kind.isascii() and kind.replace("-", "").isalnum() else "event"
     head = f"id: {event_id}\n" if event_id and event_id.isprintable() else ""
     return f"{head}event: {name}\ndata: ".encode() + orjson.dumps(content) + b"\n\n"

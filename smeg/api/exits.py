@@ -1,4 +1,4 @@
-"""Operations on exit nodes: which one this host uses, and whether this host is one."""
+"""Implements the REST operations that choose an exit node for this host, and advertise this host as one."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ class UseExitArguments(ExitOptions):
 
 
 class ChangedExits(ExitList, Changed):
-    pass
+    """The exit nodes after a change."""
 
 
 @operation(router, Http("PUT /exits/used"))
@@ -41,20 +41,20 @@ def use_none(daemon: Daemon, arguments: StopExitRequest) -> ChangedExits:
     """Stop using an exit node. With `for`, it is used again after that time."""
     if seconds := arguments.get("for"):
         return {**pause_exit(daemon.ask, seconds), "changed": True}
-    return _listed(daemon, daemon.ask(EXIT_USE({"use": False})))
+    return _with_exit_list(daemon, daemon.ask(EXIT_USE({"use": False})))
 
 
 @operation(router, Http("PUT /exits/own"))
 def offer(daemon: Daemon, arguments: NoArguments) -> ChangedExits:
     """Make this host an exit node."""
-    return _listed(daemon, {"changed": offer_exit(daemon.ask)})
+    return _with_exit_list(daemon, {"changed": offer_exit(daemon.ask)})
 
 
 @operation(router, Http("DELETE /exits/own"))
 def offer_none(daemon: Daemon, arguments: NoArguments) -> ChangedExits:
     """Stop being an exit node."""
-    return _listed(daemon, daemon.ask(EXIT_OFFER({"offer": False})))
+    return _with_exit_list(daemon, daemon.ask(EXIT_OFFER({"offer": False})))
 
 
-def _listed(daemon: Daemon, result: Changed) -> ChangedExits:
+def _with_exit_list(daemon: Daemon, result: Changed) -> ChangedExits:
     return {**daemon.ask(EXITS({})), **result}

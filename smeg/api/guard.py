@@ -1,11 +1,10 @@
-"""Checks every request before the application gets it: host, origin, token, size and rate.
+"""Checks the host, origin, token, size and rate of every request, as ASGI middleware.
 
-A page of another site in a browser on this host can send requests to loopback addresses, and with DNS rebinding it can
-even read the answers. So a request must name a host that belongs to this service, must not come from another site, and
-must have the token, which no browser adds by itself. CORS is not enabled. Source: Fetch Metadata, and RFC 6750 for the
-token.
+A malicious web page in a browser on this host can send requests to loopback addresses (CSRF), and with DNS rebinding
+it can read the responses. So a request must have a known `Host`, must not be cross-site (Fetch Metadata), and must
+carry a bearer token (RFC 6750), which no browser adds by itself. CORS is not enabled.
 
-The token is the API token, or the token of a browser that has signed in with a link (`mesh_access.py`).
+The token is the API token, or the session token of a browser that has signed in with a link (`mesh_access.py`).
 """
 
 from __future__ import annotations
@@ -32,24 +31,24 @@ from smeg.rate_limits import TokenBucket
 from smeg.replacing import replace
 
 MAX_BODY = 512 * 1024
-"""The most bytes of a body. A request to the daemon has room for them."""
+"""The largest body in bytes. It fits into one request to the daemon."""
 BODY_TIMEOUT = 10.0
 """Seconds to wait for the whole body."""
 RATE = 50.0
-"""Accepted requests per second from one address. Those with a token and those without are counted apart."""
+"""Accepted requests per second and address. Authenticated and anonymous requests have separate buckets."""
 BURST = 200
 MAX_IN_FLIGHT = MAX_CONNECTIONS
-"""Unfinished requests of one address, counted in the same way. A request may outlast its connection."""
+"""Concurrent requests per address, counted separately in the same way. A request can outlive its connection."""
 REJECTED_RATE = 5.0
-"""Rejected requests per second. They have their own limit, so that guessing the token does not slow down its owner."""
+"""Rejected requests per second. They have their own bucket, so that token guessing cannot throttle a valid client."""
 REJECTED_BURST = 20
 MAX_SENDERS = 256
-"""The number of addresses whose rates are remembered."""
+"""The size of the LRU caches of token buckets."""
 API_PREFIX = "/api/"
 """Paths that begin with this need the token, except those in `PUBLIC_PATHS`."""
 PUBLIC_PATHS = frozenset({"/api/openapi.json"})
 SIGN_IN_PATH = "/api/v2/sign-in"
-"""A POST to this path needs no token, because its body has the secret of a link."""
+"""A POST to this path needs no token, because its body carries the secret of a login link."""
 
 _API_TOKEN_ONLY = re.compile(
     r"\w+ /api/v2/(web(/.*)?|meshes/[^/]*/web-links)"
@@ -57,7 +56,7 @@ _API_TOKEN_ONLY = re.compile(
     r"|POST /api/v1/mesh/(create|join)",
     re.S,
 )
-"""With these operations, a sign-in could keep access after its own end, or end other sign-ins."""
+"""Forbidden to browser sessions, which could use these operations to outlive their revocation or end other sessions."""
 _PORT = re.compile(r":[0-9]{1,5}$")
 _PAGE_CSP = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; "
@@ -80,8 +79,7 @@ class AccessPolicy:
     """The permitted values of `Host`, in lower case, with the port if it has one."""
     token: Secret
     names: frozenset[str] = frozenset()
-    """Host names that are permitted with any port: those of this machine, because a tunnel such as `ssh -L
-    8080:localhost:51880` has another port."""
+    """Loopback host names, which are allowed with any port, because `ssh -L 8080:localhost:51880` changes the port."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,18 +90,18 @@ class Rejection:
 
 
 def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Rejection | None:
-    """The reason to reject a request, whatever its operation. None if it is allowed."""
+    """Check `Host`, the origin and the API token. Returns None if the request is allowed."""
     hosts = [host.lower() for host in headers.getlist("host")]
     if len(hosts) != 1 or (hosts[0] not in policy.hosts and _PORT.sub("", hosts[0]) not in policy.names):
         hint = "use localhost, or start smeg-api with --host-name NAME"
-        return _refused(403, "host-not-allowed", "the Host header does not name this service", hint)
+        return _rejection(403, "host-not-allowed", "the Host header does not name this service", hint)
     origins = {f"{scheme}://{host}" for host in {*policy.hosts, *hosts} for scheme in ("http", "https")}
-    guarded = path.startswith(API_PREFIX)
+    is_api = path.startswith(API_PREFIX)
     foreign_origin = any(origin.lower() not in origins for origin in headers.getlist("origin"))
-    if guarded and (foreign_origin or headers.get("sec-fetch-site", "none") not in ("none", "same-origin")):
+    if is_api and (foreign_origin or headers.get("sec-fetch-site", "none") not in ("none", "same-origin")):
         hint = "if this site is a proxy for it, start smeg-api with --host-name and the name of the site"
-        return _refused(403, "foreign-origin", "cross-origin requests are not allowed", hint)
-    if guarded and path not in PUBLIC_PATHS and not _has_token(policy.token, headers):
+        return _rejection(403, "foreign-origin", "cross-origin requests are not allowed", hint)
+    if is_api and path not in PUBLIC_PATHS and not _has_token(policy.token, headers):
         return _no_token()
     return None
 
@@ -111,25 +109,25 @@ def check_request(policy: AccessPolicy, path: str, headers: Headers) -> Rejectio
 def _no_token() -> Rejection:
     hint = "send `Authorization: Bearer TOKEN`; smeg-api prints the path of the token file when it starts"
     challenge = {"www-authenticate": 'Bearer realm="smeg-api"'}
-    return _refused(401, "no-token", "the API token is missing or invalid", hint, challenge)
+    return _rejection(401, "no-token", "the API token is missing or invalid", hint, challenge)
 
 
 def check_body(method: str, headers: Headers, size: int) -> Rejection | None:
-    """The reason to reject a body of `size` bytes, because of its size or its type. None if it is allowed."""
+    """Check the size and the content type of a body. Returns None if it is allowed."""
     if size > MAX_BODY:
-        return _refused(413, "request-too-big", f"the body is larger than {MAX_BODY} bytes")
+        return _rejection(413, "request-too-big", f"the body is larger than {MAX_BODY} bytes")
     kind = headers.get("content-type", "").partition(";")[0].strip().lower()
     if size and method not in ("GET", "HEAD") and kind != "application/json":
-        return _refused(415, "not-json", "the body must be JSON", "send `Content-Type: application/json`")
+        return _rejection(415, "not-json", "the body must be JSON", "send `Content-Type: application/json`")
     return None
 
 
 def _has_token(token: Secret, headers: Headers) -> bool:
-    sent = _sent_token(headers)
+    sent = _bearer_token(headers)
     return sent is not None and hmac.compare_digest(sent.encode(), token.reveal())
 
 
-def _sent_token(headers: Headers) -> str | None:
+def _bearer_token(headers: Headers) -> str | None:
     values = headers.getlist("authorization")
     if len(values) != 1:
         return None
@@ -137,23 +135,23 @@ def _sent_token(headers: Headers) -> str | None:
     return sent.strip() if scheme.lower() == "bearer" else None
 
 
-def _refused(
+def _rejection(
     status: int, code: str, message: str, hint: str = "", headers: Mapping[str, str] | None = None
 ) -> Rejection:
     return Rejection(status, Problem(code, message, hint), headers or {})
 
 
 class Guard:
-    """Wraps an ASGI application, and passes on only the requests that pass all checks."""
+    """Wraps an ASGI application, and forwards only the requests that pass all checks."""
 
     def __init__(self, app: ASGIApp, policy: AccessPolicy, mesh_access: MeshAccess | None = None) -> None:
         self._app = app
         self._policy = policy
         self._mesh_access = mesh_access
         # Each address has its own limits, so that no member can use up those of another.
-        self._accepted = lru_cache(MAX_SENDERS)(lambda sender: TokenBucket(RATE, BURST))
-        self._rejected = lru_cache(MAX_SENDERS)(lambda address: TokenBucket(REJECTED_RATE, REJECTED_BURST))
-        self._unfinished: Counter[tuple[str | None, bool]] = Counter()
+        self._accepted_bucket = lru_cache(MAX_SENDERS)(lambda sender: TokenBucket(RATE, BURST))
+        self._rejected_bucket = lru_cache(MAX_SENDERS)(lambda address: TokenBucket(REJECTED_RATE, REJECTED_BURST))
+        self._in_flight: Counter[tuple[str | None, bool]] = Counter()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
@@ -161,61 +159,62 @@ class Guard:
         method = str(scope["method"])
         path = str(scope["path"])
         headers = Headers(scope=scope)
-        send = _hardened(send, path)
-        declared = _content_length(headers)
-        refused = await self._check_sender(scope, headers) or check_body(method, headers, declared)
+        send = _with_security_headers(send, path)
+        content_length = _content_length(headers)
+        rejection = await self._authenticate(scope, headers) or check_body(method, headers, content_length)
         address = scope["client"][0] if scope.get("client") else None
         scope[AUTHENTICATED] = SIGN_IN in scope or _has_token(self._policy.token, headers)
         sender = address, scope[AUTHENTICATED]
-        bucket = self._accepted(sender) if refused is None else self._rejected(address)
-        if not bucket.take(time.monotonic()) or self._unfinished[sender] >= MAX_IN_FLIGHT:
+        bucket = self._accepted_bucket(sender) if rejection is None else self._rejected_bucket(address)
+        if not bucket.take(time.monotonic()) or self._in_flight[sender] >= MAX_IN_FLIGHT:
             retry_after = {"retry-after": str(max(1, round(bucket.seconds_until_token())))}
-            refused = _refused(429, "too-many-requests", "too many requests at once", "wait a second", retry_after)
-        if refused is None:
-            self._unfinished[sender] += 1
+            rejection = _rejection(429, "too-many-requests", "too many requests at once", "wait a second", retry_after)
+        if rejection is None:
+            self._in_flight[sender] += 1
             try:
-                refused = await self._serve(scope, receive, send)
+                rejection = await self._serve(scope, receive, send)
             finally:
-                self._unfinished -= Counter([sender])
-        if refused is not None:
-            answer = error_response(refused.status, refused.problem)
-            answer.headers.update(refused.headers)
-            await answer(scope, receive, send)
+                self._in_flight -= Counter([sender])
+        if rejection is not None:
+            response = error_response(rejection.status, rejection.problem)
+            response.headers.update(rejection.headers)
+            await response(scope, receive, send)
 
     async def _serve(self, scope: Scope, receive: Receive, send: Send) -> Rejection | None:
-        """Read the body, and have the application answer. Returns the reason if the request is rejected after all."""
+        """Read the body, and call the application. Returns a rejection if the body or the session turns out to be
+        bad."""
         try:
-            body = await asyncio.wait_for(_read(receive), BODY_TIMEOUT)
+            body = await asyncio.wait_for(_read_body(receive), BODY_TIMEOUT)
         except TimeoutError:
-            return _refused(408, "too-slow", f"the body did not arrive within {BODY_TIMEOUT:g} s")
-        if refused := check_body(scope["method"], Headers(scope=scope), len(body)):
-            return refused
-        # The sign-in may have been revoked while the sender held back the body.
+            return _rejection(408, "too-slow", f"the body did not arrive within {BODY_TIMEOUT:g} s")
+        if rejection := check_body(scope["method"], Headers(scope=scope), len(body)):
+            return rejection
+        # The session may have been revoked while the client delayed the body.
         if self._mesh_access and SIGN_IN in scope and scope[SIGN_IN] not in self._mesh_access.sign_ins.current():
             return _no_token()
-        await self._app(scope, _replayed(body, receive), send)
+        await self._app(scope, _replaying(body, receive), send)
         return None
 
-    async def _check_sender(self, scope: Scope, headers: Headers) -> Rejection | None:
-        """Like `check_request`, but also allows requests through a mesh. Adds their sign-in to `scope`."""
+    async def _authenticate(self, scope: Scope, headers: Headers) -> Rejection | None:
+        """Like `check_request`, but also accepts a browser session from a mesh, and stores it in `scope[SIGN_IN]`."""
         policy, access, path = self._policy, self._mesh_access, scope["path"]
         if access is not None and access.listeners.mesh_at(scope) is not None:
             policy = replace(policy, hosts=policy.hosts | {access.listeners.host(scope["server"][0])})
-        refused = check_request(policy, path, headers)
-        if access is None or refused is None or refused.problem.code != "no-token":
-            return refused
+        rejection = check_request(policy, path, headers)
+        if access is None or rejection is None or rejection.problem.code != "no-token":
+            return rejection
         if (scope["method"], path) == ("POST", SIGN_IN_PATH):
             return None
         try:
-            token = _sent_token(headers)
+            token = _bearer_token(headers)
             sign_in = None if token is None else await access.sign_in_of(token, scope)
         except SmegError as error:
             return Rejection(status_of(error.problem), error.problem, {})
         if sign_in is None:
-            return refused
+            return rejection
         if _API_TOKEN_ONLY.fullmatch(f"{scope['method']} {path}".rstrip("\n")):
             message = "a browser that has signed in with a link may not do this"
-            return _refused(403, "needs-api-token", message, "use smeg-cli on the machine that serves the web UI")
+            return _rejection(403, "needs-api-token", message, "use smeg-cli on the machine that serves the web UI")
         scope[SIGN_IN] = sign_in
         return None
 
@@ -226,8 +225,8 @@ def _content_length(headers: Headers) -> int:
     return int(length) if length.isascii() and length.isdigit() and len(length) < 16 else MAX_BODY + 1
 
 
-async def _read(receive: Receive) -> bytes:
-    """Read the body. Stops when it is longer than allowed."""
+async def _read_body(receive: Receive) -> bytes:
+    """Read the body, but stop as soon as it exceeds `MAX_BODY`."""
     body = b""
     while len(body) <= MAX_BODY:
         message = await receive()
@@ -237,29 +236,29 @@ async def _read(receive: Receive) -> bytes:
     return body
 
 
-def _replayed(body: bytes, receive: Receive) -> Receive:
+def _replaying(body: bytes, receive: Receive) -> Receive:
     """A `receive` function that first returns the body, which the guard has already read."""
     replayed = False
 
-    async def again() -> Message:
+    async def replay() -> Message:
         nonlocal replayed
         if replayed:
             return await receive()
         replayed = True
         return {"type": "http.request", "body": body, "more_body": False}
 
-    return again
+    return replay
 
 
-def _hardened(send: Send, path: str) -> Send:
-    """Adds headers to the response that forbid browsers to cache it, and to use it in other sites."""
+def _with_security_headers(send: Send, path: str) -> Send:
+    """Wrap `send` to add the headers that forbid caching, framing and cross-origin use of the response."""
     policy = _API_CSP if path.startswith(API_PREFIX) else _PAGE_CSP
     added = {**_SECURITY_HEADERS, "content-security-policy": policy, "cache-control": "no-store"}
 
-    async def hardened(message: Message) -> None:
+    async def send_with_headers(message: Message) -> None:
         if message["type"] == "http.response.start":
             extra = [(name.encode(), value.encode()) for name, value in added.items()]
             message = {**message, "headers": [*message.get("headers", ()), *extra]}
         await send(message)
 
-    return hardened
+    return send_with_headers

@@ -1,4 +1,4 @@
-"""Operations on the tokens and short codes with which nodes join."""
+"""Implements the REST operations that create and list join tokens, and create short one-time join codes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ router = APIRouter()
 
 
 class InviteWithQrRequest(InviteRequest, QrOption):
-    pass
+    """The options of a new token."""
 
 
 class Invite(Changed, QrField):

@@ -1,4 +1,4 @@
-"""`smeg-api`: serves the API and the web UI, in a separate process without privileges."""
+"""Starts `smeg-api`: parses its options, loads the API token, and runs the HTTP server."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def main(
         _report("hint", f"run `{sys.executable} -m pip install fastapi uvicorn`")
         sys.exit(1)
     try:
-        host = _address(address)
+        host = _listen_address(address)
         file = token_file or state_folder(default_folders(os.geteuid() == 0, os.environ)[0]) / "api.token"
         token = Secret(as_owner(file, lambda: read_or_create_token(file).reveal(), bytes))
         sign_ins = SignIns(file.with_name(f"{file.name}.sign-ins"), token, time.time)
@@ -71,15 +71,15 @@ def main(
         except LocalError as error:
             _warn(error.problem)
         with listen(host, port) as listening:
-            _report("warning", _risk_of(host))
-            bound = int(listening.getsockname()[1])
-            policy = AccessPolicy(known_hosts(host, bound, names), token, local_names(host))
+            _report("warning", _listen_warning(host))
+            bound_port = int(listening.getsockname()[1])
+            policy = AccessPolicy(known_hosts(host, bound_port, names), token, local_names(host))
             daemon = Daemon(socket or default_socket(), timeout)
-            access = MeshAccess(daemon, sign_ins, MeshListeners(bound), _warn)
+            access = MeshAccess(daemon, sign_ins, MeshListeners(bound_port), _warn)
             server = make_server(Guard(make_app(daemon, access), policy, access))
             access.attach(server)
-            shown = f"[{host}]" if ":" in host else host
-            _report("serving", f"http://{shown}:{bound}/ with the token in {file}")
+            url_host = f"[{host}]" if ":" in host else host
+            _report("serving", f"http://{url_host}:{bound_port}/ with the token in {file}")
             server.run([listening])
     except SmegError as error:
         _report("error", error.problem.message)
@@ -97,16 +97,16 @@ def _warn(problem: Problem) -> None:
 
 
 def known_hosts(address: str, port: int, names: tuple[str, ...]) -> frozenset[str]:
-    """The permitted values of the `Host` header, beside those of `local_names`."""
+    """The allowed values of the `Host` header, in addition to `local_names` with any port."""
     own = f"[{address}]" if ":" in address else address
-    found = {f"{host}:{port}" for host in (*local_names(address), own)}
+    hosts = {f"{host}:{port}" for host in (*local_names(address), own)}
     if port == 80:
-        found |= {host.rpartition(":")[0] for host in found}
-    return frozenset({*found, *(name.lower() for name in names)})
+        hosts |= {host.rpartition(":")[0] for host in hosts}
+    return frozenset({*hosts, *(name.lower() for name in names)})
 
 
 def local_names(address: str) -> frozenset[str]:
-    """The names of this machine for itself, if the service listens on a loopback address."""
+    """The loopback host names, or none if `address` is not a loopback address."""
     return frozenset(("localhost", "127.0.0.1", "[::1]") if ip_address(address).is_loopback else ())
 
 
@@ -116,7 +116,7 @@ def _is_in_mesh(address: str) -> bool:
     return any(each.in_mesh and each.address == ip_address(address) for each in own)
 
 
-def _risk_of(address: str) -> str:
+def _listen_warning(address: str) -> str:
     """A warning about listening at this address; empty if there is no risk."""
     if ip_address(address).is_loopback:
         return ""
@@ -127,7 +127,8 @@ def _risk_of(address: str) -> str:
     return ""
 
 
-def _address(text: str) -> str:
+def _listen_address(text: str) -> str:
+    """Parse `--listen`. Public addresses are refused, because the token would travel unencrypted."""
     with suppress(ValueError):
         if _is_in_mesh(ipv4 := str(IPv4Address(text.strip()))):
             return ipv4

@@ -1,4 +1,4 @@
-"""The operations that query the members of a mesh, and list them for Ansible and Prometheus."""
+"""Implements the REST operations that query the member list, and export it for Ansible and Prometheus."""
 
 from __future__ import annotations
 

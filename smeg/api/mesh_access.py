@@ -1,10 +1,10 @@
-"""Serves the web UI at this node's addresses in meshes, and decides whether a browser there is signed in.
+"""Serves the web UI at this node's mesh addresses, and authorises the browser sessions (sign-ins) that arrive there.
 
-A browser sends its token to whoever answers at the UI's address, also while the tunnel is off. So the token alone is
-not enough. The request also has to come through the mesh's interface, from the IPv6 address that redeemed the link, and
-the daemon has to confirm that this address still belongs to a member or device.
+A browser sends its session token to whoever answers at the UI's address, even while the tunnel is down, so the token
+may leak. A request must therefore also arrive on the mesh's interface, from the IPv6 address that redeemed the login
+link, and the daemon must confirm that this address still belongs to a member or device.
 
-Everything here runs in the server's event loop, so nothing needs a lock against threads.
+All of this runs in the server's event loop, so no thread locks are needed.
 """
 
 from __future__ import annotations
@@ -28,21 +28,21 @@ from smeg.commands.meshes import LIST_MESHES
 from smeg.errors import LocalError, Problem, SmegError
 
 FOLLOW_INTERVAL_SECONDS = 2.0
-"""How often the sockets are compared with this node's addresses."""
+"""How often the listening sockets are reconciled with this node's addresses."""
 MEMBERS_MAX_AGE_SECONDS = 2.0
-"""How long the daemon's list of members counts as evidence."""
+"""How long the daemon's member list is cached."""
 SWEEP_INTERVAL_SECONDS = 30.0
-"""How often the sign-ins of removed machines are ended, even if no request comes."""
+"""How often the sign-ins of removed machines are revoked, even if no request arrives."""
 REFRESH_SECONDS = 10.0
-"""How long a daemon that does not answer can delay a revocation."""
+"""The timeout of `refresh`, which bounds how long an unresponsive daemon can delay a revocation."""
 SIGN_IN = "smeg.sign_in"
-"""The key under which the guard adds the `SignIn` to the scope of a request. It is missing with the API token."""
+"""The ASGI scope key under which `guard.py` stores the `SignIn` of a request. Absent if the API token was used."""
 _PROXY_HEADERS = ("forwarded", "via", "x-forwarded-for", "x-real-ip")
 
 
 @dataclass(frozen=True, slots=True)
 class Sender:
-    """The other end of a connection that has come through the interface of a mesh."""
+    """The remote end of a connection that arrived on a mesh interface."""
 
     mesh: str
     address: str
@@ -51,7 +51,7 @@ class Sender:
 @dataclass(frozen=True, slots=True)
 class Machine:
     id: str
-    """The node id of a member, which is the same in all meshes; otherwise the address."""
+    """A member's node id, which is the same in all meshes, or a device's address."""
     name: str
 
 
@@ -64,12 +64,12 @@ class MeshAccess:
         self._daemon = daemon
         self._warn = warn
         self._machines: dict[str, tuple[float, Mapping[str, Machine]]] = {}
-        """By mesh: when the daemon was asked, and the members and devices by address."""
+        """A cache by mesh id: the time of the fetch, and the members and devices by address."""
         self._last_problems: dict[str, Problem] = {}
-        self._asking = asyncio.Lock()
+        self._fetch_lock = asyncio.Lock()
 
     def attach(self, server: Server) -> None:
-        """Have this server answer the connections from meshes, and keep its sockets up to date while it runs."""
+        """Let `server` handle the connections from meshes, and run the background task."""
         self.listeners.attach(server)
         server.background = self._run
 
@@ -79,8 +79,8 @@ class MeshAccess:
         try:
             while True:
                 self._save()
-                with self._warning_once("following"):
-                    await self._follow_addresses()
+                with self._warning_once("syncing"):
+                    await self._update_listeners()
                     if time.monotonic() >= next_sweep:
                         next_sweep = time.monotonic() + SWEEP_INTERVAL_SECONDS
                         await self.sweep()
@@ -94,7 +94,7 @@ class MeshAccess:
 
     @contextmanager
     def _warning_once(self, task: str) -> Iterator[None]:
-        """Report a failure, unless the last attempt at this task has failed in the same way."""
+        """Catch a `SmegError` and warn of it, unless the previous run of `task` failed with the same error."""
         last_problem = self._last_problems.pop(task, None)
         try:
             yield
@@ -103,32 +103,34 @@ class MeshAccess:
             if error.problem != last_problem:
                 self._warn(error.problem)
 
-    async def _follow_addresses(self) -> None:
-        """Listen at this node's addresses in the meshes that may open the web UI. Raises `SmegError`."""
+    async def _update_listeners(self) -> None:
+        """Listen at this node's addresses in the meshes where the web UI is enabled. Raises `SmegError`."""
         addresses: dict[str, str] = {}
         try:
             if self.sign_ins.meshes:
-                answer = await anyio.to_thread.run_sync(self._daemon.ask, LIST_MESHES({}))
-                addresses = {mesh["address"]: mesh["id"] for mesh in answer["meshes"] if mesh.get("address")}
+                response = await anyio.to_thread.run_sync(self._daemon.ask, LIST_MESHES({}))
+                addresses = {mesh["address"]: mesh["id"] for mesh in response["meshes"] if mesh.get("address")}
         finally:
             await self.listen_at(addresses)
 
     async def listen_at(self, addresses: Mapping[str, str]) -> None:
-        """Open sockets at these addresses, each given with its mesh, and close those that are no longer wanted."""
+        """Listen at `addresses`, which maps an address to its mesh id. Closes the sockets of meshes without the web
+        UI."""
         await self.listeners.update(addresses, lambda mesh: mesh in self.sign_ins.meshes)
 
     async def sweep(self) -> None:
-        """End the sign-ins of removed machines. Raises `SmegError`."""
+        """Revoke the sign-ins of removed machines. Raises `SmegError`."""
         for mesh in {each.mesh for each in self.sign_ins.current()} & self.listeners.meshes:
-            await self._fetch_machines(mesh)
+            await self._sync_machines(mesh)
 
     async def refresh(self) -> dict[str, Problem]:
-        """Ask the daemon about the machines of all sign-ins. Returns the problem of each mesh where that fails."""
+        """Fetch the machines of all meshes with sign-ins, and revoke those of removed ones. Returns errors by mesh
+        id."""
         problems, deadline = {}, asyncio.get_running_loop().time() + REFRESH_SECONDS
         for mesh in {each.mesh for each in self.sign_ins.current()}:
             try:
                 async with asyncio.timeout_at(deadline):
-                    await self._fetch_machines(mesh, max_age=0)
+                    await self._sync_machines(mesh, max_age=0)
             except SmegError as error:
                 problems[mesh] = error.problem
             except TimeoutError:
@@ -136,61 +138,65 @@ class MeshAccess:
         return problems
 
     def machine_of(self, sign_in: SignIn) -> Machine:
-        """The machine of a sign-in, as the daemon has last described it."""
+        """The machine of a sign-in according to the cache, or else as it was when it signed in."""
         _, machines = self._machines.get(sign_in.mesh, (0, {}))
         return machines.get(sign_in.address, Machine(sign_in.address, sign_in.name))
 
     def matching_sign_ins(self, text: str, sign_ins: Iterable[SignIn]) -> list[SignIn]:
-        """The sign-in with this id, and all sign-ins of each machine that has this name or has signed in under it.
+        """The sign-in with the id `text`, and all sign-ins of each machine that is called `text` or was when it signed
+        in.
 
-        A machine chooses its own name, so a new name must not save any of its sign-ins.
+        A machine chooses its own name, so renaming itself must not protect any of its sign-ins from revocation.
         """
         text, machines = text.lower(), {each: self.machine_of(each) for each in sign_ins}
-        named = {machine.id for each, machine in machines.items() if text in (each.name.lower(), machine.name.lower())}
-        return [each for each, machine in machines.items() if each.id == text or machine.id in named]
+        ids = {machine.id for each, machine in machines.items() if text in (each.name.lower(), machine.name.lower())}
+        return [each for each, machine in machines.items() if each.id == text or machine.id in ids]
 
     def sender(self, scope: Scope) -> Sender | None:
-        """None if the request has not come directly through a mesh. A proxy would lend its address to all its users."""
+        """None unless the request came directly through a mesh. A proxy is refused, because its users share its
+        address."""
         mesh, client = self.listeners.mesh_at(scope), scope.get("client")
         if mesh is None or client is None or any(name in Headers(scope=scope) for name in _PROXY_HEADERS):
             return None
         return Sender(mesh, client[0])
 
     async def sign_in_of(self, token: str, scope: Scope) -> SignIn | None:
-        """None if the token is not valid for this request. Raises `SmegError` if the daemon cannot tell."""
-        found = self.sign_ins.find(token)
-        if found is None or self.sender(scope) != Sender(found.mesh, found.address):
+        """The sign-in of `token`, if it is valid for this request. Raises `SmegError` if the daemon does not
+        respond."""
+        sign_in = self.sign_ins.find(token)
+        if sign_in is None or self.sender(scope) != Sender(sign_in.mesh, sign_in.address):
             return None
-        return found if await self._is_valid(found) else None
+        return sign_in if await self._revalidate(sign_in) else None
 
     async def still_allows(self, scope: Scope) -> bool:
-        """Whether a request that the guard has passed may go on, such as a stream."""
+        """Whether a long-running request, such as an event stream, may continue."""
         try:
-            return SIGN_IN not in scope or await self._is_valid(scope[SIGN_IN])
+            return SIGN_IN not in scope or await self._revalidate(scope[SIGN_IN])
         except SmegError:
             return False
 
-    async def _is_valid(self, sign_in: SignIn) -> bool:
-        """Raises `SmegError` if the daemon cannot tell."""
-        return sign_in.address in await self._fetch_machines(sign_in.mesh) and sign_in in self.sign_ins.current()
+    async def _revalidate(self, sign_in: SignIn) -> bool:
+        """Whether a sign-in is still valid according to a recent member list. Raises `SmegError`."""
+        return sign_in.address in await self._sync_machines(sign_in.mesh) and sign_in in self.sign_ins.current()
 
     async def redeem(self, secret: str, scope: Scope) -> tuple[str, SignIn]:
-        """Use up a link. Returns the new token and its sign-in. Raises `SmegError`."""
+        """Consume a login link. Returns the new session token and its sign-in. Raises `SmegError`."""
         if (sender := self.sender(scope)) is not None:
             self.sign_ins.check_link(secret, sender.mesh)
-            # The machine may have been added just now.
-            if (machine := (await self._fetch_machines(sender.mesh, max_age=0)).get(sender.address)) is not None:
+            # Bypass the cache, because the machine may have joined just now.
+            if (machine := (await self._sync_machines(sender.mesh, max_age=0)).get(sender.address)) is not None:
                 return self.sign_ins.redeem(secret, sender.mesh, sender.address, machine.name)
         message = "a link works only on a member or device of its mesh, and without a proxy"
         raise LocalError("not-from-mesh", message, "open the link there, exactly as `smeg-cli web` has printed it")
 
-    async def _fetch_machines(self, mesh: str, max_age: float = MEMBERS_MAX_AGE_SECONDS) -> Mapping[str, Machine]:
-        """The members and devices that may be signed in, by address. Ends the sign-ins of all others."""
-        async with self._asking:
+    async def _sync_machines(self, mesh: str, max_age: float = MEMBERS_MAX_AGE_SECONDS) -> Mapping[str, Machine]:
+        """Refetch a mesh's machines if the cache is older than `max_age`, and revoke the sign-ins of all others.
+        Returns the members and devices that may sign in, by address."""
+        async with self._fetch_lock:
             if mesh not in self._machines or time.monotonic() - self._machines[mesh][0] >= max_age:
-                answer = await anyio.to_thread.run_sync(self._daemon.ask, MEMBERS({"mesh": mesh}))
-                members = (row for row in answer["members"] if row["state"] != "quarantined")
-                devices = (row for row in answer["statics"] if not row["disabled"])
+                response = await anyio.to_thread.run_sync(self._daemon.ask, MEMBERS({"mesh": mesh}))
+                members = (row for row in response["members"] if row["state"] != "quarantined")
+                devices = (row for row in response["statics"] if not row["disabled"])
                 machines = {row["address"]: Machine(row["node"], row["name"]) for row in members}
                 machines |= {row["address"]: Machine(row["address"], row["name"]) for row in devices}
                 self._machines[mesh] = time.monotonic(), machines

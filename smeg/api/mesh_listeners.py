@@ -1,7 +1,7 @@
-"""The sockets at this node's IPv6 addresses in meshes.
+"""Maintains listening sockets at this node's IPv6 addresses in meshes.
 
-Each socket is bound to the interface of its mesh. So the kernel gives it no packet from another network, whatever
-source address the packet claims.
+Each socket is bound to its mesh's interface (`SO_BINDTODEVICE`), so a packet from another network cannot reach it by
+spoofing a mesh source address.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from smeg.edges.system.interfaces import ipv6_addresses
 from smeg.errors import LocalError
 
 
-class _Place(NamedTuple):
+class _Binding(NamedTuple):
     address: str
     interface: str
     interface_index: int
-    """The interface gets another index when it is created again, and then needs a new socket."""
+    """A recreated interface has a new index, and needs a new socket."""
 
 
 class MeshListeners:
@@ -31,24 +31,24 @@ class MeshListeners:
         self.port = port
         self._server: Server | None = None
         self._mesh_by_address: dict[str, str] = {}
-        self._sockets: dict[_Place, ExtraSocket] = {}
-        self._updating = asyncio.Lock()
+        self._sockets: dict[_Binding, ExtraSocket] = {}
+        self._update_lock = asyncio.Lock()
 
     def attach(self, server: Server) -> None:
-        """Name the server that answers the connections. Call this before `update`."""
+        """Set the server that handles the connections. Call this before `update`."""
         self._server = server
 
     @property
     def addresses(self) -> dict[str, str]:
-        """The addresses that have a socket, each with the id of its mesh."""
-        return {place.address: self._mesh_by_address[place.address] for place in self._sockets}
+        """The mesh id for each address that has a socket."""
+        return {binding.address: self._mesh_by_address[binding.address] for binding in self._sockets}
 
     @property
     def meshes(self) -> set[str]:
         return set(self.addresses.values())
 
     def host(self, address: str) -> str:
-        """The header `Host` of a request to this address."""
+        """The `Host` header of a request to this address."""
         return f"[{address}]" if self.port == 80 else f"[{address}]:{self.port}"
 
     def mesh_at(self, scope: Scope) -> str | None:
@@ -56,23 +56,29 @@ class MeshListeners:
         return self.addresses.get(scope["server"][0]) if scope.get("server") else None
 
     async def update(self, addresses: Mapping[str, str], is_wanted: Callable[[str], bool]) -> None:
-        """Listen at those `addresses` that the host has, if their mesh is wanted. `addresses` has the id of the mesh
-        for each address. An earlier address is served as long as the host has it, as after `rotate-key`.
+        """Listen at each of `addresses` (address to mesh id) that the host has and whose mesh `is_wanted`. An address
+        from an earlier call keeps its socket while the host has it, as the old address does after `rotate-key`.
 
-        Raises `LocalError` (`cannot-listen`), after it has tried all addresses.
+        Raises `LocalError` (`cannot-listen`), but only after it has tried all addresses.
         """
         assert self._server is not None, "`attach` was called"
-        async with self._updating:
-            known = {address: mesh for address, mesh in {**self.addresses, **addresses}.items() if is_wanted(mesh)}
-            wanted = {place for place in _places() if place.address in known} if known else set()
-            for place in self._sockets.keys() - wanted:
-                self._sockets.pop(place).close()
-            self._mesh_by_address = known
+        async with self._update_lock:
+            mesh_by_address = {
+                address: mesh for address, mesh in {**self.addresses, **addresses}.items() if is_wanted(mesh)
+            }
+            wanted = (
+                {binding for binding in _host_bindings() if binding.address in mesh_by_address}
+                if mesh_by_address
+                else set()
+            )
+            for binding in self._sockets.keys() - wanted:
+                self._sockets.pop(binding).close()
+            self._mesh_by_address = mesh_by_address
             errors = []
-            for place in wanted - self._sockets.keys():
+            for binding in wanted - self._sockets.keys():
                 try:
-                    listening = listen(place.address, self.port, place.interface)
-                    self._sockets[place] = await self._server.serve_also(listening)
+                    listening = listen(binding.address, self.port, binding.interface)
+                    self._sockets[binding] = await self._server.serve_also(listening)
                 except LocalError as error:
                     errors.append(error)
             if errors:
@@ -81,14 +87,14 @@ class MeshListeners:
 
 def has_mesh_address(address: str) -> bool:
     """Whether an interface of a mesh has this address."""
-    return any(place.address == address for place in _places())
+    return any(binding.address == address for binding in _host_bindings())
 
 
-def _places() -> list[_Place]:
-    places = []
+def _host_bindings() -> list[_Binding]:
+    bindings = []
     for each in ipv6_addresses():
         if each.in_mesh and not each.tentative:
             # The interface may have gone meanwhile.
             with suppress(OSError):
-                places.append(_Place(str(each.address), each.interface, socket.if_nametoindex(each.interface)))
-    return places
+                bindings.append(_Binding(str(each.address), each.interface, socket.if_nametoindex(each.interface)))
+    return bindings

@@ -1,4 +1,4 @@
-"""Operations that create and join meshes, and that warn before one is left."""
+"""Implements the REST operations that create and join meshes, and that check the impact of removing a member."""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""The types of values in requests. They accept common notations: `"443"` for a port, or `24h` for a duration.
+"""Defines the pydantic types of request values, which accept common notations: `"443"` for a port, `24h` for a
+duration.
 
-The OpenAPI description lists these notations, too.
+The OpenAPI document lists these notations as alternative string patterns.
 """
 
 from __future__ import annotations
@@ -41,23 +42,24 @@ _BLANK = "[ \\t\\r\\n]*"
 
 @dataclass(frozen=True, slots=True)
 class FromText:
-    """Marks a type whose values may also be given as text."""
+    """An `Annotated` marker: a string is first parsed with `read`, and the result is validated as the annotated
+    type."""
 
     read: Callable[[str], object]
     pattern: str = ""
-    """The pattern of the text, if the type itself is not text. Blanks around it are ignored."""
+    """The regular expression of the string form for OpenAPI, if the annotated type is not itself a string."""
     limits: Value | None = None
-    """Checked here, where the message can still show what was written."""
+    """The range of an integer. It is checked here, so that the error can quote the input as it was written."""
 
     def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
         def convert(value: object) -> object:
             if isinstance(value, float) and value.is_integer():
                 # JSON does not distinguish 443.0 from 443.
                 value = int(value)
-            found = self.read(value) if isinstance(value, str) else value
-            if self.limits is not None and type(found) is int and (reason := range_error(self.limits, found)):
+            parsed = self.read(value) if isinstance(value, str) else value
+            if self.limits is not None and type(parsed) is int and (reason := range_error(self.limits, parsed)):
                 raise ValueError(f"{notation.short_repr(value)} {reason}")
-            return found
+            return parsed
 
         return core_schema.no_info_before_validator_function(convert, handler(source))
 
@@ -85,7 +87,7 @@ def _network(text: str) -> str:
 
 
 def _name(text: str, read: Callable[[str], str] = label) -> str:
-    """Reads a name with `read`, and adds the rule for names to its error."""
+    """Parse a name with `read`. Its error is extended with the syntax of valid names."""
     try:
         return read(text)
     except ValueError as error:
@@ -103,7 +105,7 @@ def _alias(text: str) -> str:
     return _name(text) if text.strip() else ""
 
 
-def _range(text: str) -> str:
+def _ipv4_network(text: str) -> str:
     return str(parse_mesh_network(notation.single_spaced(text)))
 
 
@@ -120,13 +122,13 @@ SECONDS = FromText(notation.seconds, f"[0-9]{{1,9}}(\\.[0-9]{{1,6}})?|{notation.
 DURATION = FromText(_whole_seconds, f"[0-9]{{1,9}}|{notation.DURATION_PATTERN}")
 """Whole seconds."""
 Label = Annotated[str, FromText(_name)]
-"""A name in any script, as a DNS label."""
+"""A name, possibly in Unicode, converted to a DNS label."""
 Alias = Annotated[str, FromText(_alias)]
 """A label, or an empty string."""
 Name = Annotated[str, Field(min_length=1, max_length=128), AfterValidator(lambda text: text.strip() or text)]
 """A mesh or a node: its name, its id, or a unique prefix of its id."""
 Token = Annotated[str, Field(min_length=1, max_length=MAX_TOKEN), AfterValidator(bare_token)]
-"""A token. Text that was pasted around it is removed."""
+"""A join token. Text that was pasted around it is removed."""
 MeshInPath = Annotated[
     Name, Path(description="The mesh: its name, its id or a unique beginning of the id.", examples=["paris"])
 ]
@@ -134,7 +136,7 @@ OneMesh = Annotated[Name | None, Query(alias="mesh", description="Only this mesh
 _NOTATIONS: Mapping[Notation, Any] = {
     "name": Name,
     "label": Label,
-    "typed label": Annotated[str, FromText(lambda text: _name(text) and text)],
+    "typed label": Annotated[str, FromText(lambda text: _name(text) and text)],  # Validated, but kept as typed.
     "alias": Alias,
     "description": Annotated[str, Field(max_length=MAX_DESCRIPTION_BYTES)],
     "service": Annotated[
@@ -144,8 +146,8 @@ _NOTATIONS: Mapping[Notation, Any] = {
     "tags": Annotated[list[Annotated[str, FromText(partial(_name, read=tag))]], Field(max_length=MAX_TAGS)],
     "prefixes": Annotated[list[Annotated[str, AfterValidator(_prefix)]], Field(max_length=MAX_PREFIXES)],
     "network": Annotated[str, AfterValidator(_network)],
-    "range": Annotated[str, AfterValidator(_range)],
-    "range or none": Annotated[str, AfterValidator(lambda text: text if text == NO_IPV4 else _range(text))],
+    "range": Annotated[str, AfterValidator(_ipv4_network)],
+    "range or none": Annotated[str, AfterValidator(lambda text: text if text == NO_IPV4 else _ipv4_network(text))],
     "addresses": Annotated[
         list[Annotated[str, AfterValidator(lambda text: str(ip_address(text.strip())))]], Field(max_length=8)
     ],
@@ -155,7 +157,7 @@ _NOTATIONS: Mapping[Notation, Any] = {
 
 
 def request_type(hint: Any) -> Any:
-    """The type by which pydantic reads an argument that is declared as `hint`."""
+    """The pydantic type that parses an argument declared as `hint` in `smeg/commands/`."""
     if get_origin(hint) in (Union, UnionType):
         return request_type(get_args(hint)[0]) | None
     hint, value = get_args(hint) if get_origin(hint) is Annotated else (hint, Value())
@@ -166,8 +168,8 @@ def request_type(hint: Any) -> Any:
     if hint is bool:
         return Annotated[bool, FromText(notation.read_boolean, notation.BOOLEAN_PATTERN)]
     if hint is int:
-        written = replace(DURATION if value.notation == "duration" else INTEGER, limits=value)
-        return Annotated[int, Field(ge=value.low, le=value.high), written]
+        from_text = replace(DURATION if value.notation == "duration" else INTEGER, limits=value)
+        return Annotated[int, Field(ge=value.low, le=value.high), from_text]
     if get_origin(hint) is Literal:
         return Annotated[hint, choice(*get_args(hint))]
     if get_origin(hint) is list:

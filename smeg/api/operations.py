@@ -1,4 +1,4 @@
-"""Makes operations of the API from types: for each command that has `http`, and for functions with `@operation`."""
+"""Generates FastAPI routes from type hints: for each command with `http`, and for each function with `@operation`."""
 
 from __future__ import annotations
 
@@ -22,22 +22,22 @@ F = TypeVar("F", bound=Callable[..., object])
 
 
 def declared_operations() -> APIRouter:
-    """The operations that send one command, and return its answer."""
+    """The operations that only forward one command to the daemon, and return its response."""
     router = APIRouter()
     for command in COMMANDS:
         if command.http is not None:
             name = command.name.replace("-", "_")
-            _add(router, command.http, name, command.summary, command.arguments, command.answer, _sending(command))
+            _add(router, command.http, name, command.summary, command.arguments, command.answer, _forwarder(command))
     return router
 
 
-def _sending(command: Command[A, R]) -> Function[A, R]:
+def _forwarder(command: Command[A, R]) -> Function[A, R]:
     return lambda daemon, arguments: daemon.ask(command(arguments))
 
 
 def operation(router: APIRouter, http: Http) -> Callable[[F], F]:
-    """Makes an operation of a function, from its name, its docstring, and the types of `arguments` and its result. The
-    function takes `daemon` and `arguments`, and may take `request` too."""
+    """A decorator that registers a function as an operation, described by its name, its docstring and its type hints.
+    The function takes `daemon` and `arguments`, and optionally `request`."""
 
     def add(function: F) -> F:
         hints = get_type_hints(function)
@@ -53,10 +53,10 @@ def _add(
     takes_request = "request" in signature(function).parameters
 
     def endpoint(daemon: Daemon, request: Request, body: Any = None, **parameters: object) -> Response:
-        given = {name.removesuffix("_"): value for name, value in parameters.items() if value is not None}
+        values = {name.removesuffix("_"): value for name, value in parameters.items() if value is not None}
         if body is not None:
-            given |= body.model_dump(exclude_none=True)
-        return json(function(daemon, given, *([request] if takes_request else [])), http.status)
+            values |= body.model_dump(exclude_none=True)
+        return json(function(daemon, values, *([request] if takes_request else [])), http.status)
 
     # FastAPI takes the inputs of an operation from its signature.
     endpoint.__signature__ = Signature(list(_parameters(http, arguments)))  # type: ignore[attr-defined]

@@ -1,7 +1,7 @@
-"""The API of the predecessor of smegmesh, for programs that were written for it. Responses have the old form.
+"""Serves `/api/v1`, the REST API of smegmesh's predecessor, for clients that were written for it.
 
-Errors of these operations are `{"error": "…"}`, as they were there. One request differs: the predecessor joined a mesh
-without a token, but smegmesh needs one. It takes the place of the bootstrap address.
+Responses and errors (`{"error": "…"}`) keep their old form. One request differs: joining now needs a token, which is
+sent in the field `bootstrap` in place of the bootstrap address.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from smeg.commands.routes import PLAN, ROUTES, PeerRow, RouteRow
 from smeg.errors import LocalError, SmegError
 
 _SECOND = 1_000_000_000
-"""In nanoseconds, the predecessor's unit of the keep-alive interval."""
+"""One second in nanoseconds, the predecessor's unit of the keepalive interval."""
 
 
 class OldError(BaseModel):
@@ -64,6 +64,7 @@ class OldMesh(BaseModel):
 class OldMade(BaseModel):
     meshid: str
     notes: list[str] | None = Field(None, description="Settings in the request that were not used.")
+    """The response field `notes`, which lists the ignored settings. An empty dict if there are none."""
 
 
 class OldJoined(BaseModel):
@@ -112,13 +113,13 @@ router = APIRouter(responses=_ERRORS)
 @router.get("/meshes", response_model=list[OldMesh], name="old_meshes")
 def meshes(daemon: DaemonParam) -> Response:
     """All meshes with their nodes."""
-    return json([_mesh(daemon, row["id"]) for row in daemon.ask(LIST_MESHES({}))["meshes"]])
+    return json([_old_mesh(daemon, row["id"]) for row in daemon.ask(LIST_MESHES({}))["meshes"]])
 
 
 @router.get("/mesh/{mesh}", response_model=OldMesh, name="old_mesh")
 def mesh(daemon: DaemonParam, mesh: MeshInPath) -> Response:
     """A mesh with its nodes."""
-    return json(_mesh(daemon, mesh))
+    return json(_old_mesh(daemon, mesh))
 
 
 @router.post("/mesh/create", response_model=OldMade, name="old_create")
@@ -156,7 +157,7 @@ def _refuse_port(port: int | None) -> None:
         )
 
 
-def _mesh(daemon: Daemon, name: str) -> dict[str, Any]:
+def _old_mesh(daemon: Daemon, name: str) -> dict[str, Any]:
     answer = daemon.ask(MEMBERS({"mesh": name}))
     mesh_id = answer["mesh"]["id"]
     routes = daemon.ask(ROUTES({"mesh": mesh_id}))["routes"]
@@ -165,11 +166,11 @@ def _mesh(daemon: Daemon, name: str) -> dict[str, Any]:
     except SmegError:
         # The interface is not set up yet.
         peers = {}
-    nodes = [_node(row, routes, peers.get(row["wireguard"])) for row in answer["members"]]
+    nodes = [_old_node(row, routes, peers.get(row["wireguard"])) for row in answer["members"]]
     return {"meshid": mesh_id, "nodes": {node["wgHost"]: node for node in nodes}}
 
 
-def _node(row: MemberRow, routes: list[RouteRow], peer: PeerRow | None) -> dict[str, Any]:
+def _old_node(row: MemberRow, routes: list[RouteRow], peer: PeerRow | None) -> dict[str, Any]:
     age = row["handshake_age"]
     return {
         "alias": row["alias"] or row["name"],

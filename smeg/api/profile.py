@@ -1,4 +1,4 @@
-"""The operation that announces a service of this node."""
+"""Implements the REST operation that announces a DNS-SD service of this node."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ router = APIRouter()
 
 
 class ServiceRequest(InMesh, OwnService):
-    pass
+    """The service's fields at the top level, because `name` is a path parameter."""
 
 
 @operation(router, Http("PUT /meshes/{mesh}/services/{name}"))

@@ -1,7 +1,6 @@
-"""Evaluates JMESPath expressions in a separate process with limits, because a short one can need more memory than a
-machine has.
+"""Evaluates JMESPath expressions in a subprocess with CPU and memory limits.
 
-For example, each `[@,@][]` doubles a list, and an expression can contain it a hundred times.
+A short expression can exhaust the host's memory: each `[@,@][]` doubles a list, and can be repeated a hundred times.
 """
 
 from __future__ import annotations
@@ -18,9 +17,9 @@ from smeg.steps.member_query import search
 
 TIMEOUT_SECONDS = 5
 MEMORY = 1024 * 1024 * 1024
-"""The limit of the process's address space in bytes."""
+"""The limit of the subprocess's address space in bytes."""
 MAX_RESULT = 16 * 1024 * 1024
-"""The most bytes of the result as JSON."""
+"""The largest result, in bytes of JSON."""
 
 
 def evaluate(expression: str, members: list[Any]) -> Any:
@@ -28,17 +27,17 @@ def evaluate(expression: str, members: list[Any]) -> Any:
     request = orjson.dumps({"expression": expression, "members": members})
     command = [sys.executable, "-m", "smeg.api.query"]
     try:
-        done = subprocess.run(command, input=request, capture_output=True, timeout=TIMEOUT_SECONDS, check=False)
+        process = subprocess.run(command, input=request, capture_output=True, timeout=TIMEOUT_SECONDS, check=False)
     except subprocess.TimeoutExpired:
         raise LocalError(
             "bad-query", f"the query took longer than {TIMEOUT_SECONDS} s", "use a simpler expression"
         ) from None
-    if done.returncode != 0 or len(done.stdout) > MAX_RESULT:
+    if process.returncode != 0 or len(process.stdout) > MAX_RESULT:
         raise LocalError("bad-query", "the result of the query is too large", "use a simpler expression")
-    answer = orjson.loads(done.stdout)
-    if "error" in answer:
-        raise LocalError("bad-query", answer["error"], answer["hint"])
-    return answer["found"]
+    response = orjson.loads(process.stdout)
+    if "error" in response:
+        raise LocalError("bad-query", response["error"], response["hint"])
+    return response["found"]
 
 
 def _main() -> None:
@@ -46,10 +45,10 @@ def _main() -> None:
     resource.setrlimit(resource.RLIMIT_CPU, (TIMEOUT_SECONDS, TIMEOUT_SECONDS))
     request = orjson.loads(sys.stdin.buffer.read())
     try:
-        answer = {"found": search(request["expression"], request["members"])}
+        response = {"found": search(request["expression"], request["members"])}
     except LocalError as error:
-        answer = {"error": error.problem.message, "hint": error.problem.hint}
-    sys.stdout.buffer.write(orjson.dumps(answer, default=str))
+        response = {"error": error.problem.message, "hint": error.problem.hint}
+    sys.stdout.buffer.write(orjson.dumps(response, default=str))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Makes responses: JSON as the daemon sent it, and errors in the form `{"error": {"code", "message", "hint"}}`."""
+"""Builds JSON responses, and converts exceptions to errors of the form `{"error": {"code", "message", "hint"}}`."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ from smeg.steps.redaction import problem_fields
 
 PREDECESSOR_PREFIX = "/api/v1"
 _SECRETS = ("token", "bootstrap", "secret")
-"""The fields whose values no message repeats."""
-_MAX_MISTAKES = 5
-"""The most mistakes of one request that are reported."""
+"""The fields whose values must not appear in error messages."""
+_MAX_ERRORS = 5
+"""How many validation errors of one request are reported."""
 
 
 def json(content: object, status: int = 200) -> Response:
@@ -32,7 +32,7 @@ def error_response(status: int, problem: Problem) -> Response:
 
 
 def _predecessor_error(problem: Problem) -> Response:
-    """An error in the predecessor's form, `{"error": "…"}`."""
+    """An error in the form of the legacy API under `PREDECESSOR_PREFIX`: `{"error": "…"}`."""
     status = 400 if problem.code == "no-token" else status_of(problem)
     return json({"error": str(Problem(**problem_fields(problem)))}, status)
 
@@ -47,7 +47,7 @@ def install_error_handlers(app: FastAPI) -> None:
 
     @app.exception_handler(RequestValidationError)
     def invalid_request(request: Request, error: RequestValidationError) -> Response:
-        message = "; ".join(_describe(mistake) for mistake in error.errors()[:_MAX_MISTAKES])
+        message = "; ".join(_describe(each) for each in error.errors()[:_MAX_ERRORS])
         return error_response(422, Problem("bad-request", message, "see /api/openapi.json for the expected form"))
 
     @app.exception_handler(HTTPException)
@@ -73,8 +73,7 @@ def install_error_handlers(app: FastAPI) -> None:
 
 
 def reject_unknown_parameters(request: Request) -> None:
-    """A dependency of all operations that rejects unknown query parameters. Otherwise a misspelt one would be
-    ignored."""
+    """A dependency of all operations. FastAPI would silently ignore a misspelt query parameter."""
     route = request.scope["route"]
     assert isinstance(route, APIRoute), "it is used for operations only"
     known = {field.alias for field in route.dependant.query_params}
@@ -83,23 +82,23 @@ def reject_unknown_parameters(request: Request) -> None:
             raise RequestValidationError([{"loc": ("query", name), "type": "extra_forbidden", "msg": ""}])
 
 
-def _describe(mistake: Any) -> str:
-    """The field with a mistake, the value that was sent, and what is wrong with it."""
-    place, *inner = mistake["loc"]
-    reason = str((mistake.get("ctx") or {}).get("error", "")) or mistake["msg"]
-    match mistake["type"]:
+def _describe(error: Any) -> str:
+    """Format a pydantic validation error: the field, the value that was sent, and what is wrong with it."""
+    location, *field_path = error["loc"]
+    reason = str((error.get("ctx") or {}).get("error", "")) or error["msg"]
+    match error["type"]:
         case "json_invalid":
-            return f"{place}: is not valid JSON at character {inner[-1]}: {reason}"
+            return f"{location}: is not valid JSON at character {field_path[-1]}: {reason}"
         case "missing":
-            return f"{inner[0] if inner else place} is missing"
+            return f"{field_path[0] if field_path else location} is missing"
         case "extra_forbidden":
-            return f"{short_repr(inner[0])} is not known"
-        case "too_long" if inner:
-            return f"{inner[0]}: {len(mistake['input'])} are too many; at most {mistake['ctx']['max_length']} fit"
-    if not inner or inner[0] in _SECRETS:
-        return f"{inner[0] if inner else place}: {reason}"
-    # pydantic begins with the kind of the value, as in "Input should be", and the parsers with a verb or the value.
-    reason, sent = re.sub("^(Input|String|List) (?=should)", "", reason), short_repr(mistake["input"])
+            return f"{short_repr(field_path[0])} is not known"
+        case "too_long" if field_path:
+            return f"{field_path[0]}: {len(error['input'])} are too many; at most {error['ctx']['max_length']} fit"
+    if not field_path or field_path[0] in _SECRETS:
+        return f"{field_path[0] if field_path else location}: {reason}"
+    # Put the value first. pydantic's messages start like "Input should be", and ours with a verb or with the value.
+    reason, sent = re.sub("^(Input|String|List) (?=should)", "", reason), short_repr(error["input"])
     reason = reason.replace(f"is {sent}, which ", f"{sent} ")
     lacks_value = re.match("(should|is|has) ", reason) and sent not in reason
-    return f"{inner[0]}: {sent} {reason}" if lacks_value else f"{inner[0]}: {reason}"
+    return f"{field_path[0]}: {sent} {reason}" if lacks_value else f"{field_path[0]}: {reason}"

@@ -1,4 +1,4 @@
-"""Operations that ping a member, and that draw the meshes."""
+"""Implements the REST operations that ping a member, and that render the topology of the meshes as a graph."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Operations that edit, check and apply access rules, and that ask what they allow."""
+"""Implements the REST operations that edit, check, apply and query a mesh's access rules (ACL)."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Turns the `TypedDict`s of arguments and answers into the models from which FastAPI checks requests and describes the
-API. The docstring of a field becomes its description."""
+"""Converts the `TypedDict`s of requests and responses into pydantic models, from which FastAPI validates requests and
+generates the OpenAPI document. The docstring of a field becomes its description."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ class Body(BaseModel):
 
 
 def body_model(typed: type, names: Collection[str]) -> type[BaseModel]:
-    """The model of a body with these fields of `typed`."""
+    """The model of a request body that has the fields `names` of `typed`."""
     fields = {name: (request_type(field.type), _field(typed, name)) for name, field in fields_of(typed).items()}
     chosen: dict[str, Any] = {name: fields[name] for name in names}
     return create_model(f"{_schema_name(typed)}Body", __base__=Body, **chosen)
@@ -67,7 +67,7 @@ def body_model(typed: type, names: Collection[str]) -> type[BaseModel]:
 
 @cache
 def response_model(typed: type) -> type[BaseModel]:
-    """The model of an answer. It only describes it: a response is the daemon's own answer."""
+    """The model of a response. It is only for OpenAPI: the daemon's response is forwarded without validation."""
     fields: dict[str, Any] = {
         name: (response_type(each.type), _field(typed, name)) for name, each in fields_of(typed).items()
     }
@@ -105,19 +105,20 @@ def field_documentation(typed: type, name: str) -> dict[str, Any]:
 
 @cache
 def _docstrings(typed: type) -> dict[str, str]:
-    """The docstrings of the fields, by name. A `TypedDict` does not know its bases, so the source has to tell."""
+    """The docstrings of the fields by name. Neither they nor a `TypedDict`'s bases exist at runtime: parse the
+    source."""
     definition = _classes(typed.__module__).get(typed.__name__)
     if definition is None:
         return {}
-    found: dict[str, str] = {}
+    docstrings: dict[str, str] = {}
     for base in definition.bases:
         if is_typeddict(inherited := getattr(sys.modules[typed.__module__], ast.unparse(base))):
-            found |= _docstrings(inherited)
+            docstrings |= _docstrings(inherited)
     for pair in pairwise(definition.body):
         match pair:
             case ast.AnnAssign(target=ast.Name(name)), ast.Expr(ast.Constant(str(text))):
-                found[name] = " ".join(text.split())
-    return found
+                docstrings[name] = " ".join(text.split())
+    return docstrings
 
 
 @cache

@@ -1,4 +1,5 @@
-"""The server: uvicorn on one socket and on further sockets that come and go, with limits for connections."""
+"""Runs uvicorn with connection limits and idle timeouts, on one main socket and on sockets that are added at
+runtime."""
 
 from __future__ import annotations
 
@@ -18,29 +19,29 @@ from smeg.errors import LocalError
 
 MAX_CONNECTIONS = 64
 CLOSE_IDLE_ABOVE = 56
-"""If more connections are open, each new one closes one that serves no request with a token. So only those who have a
-token can keep others out."""
+"""Above this number, each new connection evicts an idle or unauthenticated one. So only a client with a token can
+exhaust the connections."""
 FAIR_SHARE_PER_ADDRESS = 8
-"""An address with more connections than this loses its own first. A browser opens six."""
+"""Connections of an address that has more than this are evicted first. A browser opens six."""
 AUTHENTICATED = "smeg.authenticated"
-"""The key under which the guard notes in the scope of a request whether it has a valid token."""
+"""The ASGI scope key under which `guard.py` records whether a request has a valid token."""
 MAX_HEADER_BYTES = 16 * 1024
-"""The most bytes of a request's first line and headers."""
+"""The limit for the request line and the headers together."""
 IDLE_SECONDS = 10
-"""Seconds between two checks whether a connection is idle. It is closed if it was idle from one check to the next."""
+"""The interval of the idle check. A connection is closed if it stays idle from one check to the next."""
 SHUTDOWN_TIMEOUT = 3
 """Seconds for unfinished responses when the service stops."""
 
 
 class Connection(H11Protocol):
-    """A connection that is closed if no complete request arrives. uvicorn alone would wait for ever for the first
-    request, or for the rest of one."""
+    """A connection with an idle timeout that also covers the first request and incomplete headers (slowloris). uvicorn
+    alone would wait for those for ever."""
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self._opened_at = self.loop.time()
         self._evict_if_crowded()
-        # With this limit, uvicorn answers 503. A limit in its configuration would also count requests without a token.
+        # A limit of 0 makes uvicorn respond with 503. Its global limit would also count unauthenticated requests.
         self.limit_concurrency = 0 if len(self.connections) >= MAX_CONNECTIONS else None
         self._was_idle = False
         """Whether the connection was idle at the last check."""
@@ -59,32 +60,32 @@ class Connection(H11Protocol):
         return self.cycle is not None and bool(self.cycle.scope.get(AUTHENTICATED))
 
     @property
-    def _is_expendable(self) -> bool:
+    def _is_evictable(self) -> bool:
         return not self._is_authenticated or (self._is_idle and not self.transport.get_write_buffer_size())
 
     @property
-    def _sender(self) -> str | None:
+    def _client_address(self) -> str | None:
         return self.client[0] if self.client else None
 
     def _evict_if_crowded(self) -> None:
-        """If there are too many connections, close an expendable one of the address that has the most. Those without a
-        token go first, and of these the oldest."""
+        """If too many connections are open, abort an evictable one. Prefer the address that is furthest above its fair
+        share, then unauthenticated connections, then the oldest."""
         if len(self.connections) <= CLOSE_IDLE_ABOVE:
             return
         others = (each for each in self.connections if isinstance(each, Connection) and each is not self)
-        if expendable := [each for each in others if each._is_expendable]:
-            held = Counter(each._sender for each in expendable)
-            closed = min(
-                expendable,
+        if evictable := [each for each in others if each._is_evictable]:
+            counts = Counter(each._client_address for each in evictable)
+            victim = min(
+                evictable,
                 key=lambda each: (
-                    -max(held[each._sender], FAIR_SHARE_PER_ADDRESS),
+                    -max(counts[each._client_address], FAIR_SHARE_PER_ADDRESS),
                     each._is_authenticated,
                     each._opened_at,
                 ),
             )
-            # `close` would wait for a sender that does not read.
-            closed.transport.abort()
-            self.connections.discard(closed)
+            # `close` would wait for a client that does not read.
+            victim.transport.abort()
+            self.connections.discard(victim)
 
     def _check_idle(self) -> None:
         if self._is_idle and self._was_idle and self.cycle is self._checked_request:
@@ -101,7 +102,7 @@ class Connection(H11Protocol):
 
 @dataclass(frozen=True, slots=True)
 class ExtraSocket:
-    """A further socket of a `Server`. It has its own limit of connections, so it cannot crowd out the other sockets."""
+    """An additional listening socket. It has its own connection limit, so it cannot starve the other sockets."""
 
     acceptor: asyncio.Server
     state: ServerState
@@ -115,10 +116,10 @@ class ExtraSocket:
 
 
 class Server(uvicorn.Server):
-    """A server that tells systemd when it answers. `systemctl start` waits for that."""
+    """A uvicorn server that notifies systemd when it is ready (sd_notify), and can listen on additional sockets."""
 
     background: Callable[[], Coroutine[None, None, None]] | None = None
-    """Runs as long as the server does. If it fails, the server ends with its exception."""
+    """A task that runs as long as the server does. If it raises, the server stops with that exception."""
 
     async def main_loop(self) -> None:
         async with asyncio.TaskGroup() as group:

@@ -1,4 +1,4 @@
-"""Operations on shared subnets, and on IPv4 addresses."""
+"""Implements the REST operations that manage shared subnets (subnet routers) and the members' IPv4 addresses."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ from smeg.steps.ipv4 import disable_ipv4, enable_ipv4
 from smeg.steps.sharing import SharedNetwork, share_network
 
 router = APIRouter()
-_AlsoAs = TypedDict("_AlsoAs", {"as": NotRequired[Annotated[str, Value("network", example="10.201.0.0/24")] | None]})
+_MapTo = TypedDict("_MapTo", {"as": NotRequired[Annotated[str, Value("network", example="10.201.0.0/24")] | None]})
 
 
-class ShareSubnetRequest(SubnetArguments, _AlsoAs):
+class ShareSubnetRequest(SubnetArguments, _MapTo):
     site: NotRequired[Annotated[str, Value("label", example="office")] | None]
     """A name for the site; by default the name of this node. Subnet routers with the same subnet and site fail
     over to each other."""
@@ -29,11 +29,11 @@ class ShareSubnetRequest(SubnetArguments, _AlsoAs):
 
 
 class ChangedShares(ShareList, Changed):
-    pass
+    """The shared subnets after a change."""
 
 
 class Shared(SharedNetwork, ShareList):
-    pass
+    """The outcome of sharing a subnet, with the list of all shared subnets."""
 
 
 class EnableIpv4Request(InMesh):
@@ -50,28 +50,29 @@ def shares(daemon: Daemon, arguments: NoArguments) -> ShareList:
 @operation(router, Http("PUT /shares"))
 def share(daemon: Daemon, arguments: ShareSubnetRequest) -> Shared:
     """Make this host a subnet router. `as` adds a mapped subnet (1:1 NAT), for subnets that overlap."""
-    options = arguments.get("translate", True), arguments.get("as") or "", arguments.get("both_ways", False)
-    result = share_network(daemon.ask, arguments["network"], arguments.get("site"), *options)
+    translate, both_ways = arguments.get("translate", True), arguments.get("both_ways", False)
+    network, site, mapped_subnet = arguments["network"], arguments.get("site"), arguments.get("as") or ""
+    result = share_network(daemon.ask, network, site, translate, mapped_subnet, both_ways)
     return {**result, **daemon.ask(SHARES({}))}
 
 
 @operation(router, Http("DELETE /shares"))
 def unshare(daemon: Daemon, arguments: SubnetArguments) -> ChangedShares:
     """Stop sharing a subnet."""
-    return _listed(daemon, daemon.ask(UNSHARE(arguments)))
+    return _with_share_list(daemon, daemon.ask(UNSHARE(arguments)))
 
 
 @operation(router, Http("PUT /meshes/{mesh}/ipv4", query=("range",)))
 def ask_for_ipv4(daemon: Daemon, arguments: EnableIpv4Request) -> ChangedShares:
     """Give all members IPv4 addresses."""
-    return _listed(daemon, enable_ipv4(daemon.ask, arguments["mesh"], arguments.get("range") or ""))
+    return _with_share_list(daemon, enable_ipv4(daemon.ask, arguments["mesh"], arguments.get("range") or ""))
 
 
 @operation(router, Http("DELETE /meshes/{mesh}/ipv4"))
 def ask_for_none(daemon: Daemon, arguments: InMesh) -> ChangedShares:
     """Turn IPv4 off. Members keep their addresses while one of them shares an IPv4 subnet or requests IPv4."""
-    return _listed(daemon, disable_ipv4(daemon.ask, arguments["mesh"]))
+    return _with_share_list(daemon, disable_ipv4(daemon.ask, arguments["mesh"]))
 
 
-def _listed(daemon: Daemon, result: Changed) -> ChangedShares:
+def _with_share_list(daemon: Daemon, result: Changed) -> ChangedShares:
     return {**daemon.ask(SHARES({})), "changed": result.get("changed", True)}

@@ -1,11 +1,11 @@
-"""The links that are not used yet, the browsers that have signed in with a link, and the meshes that may open the UI.
+"""Stores the web UI's one-time login links, its browser sessions (sign-ins), and the meshes in which it is enabled.
 
-Only digests of the secrets are kept. Links are in memory, so a restart ends them. The rest is in a file, which is valid
-only with the API token that it was written with. So a new API token ends all sign-ins.
+Secrets are stored only as HMACs, keyed with the API token, so a new API token revokes all sign-ins. Links are kept in
+memory, and do not survive a restart. Everything else is saved in a file.
 
-A revocation has to reach that file, or a restart would undo it. If the file cannot be replaced, as on a full disk, it
-is overwritten in place. If that fails too, the revocation holds in memory until `save` succeeds. A file that is
-read-only at the start may have missed a revocation, so its sign-ins are not accepted.
+A revocation must reach that file, or a restart would undo it. If the atomic replacement fails, as on a full disk, the
+file is overwritten in place. If that fails too, the revocation holds in memory until `save` succeeds. A file that is
+read-only at startup may have missed a revocation, so its sign-ins are not accepted.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ from smeg.replacing import replace
 LINK_SECONDS = 600
 SIGN_IN_SECONDS = 30 * 86400
 MAX_LINKS = 16
-"""A further link ends the oldest link."""
+"""Beyond this, a new link invalidates the oldest."""
 MAX_SIGN_INS = 64
-_OPEN = os.O_RDWR | os.O_NOFOLLOW | os.O_NONBLOCK
-"""Another user may own the folder, and put a link or a pipe in the place of the file."""
+_OPEN_FLAGS = os.O_RDWR | os.O_NOFOLLOW | os.O_NONBLOCK
+"""Another user may own the folder, and could replace the file with a symlink or a FIFO."""
 
 
 class SignIn(Struct, frozen=True):
@@ -76,9 +76,9 @@ class SignIns:
         """None if the content of the file is not known."""
 
     def load(self) -> None:
-        """Raises `LocalError` (`sign-ins-unreadable`). Nobody is signed in then."""
+        """Read the file. Raises `LocalError` (`sign-ins-unreadable`), in which case no browser is signed in."""
         try:
-            with open(os.open(self._file, _OPEN), "rb") as file:
+            with open(os.open(self._file, _OPEN_FLAGS), "rb") as file:
                 saved = msgspec.json.decode(file.read() or b"", type=_Saved)
         except FileNotFoundError:
             return
@@ -104,7 +104,7 @@ class SignIns:
 
     def new_link(self, mesh: str) -> str:
         """Serve the web UI in this mesh from now on. Returns the secret of a new link."""
-        self._save(replace(self._state, meshes=self.meshes | {mesh}))
+        self._commit(replace(self._state, meshes=self.meshes | {mesh}))
         secret = secrets.token_urlsafe(16)
         self._links[self._digest(secret)] = _Link(mesh, self._clock())
         if len(self._links) > MAX_LINKS:
@@ -119,14 +119,14 @@ class SignIns:
             raise LocalError("link-invalid", message, "run `smeg-cli web` for a new link")
 
     def redeem(self, secret: str, mesh: str, address: str, name: str) -> tuple[str, SignIn]:
-        """Use up a link. Returns the new token and its sign-in. Raises `LocalError`."""
+        """Consume a link. Returns the new session token and its sign-in. Raises `LocalError`."""
         self.check_link(secret, mesh)
         if len(self.current()) >= MAX_SIGN_INS:
             message = f"{MAX_SIGN_INS} browsers are already signed in"
             raise LocalError("too-many-sign-ins", message, "end a sign-in with `smeg-cli web remove`")
         token, now = secrets.token_urlsafe(32), int(self._clock())
         sign_in = SignIn(self._digest(token), mesh, address, name, now, now + SIGN_IN_SECONDS)
-        self._save(replace(self._state, sign_ins=(*self.current(), sign_in)))
+        self._commit(replace(self._state, sign_ins=(*self.current(), sign_in)))
         del self._links[self._digest(secret)]
         return token, sign_in
 
@@ -135,15 +135,15 @@ class SignIns:
         self.save()
 
     def end_all(self) -> None:
-        """End all links and sign-ins, and serve the web UI in no mesh."""
+        """Revoke all links and sign-ins, and disable the web UI in all meshes."""
         self._links.clear()
         self._state = _Saved(self._state.api_token_digest)
         self.save()
 
     def save(self) -> None:
-        """Bring the file up to date, if it is not."""
+        """Write the state to the file if it differs, falling back to an overwrite in place."""
         try:
-            self._save(self._state)
+            self._commit(self._state)
         except LocalError as error:
             self._on_disk = None
             try:
@@ -153,7 +153,8 @@ class SignIns:
                 raise LocalError(error.problem.code, message, error.problem.hint) from error
             self._on_disk = self._state
 
-    def _save(self, state: _Saved) -> None:
+    def _commit(self, state: _Saved) -> None:
+        """Replace the file atomically, and adopt `state` only if that succeeds."""
         if state != self._on_disk:
             write_file(self._file, msgspec.json.encode(state), PRIVATE)
         self._state = self._on_disk = state
@@ -163,8 +164,8 @@ class SignIns:
 
 
 def _overwrite(path: Path, data: bytes) -> None:
-    """Erase a file, which needs no free space, and then fill it. Raises `OSError`."""
-    with open(os.open(path, _OPEN), "wb") as file:
+    """Truncate a file, which works on a full disk, and then write `data` to it. Raises `OSError`."""
+    with open(os.open(path, _OPEN_FLAGS), "wb") as file:
         if os.fstat(file.fileno()).st_nlink != 1:
             raise OSError(errno.EMLINK, "the file has another name too")
         file.truncate()

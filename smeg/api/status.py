@@ -1,4 +1,5 @@
-"""Operations on the health of the daemon and its host, and on its configuration."""
+"""Implements the REST operations for metrics, `doctor`, convergence, and generating and validating configuration
+files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The token of the API: a line of text in a file that only its user can read. The first start creates it."""
+"""Reads the API's bearer token from a private file, which is created on the first start."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from smeg.documents.keys import Secret
 from smeg.edges.system.user_files import PRIVATE, new_file
 from smeg.errors import LocalError
 
-_FORM = re.compile(r"[\x21-\x7e]{32,512}")
-_READ = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
+_TOKEN_PATTERN = re.compile(r"[\x21-\x7e]{32,512}")
+_OPEN_FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
 
 
 def read_or_create_token(path: Path) -> Secret:
@@ -23,9 +23,9 @@ def read_or_create_token(path: Path) -> Secret:
     Raises `LocalError`: `token-file-exposed`, `token-file-damaged`, `token-file-unreadable`, `file-failed`.
     """
     try:
-        descriptor = os.open(path, _READ)
+        descriptor = os.open(path, _OPEN_FLAGS)
     except FileNotFoundError:
-        return _make(path)
+        return _create(path)
     except OSError as error:
         message = f"cannot read {path}: {error.strerror}"
         raise LocalError("token-file-unreadable", message, "choose another file with --token-file") from None
@@ -46,13 +46,13 @@ def _read(path: Path, descriptor: int) -> bytes:
         message = f"{path} is accessible to other users (mode {mode:04o}), who may know the token"
         raise LocalError("token-file-exposed", message, f"run `rm {quoted}`; the next start creates a new one")
     text = os.read(descriptor, 1024).decode("ascii", "replace").strip()
-    if not _FORM.fullmatch(text):
+    if not _TOKEN_PATTERN.fullmatch(text):
         message = f"{path} does not contain one line of 32 to 512 characters"
         raise LocalError("token-file-damaged", message, f"run `rm {quoted}`; the next start creates a new one")
     return text.encode()
 
 
-def _make(path: Path) -> Secret:
+def _create(path: Path) -> Secret:
     try:
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     except OSError as error:

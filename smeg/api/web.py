@@ -1,4 +1,4 @@
-"""The operations of `smeg-cli web`, and those with which a browser signs in and out."""
+"""Implements the REST operations that create one-time login links, and manage the browser sessions (sign-ins)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from smeg.errors import LocalError
 router = APIRouter()
 
 MAX_CHECKED = 50
-"""The most members and devices for which the rules are checked when a link is made."""
+"""For how many members and devices a new link is checked against the access rules."""
 
 
 def _access_of(request: Request) -> MeshAccess:
@@ -46,35 +46,37 @@ async def web(daemon: DaemonParam, access: AccessParam, mesh: MeshInPath) -> Res
     if address is None or not has_mesh_address(address):
         message = f"this machine has no interface with its address in {name}"
         raise LocalError("no-mesh-address", message, "see `smeg-cli status`")
-    closed_for, unchecked = await anyio.to_thread.run_sync(_closed_for, daemon, members, address, access.listeners.port)
+    closed_for, unchecked = await anyio.to_thread.run_sync(
+        _blocked_machines, daemon, members, address, access.listeners.port
+    )
     secret = access.sign_ins.new_link(mesh_id)
     await access.listen_at({address: mesh_id})
     link = f"http://{access.listeners.host(address)}/#link={secret}"
-    answer = WebLink(
+    response = WebLink(
         mesh=members["mesh"], link=link, seconds=LINK_SECONDS, closed_for=closed_for, unchecked=unchecked, changed=True
     )
-    return json(answer, 201)
+    return json(response, 201)
 
 
-def _closed_for(daemon: Daemon, members: MemberList, address: str, port: int) -> tuple[list[str], int]:
-    """The names of the machines for which the rules close the port, and the number of unchecked machines."""
+def _blocked_machines(daemon: Daemon, members: MemberList, address: str, port: int) -> tuple[list[str], int]:
+    """The names of the machines that the access rules block from the port, and the number of unchecked machines."""
     mesh = members["mesh"]["id"]
     if daemon.ask(RULES({"mesh": mesh}))["text"] is None:
         return [], 0
     others = [(row["name"], row["address"]) for row in members["statics"] if not row["disabled"]]
     others += [(row["name"], row["address"]) for row in members["members"] if not row["self"]]
-    closed = [
+    blocked = [
         name
         for name, source in others[:MAX_CHECKED]
         if not daemon.ask(ALLOWED({"source": source, "destination": address, "port": str(port)}))["allowed"]
     ]
-    return closed, len(others[MAX_CHECKED:])
+    return blocked, len(others[MAX_CHECKED:])
 
 
 @router.get("/web", response_model=response_model(WebState))
 async def web_list(access: AccessParam) -> Response:
     """Where the web UI is served in meshes, and the browsers that have signed in with a link."""
-    # Without the daemon no sign-in works, and its owner may still want to look and to remove.
+    # Ignore errors: sign-ins must be listable and removable while the daemon is down.
     await access.refresh()
     pages = sorted(f"http://{access.listeners.host(address)}/" for address in access.listeners.addresses)
     return json(WebState(pages=pages, sign_ins=_rows(access, access.sign_ins.current())))
@@ -97,11 +99,11 @@ async def web_remove(
     name: Annotated[str, Path(max_length=128, description="The id of a sign-in, or the name of its machine.")],
 ) -> Response:
     """End a sign-in, or all sign-ins of a member or device, also those from before it was renamed."""
-    # Asking the daemon ends the sign-ins of removed machines, which the answer shall name too.
+    # `refresh` revokes the sign-ins of removed machines. The response must list those too.
     before = access.sign_ins.current()
     problems = await access.refresh()
     ended = access.matching_sign_ins(name, (*before, *access.sign_ins.current()))
-    # Even if nothing ends, this saves an earlier revocation whose write has failed.
+    # Even with an empty list, this retries the write of an earlier revocation that has failed.
     access.sign_ins.end(ended)
     if not ended:
         message = f"no sign-in has the id or name {name!r}"
@@ -120,8 +122,8 @@ class SigningInBody(Body):
 @router.post("/sign-in", status_code=201, response_model=response_model(NewSignIn))
 async def sign_in(access: AccessParam, request: Request, body: SigningInBody) -> Response:
     """Exchange the secret of a link for a token that works only from the sender's address. Needs no token."""
-    token, made = await access.redeem(body.secret, request.scope)
-    return json(NewSignIn(token=token, expires=made.expires, changed=True), 201)
+    token, session = await access.redeem(body.secret, request.scope)
+    return json(NewSignIn(token=token, expires=session.expires, changed=True), 201)
 
 
 @router.delete("/sign-in", response_model=response_model(EndedSignIns))

@@ -1,4 +1,7 @@
-"""The commands about admins, the root key, the rights of members, and the history of a mesh."""
+"""Declares the commands for admins, the root key (which certifies admins), member permissions and the audit log.
+
+A "document" is a signed entry in the mesh's replicated state, such as a certificate or an eviction.
+"""
 
 from typing import Annotated, NotRequired, TypedDict
 
@@ -43,7 +46,7 @@ class AddedAdmin(Changed):
     admin: str
     """The name of the new admin."""
     node: str
-    already: NotRequired[bool]
+    already: NotRequired[bool]  # The member was an admin before this request.
 
 
 ADMIN_ADD = Command(
@@ -84,7 +87,7 @@ class UseRootRequest(InMesh):
 
 class RootKeyMoved(Changed):
     mesh: str
-    already: NotRequired[bool]
+    already: NotRequired[bool]  # The key was already in the requested state.
 
 
 ROOT_USE = Command(
@@ -123,7 +126,7 @@ class NodePermissions(NodeName, MemberPermissions, Changed):
     """All tags that the member or device has now."""
     device: bool
     """True for a device without a daemon. Then `node` is the id of its peer."""
-    already: bool
+    already: bool  # The member's permissions and tags were already as requested.
 
 
 GRANT = Command(
@@ -140,14 +143,14 @@ class HistoryRequest(InMesh):
 class HistoryRow(TypedDict):
     at: int
     """When the entry was signed, in seconds since 1970 by the signer's clock. It is 0 if the time is unknown."""
-    what: str
+    what: str  # The kind of the entry.
     name: str
     """The name of the node or device that the entry is about, or of the signer if the entry is about the whole mesh.
     It is empty if the entry is about a token."""
     id: str
     by: str
     """The name of the signer."""
-    signer: str
+    signer: str  # The id of the signer.
     detail: str
 
 

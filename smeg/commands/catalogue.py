@@ -1,4 +1,7 @@
-"""All commands, for those who get a request by its name. The command line imports only the topics that it needs."""
+"""Collects all commands, so that the daemon and the API can look one up by name.
+
+smeg-cli does not import this module: to start quickly, it loads only the declarations that it needs.
+"""
 
 from __future__ import annotations
 
@@ -32,10 +35,11 @@ READ_ONLY_COMMANDS = frozenset(each.name for each in COMMANDS if each.access == 
 
 
 def find(name: str, arguments: Mapping[str, object]) -> Command[Any, Any]:
-    """The command of a request. Raises `LocalError` (`unknown-command`)."""
-    named = [
+    """The command for a request; if several share the name, the one whose `selected_by` arguments are present. Raises
+    `LocalError` (`unknown-command`)."""
+    matches = [
         each for each in COMMANDS if each.name == name and (not each.selected_by or arguments.keys() & each.selected_by)
     ]
-    if not named:
+    if not matches:
         raise LocalError("unknown-command", f"smeg-node does not know the command {name!r}")
-    return max(named, key=lambda each: len(each.selected_by))
+    return max(matches, key=lambda each: len(each.selected_by))

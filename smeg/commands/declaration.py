@@ -1,4 +1,4 @@
-"""The form of a command's declaration."""
+"""Defines `Command`, the typed declaration of one RPC on the daemon's control socket."""
 
 from __future__ import annotations
 
@@ -6,32 +6,35 @@ from collections.abc import Callable, Mapping
 from typing import Generic, Literal, Protocol, TypeVar
 
 A = TypeVar("A", bound=Mapping[str, object])
-"""The arguments of a command."""
+"""The request (argument) type of a command."""
 R = TypeVar("R", bound=Mapping[str, object])
-"""The answer of a command."""
+"""The response type of a command."""
 
 ActorName = Literal["control", "node", "host", "mesh", "membership", "paths"]
-"""The actor that answers. The last three exist once for each mesh, and the argument `mesh` chooses among them.
+"""The actor that handles a command. The last three exist once per mesh; the argument `mesh` selects the instance.
 
-- `control` answers from its snapshots, even while other actors are stuck: `@answers` of `smeg/answers/queries.py`.
-- `node` creates meshes and reloads: `@carries_out` of `actors/node/commands.py`.
-- `host` answers once the machine follows a setting that was saved: `@switches` of `actors/node/overrides.py`.
-- `mesh` signs and saves: `@carries_out` or `@method_carries_out` of `smeg/local/command_handlers.py`.
-- `membership` and `paths` answer a few commands in their cores.
+- `control` responds from snapshots, even while other actors are stuck (`smeg/answers/queries.py`).
+- `node` creates meshes and reloads the configuration (`actors/node/commands.py`).
+- `host` saves a runtime override, and responds once the host has applied it (`actors/node/overrides.py`).
+- `mesh` signs and stores changes to a mesh (`smeg/local/command_handlers.py`).
+- `membership` and `paths` handle a few commands in their own state machines.
 """
 Effect = Literal["shows", "changes", "makes"]
-"""A command that `changes` something changes nothing when it is run again. A command that `makes` something, such
-as a token, makes a new thing each time. The answers of both have the field `changed`."""
+"""`shows` is read-only, and `changes` is idempotent. `makes` is not: each call creates something new, such as a token.
+The responses of the last two have the field `changed`."""
 Prerequisite = Literal["members", "interface", "documents"]
-"""After a start, a command waits for the `members` to be loaded, or for the first report of the `interface`. One that
-needs all `documents` is refused while they arrive: it would lock out the missing members, or build on an outdated
-setting."""
+"""After the daemon starts, a command waits until the `members` are loaded, or until the `interface` has reported its
+state. With `documents`, it is refused while the node is still syncing the mesh's signed documents (its replicated
+state), because it could lock out members that are not known yet, or build on an outdated setting."""
 
 
 class Http:
-    """An operation of the API. `route` is like `PUT /meshes/{mesh}/alias`. `name` is its id, by default that of its
-    command or function. Arguments that are not in the path are in the query for GET and DELETE, and otherwise in the
-    body, except for those that `query` names."""
+    """Exposes a command or function as a REST operation.
+
+    `route` is like `PUT /meshes/{mesh}/alias`. `name` is the operation id, by default the name of the command or
+    function. Arguments that are not in the path are query parameters for GET and DELETE. For other methods they are in
+    the body, unless `query` lists them.
+    """
 
     def __init__(self, route: str, name: str = "", status: int = 200, query: tuple[str, ...] = ()) -> None:
         self.method, self.path = route.split()
@@ -41,7 +44,7 @@ class Http:
 
 
 class Command(Generic[A, R]):
-    """A command of the daemon. Calling it with arguments gives the request for `Ask`."""
+    """A command of the daemon. Calling it with arguments builds a `Call`, which an `Ask` function sends."""
 
     def __init__(
         self,
@@ -59,10 +62,9 @@ class Command(Generic[A, R]):
         http: Http | None = None,
         complete: Callable[[R], None] = lambda answer: None,
     ) -> None:
-        """`viewers` have read-only access to the socket, so their commands must neither change nor reveal anything.
-        `timeout_seconds` is for commands that may take longer than most. If two commands share a name, one of them has
-        in `given` the arguments by which it is recognised. `complete` adds to an answer what the socket leaves out.
-        """
+        """`viewers` have read-only access to the socket, so their commands must not change state or reveal secrets.
+        `timeout_seconds` extends the client's timeout for a slow command. If commands share a name, the presence of a
+        `selected_by` argument picks this one. `complete` fills in response fields that the daemon omits."""
         self.name = name
         self.arguments = arguments
         self.answer = answer
@@ -77,13 +79,13 @@ class Command(Generic[A, R]):
         self.complete = complete
 
     def __call__(self, arguments: A) -> Call[R]:
-        # Earlier releases do not take null for every argument that is left out.
+        # Omit None, because older daemons reject null for some optional arguments.
         given = {name: value for name, value in arguments.items() if value is not None}
         return Call(self.name, given, self.timeout_seconds, self.complete)
 
 
 class Call(Generic[R]):
-    """A command with its arguments, whose answer is of the type `R`."""
+    """A command bound to its arguments. `R` is the type of its response."""
 
     def __init__(
         self, name: str, arguments: Mapping[str, object], timeout_seconds: float, complete: Callable[[R], None]
@@ -95,6 +97,6 @@ class Call(Generic[R]):
 
 
 class Ask(Protocol):
-    """Sends a command to the daemon, and returns its answer. Raises `SmegError`."""
+    """Sends a command to the daemon, and returns the response. Raises `SmegError`."""
 
     def __call__(self, call: Call[R], /) -> R: ...

@@ -1,4 +1,4 @@
-"""The command that looks up one member, device or given name."""
+"""Declares `show`, which looks up one member, device or DNS record (`given_name` in the JSON)."""
 
 from typing import Annotated, NotRequired, TypedDict
 

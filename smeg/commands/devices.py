@@ -1,4 +1,8 @@
-"""The commands that add, change and remove static clients, which are devices without a daemon."""
+"""Declares the commands that manage devices: plain WireGuard clients, such as phones, that connect through one peer.
+
+A device's "file" is its wg-quick configuration. An optional second file connects to a backup peer (`spare` in the
+JSON). `add-static` is the older way to add a device, without DNS names or an IPv4 address of its own.
+"""
 
 from typing import Annotated, NotRequired, TypedDict
 
@@ -8,7 +12,7 @@ from smeg.commands.members import ChosenOptions, DeviceRow
 from smeg.commands.values import Changed, InMesh, MeshName, Value
 
 MAX_STATIC_LIFETIME = 10 * 365 * 24 * 3600
-"""Seconds for which a static client can be valid."""
+"""The longest lifetime of a device, in seconds."""
 
 
 class DeviceArguments(InMesh):
@@ -28,10 +32,10 @@ class AddStaticRequest(ExpiringDeviceArguments):
 class BackupPeer(TypedDict):
     name: str
     wireguard: str
-    """The public WireGuard key of the spare peer."""
+    """The public WireGuard key of the backup peer."""
     endpoints: list[str]
     address: str
-    """The IPv6 address of the spare peer in the mesh."""
+    """The IPv6 address of the backup peer in the mesh."""
 
 
 class AddedDevice(Changed):
@@ -87,7 +91,7 @@ class DeviceOptions(InMesh, ConfigFileOptions):
 
 
 class AddDeviceRequest(DeviceOptions):
-    """Here `networks` and `endpoint` are the values in the file, and `options` has what the user chose."""
+    """`networks` and `endpoint` are the effective values in the file. `options` records what the user specified."""
 
     wireguard: str
     """The public WireGuard key of the device."""
@@ -96,7 +100,7 @@ class AddDeviceRequest(DeviceOptions):
     options: NotRequired[ChosenOptions]
     endpoint_addresses: NotRequired[list[str]]
     proof: NotRequired[str]
-    """A signature by the device's key, which says that the device belongs to this node."""
+    """A signature by the device's key, which proves that the device belongs to this node."""
 
 
 ADD_DEVICE = Command(
@@ -129,14 +133,14 @@ class PeerHost(TypedDict):
     has_device_dns: bool
     """Whether the key `deviceDns` is set."""
     has_outside_domains: bool
-    """Whether the host has accepted domains outside the mesh's zone."""
+    """Whether the host resolves any of the mesh's DNS records in external domains (outside the mesh's zone)."""
     forwards_ipv6: bool
     has_public_port: bool
     """Whether the key `publicEndpoint` has a port."""
 
 
 DEVICE_HOST = Command(
-    "device-host", InMesh, PeerHost, "The facts about this host that a file depends on.", actor="node"
+    "device-host", InMesh, PeerHost, "The host's network settings that a file depends on.", actor="node"
 )
 
 
@@ -144,7 +148,7 @@ class PrepareDeviceRequest(InMesh):
     name: NotRequired[str]
     renew: NotRequired[bool]
     spare: NotRequired[str | None]
-    """If this is left out, a device that is renewed keeps its spare."""
+    """If omitted, a renewed device keeps its backup peer."""
 
 
 class PreparedDevice(TypedDict):
@@ -152,17 +156,17 @@ class PreparedDevice(TypedDict):
     endpoint: str
     """The best endpoint of this node."""
     better_peer: NotRequired[str]
-    """If devices may not reach this node from outside: the name of an online peer that accepts connections."""
+    """If this node may be unreachable from outside: the name of an online peer that accepts connections."""
     spare: NotRequired[BackupPeer]
     spare_id: str
     wireguard: NotRequired[str]
-    """For a device that is renewed: its present public WireGuard key."""
+    """For a renewal: the device's current public WireGuard key."""
     options: ChosenOptions
-    """For a device that is renewed: the options with which its present file was made."""
+    """For a renewal: the options of the current file."""
     exit: bool
-    """For a device that is renewed: whether its present file sends all traffic to its peer."""
+    """For a renewal: whether the current file routes all traffic to the peer (full tunnel)."""
     namesakes: list[str]
-    """The members and the devices of other peers that have this name, in words."""
+    """Descriptions of the members, and of other peers' devices, that already have this name."""
     warnings: list[str]
 
 
@@ -222,7 +226,7 @@ class FileTemplate(TypedDict):
     """The networks outside the meshes that are reached through members. If a subnet is mapped, the mapped subnet is
     listed instead."""
     without_range: list[str]
-    """The entries of `networks` that are shared IPv4 subnets without a mapping."""
+    """The entries of `networks` that are shared IPv4 subnets without a mapped subnet (1:1 NAT)."""
     shared_here: list[str]
     """The subnets that this node shares, by their real addresses."""
     shared_elsewhere: list[str]

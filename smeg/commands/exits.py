@@ -1,4 +1,4 @@
-"""The commands about exits: which member carries the internet traffic of this host, and whether it is an exit."""
+"""Declares the commands that list exit nodes, choose one for this host, and advertise this host as one."""
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
@@ -7,7 +7,7 @@ from smeg.commands.declaration import Command, Http
 from smeg.commands.values import Changed, MeshName, NoArguments, NodeName, ProblemRow, Value
 
 ADVERTISE_TIMEOUT_SECONDS = 45.0
-"""How long an offer may take. The first one may have to reload firewalld."""
+"""The timeout for advertising an exit node or a subnet. The first time, the daemon may have to reload firewalld."""
 Pause = Annotated[int, Value("duration", 1, LONGEST_PAUSE)]
 
 
@@ -74,7 +74,7 @@ class UseExitRequest(ExitOptions):
     node: NotRequired[str]
     """The id of the only exit node to use. If it is empty, traffic is load-balanced across all."""
     name: NotRequired[str]
-    """The name of that exit, to compare it with the key `exitUse`."""
+    """The name of that exit node, for comparison with the configuration key `exitUse`."""
 
 
 EXIT_USE = Command(
@@ -101,12 +101,12 @@ EXIT_OFFER = Command(
 
 class ExitTest(TypedDict):
     works: bool | None
-    """Whether the exit has answered; null if that cannot be tested."""
+    """Whether the exit node has answered; null if it cannot be tested."""
     problem: ProblemRow | None
-    """The reason why the exit does not work."""
+    """Why the exit node does not work."""
     notes: list[ProblemRow]
     lasting: NotRequired[bool]
-    """True if the problem will not go away by waiting."""
+    """True if the problem is permanent, so that polling again is pointless."""
 
 
 EXIT_CHECK = Command("exit-check", NoArguments, ExitTest, "Test whether the exit node in use works.", actor="control")

@@ -1,4 +1,4 @@
-"""The commands that make, list and cancel the tokens with which nodes join."""
+"""Declares the commands that create, list and cancel join tokens."""
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 

@@ -1,4 +1,7 @@
-"""The commands that list the members of a mesh, remove some, or give this node a new key."""
+"""Declares the commands that list, evict and forget members, and that rotate this node's WireGuard key.
+
+Eviction bans a member, whereas a forgotten member may join again. A device's "file" is its wg-quick configuration.
+"""
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
@@ -210,7 +213,7 @@ class MemberList(TypedDict):
 
 
 def _add_empty_tags(answer: MemberList) -> None:
-    """On the socket, a member without tags has no such field, as in the releases."""
+    """Add the field `tags`, which the daemon omits for untagged members to keep the released wire format."""
     for row in answer.get("members", ()):
         row.setdefault("tags", [])
 
@@ -225,16 +228,16 @@ MEMBERS = Command(
 class IdentifyRequest(InMesh):
     node: NodeText
     devices: NotRequired[bool]
-    """Whether the text can also be the name of a device."""
+    """Whether `node` may also be the name of a device."""
 
 
 class Identified(TypedDict):
     by_prefix: NodeName | None
-    """The other node that the text means, if it is only a prefix of that node's id. Null for a name."""
+    """The node whose id starts with the given text, if the text matched only as an id prefix. Null for a name."""
 
 
 IDENTIFY = Command(
-    "identify", IdentifyRequest, Identified, "Whether a text means another node only as a prefix of its id.",
+    "identify", IdentifyRequest, Identified, "Whether a text matches a node only by id prefix.",
     actor="mesh",
 )  # fmt: skip
 
@@ -310,8 +313,8 @@ class EvictionProgressRequest(InMesh):
 class EvictionProgress(TypedDict):
     applied: list[NodeName]
     """The members that have no tunnel to the evicted node any more."""
-    waiting: list[NodeName]
-    unreached: list[NodeName]
+    waiting: list[NodeName]  # Online members that have not confirmed yet.
+    unreached: list[NodeName]  # Members that this node cannot reach.
     unknown: list[NodeName]
     """The members whose release cannot report whether they still have the tunnel."""
 
@@ -334,14 +337,14 @@ class Rotated(Changed):
     mesh: str
     address: str
     """The new address of this node. It works as soon as an admin has signed the new key."""
-    former: str
+    former: str  # The address of the old key.
     overlap: NotRequired[int]
     """The seconds for which the former address keeps working."""
     signer: str
     """The name of the admin that signs the new key."""
     only_new: list[str]
     """The members with an older release, which reach this node only at its new address."""
-    already: NotRequired[bool]
+    already: NotRequired[bool]  # An earlier request has already started this key rotation.
 
 
 ROTATE_KEY = Command(

@@ -1,4 +1,8 @@
-"""The commands that list, create, join and leave meshes."""
+"""Declares the commands that list, create, join and leave meshes, and that test convergence and reachability.
+
+A "document" is a signed entry in the mesh's replicated state. Access rules "on trial" are commit-confirmed: they are
+rolled back unless an admin confirms them in time.
+"""
 
 from typing import NotRequired, TypedDict
 
@@ -65,7 +69,7 @@ class JoinedMesh(Changed):
     mesh: MeshName
     address: str
     interface: str
-    already: NotRequired[bool]
+    already: NotRequired[bool]  # This node was a member before the request.
     other_tags: NotRequired[OtherTags]
     """Set if this node is a member already, and the token would have given it other tags."""
 
@@ -79,7 +83,7 @@ NEW_MESH = Command(
 class JoinMeshRequest(TypedDict):
     token: str
     given_at: NotRequired[str]
-    """The endpoint that has exchanged a short code for the token."""
+    """The endpoint at which a short join code was exchanged for the token."""
 
 
 JOIN_MESH = Command(
@@ -138,15 +142,15 @@ REMOVAL_LOSSES = Command(
 
 class Convergence(TypedDict):
     mesh: MeshName
-    digest: str
+    digest: str  # The hash of this node's replica of the mesh state.
     converged: bool
-    agreeing: int
+    agreeing: int  # The number of checked members with the same digest.
     heard: int
     """The number of members that were checked."""
     alive: int
     whole: bool
     """Whether all members that are alive were checked."""
-    lacking: list[NodeName]
+    lacking: list[NodeName]  # The checked members whose digest differs.
 
 
 CONVERGE = Command(
@@ -167,11 +171,11 @@ class PortTest(TypedDict):
 
 class PortTests(TypedDict):
     tests: list[PortTest]
-    silent: list[str]
-    too_old: list[str]
+    silent: list[str]  # The members that did not respond to the dial-back request.
+    too_old: list[str]  # The peers whose release cannot dial back.
 
 
 TEST_PORTS = Command(
-    "test-ports", InMesh, PortTests, "Have other members send packets to this node, and say which arrived.",
+    "test-ports", InMesh, PortTests, "Have members dial back to this node, and report which packets arrived.",
     actor="mesh",
 )  # fmt: skip

@@ -1,4 +1,8 @@
-"""The commands about the names that admins give, and about the domains that a host accepts."""
+"""Declares the commands for DNS records and split DNS ("forwarded") domains.
+
+Admins define the records. A host resolves those outside the mesh's own zone only after it has accepted their domain.
+A "site" is the name of a shared subnet's location, which tells overlapping subnets apart.
+"""
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
@@ -11,7 +15,7 @@ NameState = Literal[
     "active", "not-accepted", "needs-dns", "not-served", "no-target", "endpoint", "not-found", "unchecked"
 ]
 NEEDS_ROOT = "needs-root"
-"""The code of the error with which a daemon says that only root can write its accepted domains."""
+"""The error code of an unprivileged daemon that cannot write the file of accepted domains."""
 
 
 class NameRow(TypedDict):
@@ -76,7 +80,7 @@ class TargetArguments(InMesh):
 
 
 class AddRecordRequest(RecordArguments, TargetArguments):
-    pass
+    """Points the record `name` at `target`."""
 
 
 class ForwardDomainRequest(DomainArguments, TargetArguments):
@@ -115,7 +119,7 @@ REMOVE_NAME = Command(
 
 
 class AcceptDomainRequest(DomainArguments, InMesh):
-    pass
+    """Lets `mesh` define names in `domain` on this host."""
 
 
 class ChangedDomain(Changed):

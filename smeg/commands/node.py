@@ -1,4 +1,4 @@
-"""The commands about the daemon as a whole: its health, its events, its configuration and its backup."""
+"""Declares the commands for the daemon as a whole: status, metrics, events, reload, rename and backup."""
 
 from typing import Annotated, NotRequired, TypedDict
 
@@ -126,7 +126,7 @@ class EventRow(TypedDict):
 
 
 class Events(TypedDict):
-    run: str
+    run: str  # Identifies the daemon process. Event numbers are valid only within one run.
     next: int
     """The number that the next event will have."""
     missed: int
@@ -159,7 +159,7 @@ class RenameRequest(TypedDict):
 
 class Renamed(Changed):
     name: str
-    former: str
+    former: str  # The previous name.
     replaces: str
     """The configured name or the host name that the new name overrides. It is empty if both names are the same."""
 

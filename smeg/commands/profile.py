@@ -1,4 +1,4 @@
-"""The commands that change this node's profile in a mesh: its alias, its description and its services."""
+"""Declares the commands that edit this node's profile in a mesh: its alias, its description and its DNS-SD services."""
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
@@ -11,7 +11,7 @@ ServiceProtocol = Literal["tcp", "udp"]
 
 
 class ChangedProfile(MemberProfile, Changed):
-    pass
+    """The profile after the change."""
 
 
 class AliasRequest(InMesh):

@@ -1,4 +1,5 @@
-"""The commands that show where this node sends packets."""
+"""Declares `routes` (the routing table), `plan` (an interface's desired state) and `why` (a trace of a packet's
+hops)."""
 
 from typing import Annotated, NotRequired, TypedDict
 
@@ -15,7 +16,7 @@ class RouteRow(TypedDict):
     node: str | None
     path: list[str]
     """The meshes that the route crosses."""
-    bridges: list[str]
+    bridges: list[str]  # The bridges along `path`.
     state: str
     """`chosen` if the route is in use; otherwise `standby`, `longer` or `waiting`."""
     parts: list[str]
@@ -27,13 +28,13 @@ class RouteRow(TypedDict):
 class OfferRow(TypedDict):
     mesh: str
     prefix: str
-    path: list[str]
-    behind: str
+    path: list[str]  # The meshes that the advertised route crosses.
+    behind: str  # "behind NODE" for a prefix that NODE originates; empty for the prefix of a mesh.
 
 
 class RouteList(TypedDict):
     routes: list[RouteRow]
-    offers: list[OfferRow]
+    offers: list[OfferRow]  # The routes that this node advertises.
 
 
 ROUTES = Command(
@@ -59,8 +60,8 @@ class PeerRow(TypedDict):
 class OperationRow(TypedDict):
     operation: str
     subject: str
-    gains: list[str]
-    loses: list[str]
+    gains: list[str]  # What the operation adds to `subject`, such as allowed IPs of a WireGuard peer.
+    loses: list[str]  # What it removes.
 
 
 class InterfacePlan(TypedDict):
@@ -90,12 +91,12 @@ class TraceRequest(TypedDict):
     """The name or id of a member, or an address."""
 
 
-Step = TypedDict("Step", {"mesh": str, "from": str, "to": str, "rule": str})
+Step = TypedDict("Step", {"mesh": str, "from": str, "to": str, "rule": str})  # One hop; `rule` is its reason.
 
 
 class AttemptRow(TypedDict):
     endpoint: str
-    by: str
+    by: str  # Who tried the endpoint.
     result: str
     age: float | None
     """The seconds since the attempt."""

@@ -1,4 +1,8 @@
-"""The commands about the rules that say who may reach whom."""
+"""Declares the commands that show, check, apply and query a mesh's access rules (ACL).
+
+Rules "on trial" are commit-confirmed: they are rolled back unless an admin confirms them in time. "Lost" rules were
+overridden by another admin's concurrent change.
+"""
 
 from typing import Annotated, NotRequired, TypedDict
 
@@ -7,7 +11,7 @@ from smeg.commands.values import Changed, InMesh, MeshName, NodeName, NodeText, 
 
 LONGEST_TRIAL_SECONDS = 24 * 3600
 LAST_VERSION = 10**15 - 1
-"""The highest version that a comment in rules can name."""
+"""The highest version that the comment `# version:` in a rules file may name."""
 
 
 class EnforcingMember(NodeName):
@@ -127,7 +131,7 @@ class AppliedRules(Changed):
     trial_until: int | None
     lost_by: list[str]
     """The admins whose changes were lost in an earlier conflict. The new rules end that conflict."""
-    already: NotRequired[bool]
+    already: NotRequired[bool]  # The same rules were in force before the request.
     overwritten: NotRequired[int]
     """The version that was replaced, if this admin had signed it after the version on which the rules are based."""
 

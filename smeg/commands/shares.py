@@ -1,4 +1,7 @@
-"""The commands about networks behind members, and about IPv4 addresses."""
+"""Declares the commands for subnet routers (`share`), and for the members' IPv4 addresses.
+
+A "site" names the location of a subnet. Subnet routers with the same subnet and site fail over to each other.
+"""
 
 from typing import Annotated, NotRequired, TypedDict
 
@@ -67,9 +70,9 @@ class SubnetArguments(TypedDict):
 
 class ShareRequest(SubnetArguments):
     site: str
-    translated: bool
-    range: NotRequired[str]
-    both_ways: NotRequired[bool]
+    translated: bool  # Use source NAT.
+    range: NotRequired[str]  # The mapped subnet (1:1 NAT).
+    both_ways: NotRequired[bool]  # Site-to-site: allow connections from the subnet into the mesh.
 
 
 SHARE = Command(
@@ -94,7 +97,7 @@ IPV4 = Command(
 
 class SetIpv4Request(InMesh):
     range: NotRequired[str]
-    """The IPv4 network of the members, or `none`. An empty text means the network that the mesh has already."""
+    """The IPv4 network of the members, or `none`. An empty string keeps the current network."""
 
 
 class SignedIpv4Network(Changed):

@@ -1,20 +1,20 @@
-"""The types that the commands of several topics share, and `Value`, which says more about an argument than its type."""
+"""Defines the request and response types that several commands share, and `Value`, an annotation for validation."""
 
 from typing import Annotated, Literal, NotRequired, TypedDict
 
 from smeg.errors import Problem
 
 SHORT_ID_LENGTH = 12
-"""The characters of an id that people are shown. The daemon accepts any unique prefix of an id."""
+"""How many characters of an id users see. The daemon accepts any unique prefix of an id."""
 Notation = Literal[
     "", "plain", "duration", "name", "label", "alias", "description", "service", "texts", "tags", "prefixes", "network",
     "range", "range or none", "addresses", "invitation", "rules", "typed label",
 ]  # fmt: skip
-"""How the API reads a value. `smeg/api/notations.py` has the details."""
+"""Selects the parser with which the REST API reads a value. See `smeg/api/notations.py`."""
 
 
 class Value:
-    """Goes into `Annotated`. `low` and `high` limit a number, or for the API the length of a text or a list."""
+    """Metadata for `Annotated`. `low` and `high` bound a number or, in the REST API, the length of a string or list."""
 
     def __init__(
         self, notation: Notation = "", low: int | None = None, high: int | None = None, example: object = None

@@ -1,4 +1,7 @@
-"""The answers of the operations behind `smeg-cli web`. `smeg-api` carries these out itself, without the daemon."""
+"""Defines the responses of the REST operations behind `smeg-cli web`, which smeg-api handles without the daemon.
+
+A one-time link signs in one browser to the web UI. The resulting session is called a sign-in.
+"""
 
 from typing import TypedDict
 
