@@ -148,7 +148,7 @@ def tables_are_held_with_thousands_of_descriptors_and_again_after_their_holder_w
         assert f"{TABLE}.held" in sh("nft list tables")
         holder = OtherProcess.find(int(sh(f"pgrep --parent {os.getpid()} --full 'table_holder[.]py'")))
         assert holder is not None
-        assert holder.end(signal.SIGKILL, 60.0)
+        assert holder.signal_and_wait(signal.SIGKILL, 60.0)
         assert f"{TABLE}.held" not in sh("nft list tables")
         assert keeper.set_up(EVERYTHING).holding_error == ""
         assert f"{TABLE}.held" in sh("nft list tables")

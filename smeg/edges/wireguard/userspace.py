@@ -201,5 +201,5 @@ class UserspaceBackend(HostBackend):
             except subprocess.TimeoutExpired:
                 self._child.kill()
                 self._child.wait()
-        elif self._adopted is not None and not self._adopted.end(signal.SIGTERM, STOP_SECONDS):
-            self._adopted.end(signal.SIGKILL, STOP_SECONDS)
+        elif self._adopted is not None and not self._adopted.signal_and_wait(signal.SIGTERM, STOP_SECONDS):
+            self._adopted.signal_and_wait(signal.SIGKILL, STOP_SECONDS)
