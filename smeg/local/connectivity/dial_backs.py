@@ -1,16 +1,17 @@
-"""The protocol by which a node learns whether it can be dialled. `reachability` decides when to ask, and whom.
+"""Implements the dial-back protocol, which tests whether a node accepts inbound connections (like libp2p's AutoNAT).
+`reachability.py` decides when to request a test, and from which members (*testers*).
 
 | Message | From | Items |
 |---|---|---|
-| `DIAL_BACK_REQUEST` | the asking node (`Round`) | the round's number; a secret key for the test's handshake |
+| `DIAL_BACK_REQUEST` | the requester (`Round`) | the round's number; a secret key for a WireGuard handshake |
 | `DIAL_BACK_RESULT` | the tester (`DialBackResponder`) | the round's number; the result; whether a ping got a reply |
 
-A node is dialled only at ports that it publishes, and only at the address from which it has connected itself or, with
-IPv6, on the same link (`edges/gossip/proven_endpoints.py`). The rate is limited. So no member can have others send
-packets to a stranger. A member that may not be a peer is only pinged.
+To prevent reflection attacks, tests are rate-limited, and a node is dialled only at ports that it publishes and at the
+source address of its own connection or, with IPv6, on the same link (`smeg/edges/gossip/proven_endpoints.py`). A member
+whose certificate does not allow the peer role is only pinged.
 
-A tester's own network may block UDP. So if only UDP fails, that counts only if the tester has a tunnel over UDP that
-reaches as far as the test. Otherwise the result is *doubtful*.
+The tester's own network may block UDP. So a failure of UDP alone is *inconclusive*, unless the tester has a working UDP
+tunnel of the same scope (private network or internet).
 """
 
 from __future__ import annotations
@@ -35,16 +36,17 @@ from smeg.wire import PayloadKind, expect, pack, unpack
 
 NUMBER_BYTES = 8
 RESULT_BYTES = 3
-"""A result has one byte each for whether TCP got through, whether UDP did, and whether the tester is on another
-network. It is empty if the test was not possible.
+"""A result has one byte each for: TCP got through, UDP got through, the tester is on another network (`outside`). It is
+empty if the test was not possible.
 
 If the node was reached at an address that it does not publish, the 4 or 16 bytes of the address follow. Nodes of
-release 2 ignore such a result."""
+release 2 ignore such a result.
+"""
 INCONCLUSIVE_BYTES = 1
-"""A doubtful result only says whether the tester is on another network. Releases up to 6 take it for an empty one."""
+"""An inconclusive result has only the `outside` byte. Releases up to 6 treat it as an empty result."""
 
 ROUND_TIMEOUT = 5.0
-"""Seconds to wait for the answers, or more if this node's link is slow."""
+"""Seconds to wait for the results, or more if this node's link is slow."""
 ROUND_TRIPS = 6
 """Round trips until a tester can report a success: five for its handshake, one for the request."""
 
@@ -55,18 +57,19 @@ TOTAL_RATE = 5.0
 """Tests per second for all members together."""
 TOTAL_BURST = 20.0
 MAX_REQUESTERS = 256
-"""Members whose rates are remembered."""
+"""Members that have their own token bucket."""
 
 
 class Outcome(Enum):
-    """Whether this node can be dialled. The value is the reason that its record gives for being a client."""
+    """Whether this node accepts inbound connections. The value is published in its record as the reason for being a
+    client."""
 
     DIALLABLE = ""
     NO_TCP = "tcp"
     NO_UDP = "udp"
     NEITHER = "tcp+udp"
     PRIVATE = "private"
-    """Only testers in the node's own network have answered, and the mesh reaches beyond that network."""
+    """Only testers in the node's own network have responded, and the mesh extends beyond that network."""
 
     @staticmethod
     def of_result(result: m.DialBackResult) -> Outcome:
@@ -76,30 +79,27 @@ class Outcome(Enum):
 
     @staticmethod
     def in_record(record: Record) -> Outcome:
-        """The record of a peer does not say which protocol has failed."""
+        """The outcome that a published record implies. A peer's record does not say which protocol has failed."""
         if not record.diallable:
             return Outcome.NEITHER
         return next((outcome for outcome in Outcome if outcome.value == record.client), Outcome.DIALLABLE)
 
 
 def majority_outcome(results: Collection[m.DialBackResult]) -> Outcome | None:
-    """None if there is no majority.
-
-    A tester on the same network can reach this node where nobody else can. So its result counts only if there are no
-    others.
-    """
+    """None if there is no majority. A tester on the same network may reach this node when nobody else can, so its
+    result counts only if there are no others."""
     counted = [result for result in results if result.outside] or results
     failures = [outcome for outcome in map(Outcome.of_result, counted) if outcome is not Outcome.DIALLABLE]
     if 2 * len(failures) == len(counted):
         return None
     if 2 * len(failures) < len(counted):
         return Outcome.DIALLABLE
-    ((commonest, _),) = Counter(failures).most_common(1)
-    return commonest
+    ((most_common, _),) = Counter(failures).most_common(1)
+    return most_common
 
 
 class Round:
-    """The side of the asking node: one request to each of a few testers, and their answers."""
+    """The requester's side: one request to each of a few testers, and their results."""
 
     def __init__(self, mesh: str, number: int, testers: Collection[NodeKey], round_trip: RoundTrip, now: float) -> None:
         self._mesh = mesh
@@ -111,13 +111,13 @@ class Round:
         self.unanswered = list(testers)
         self.results: dict[NodeKey, m.DialBackResult] = {}
         self.inconclusive: dict[NodeKey, bool] = {}
-        """The testers with a doubtful result, and whether each is on another network."""
+        """The testers with an inconclusive result, and whether each is on another network."""
         self.decides_role = True
-        self.tickets: list[int] = []
-        """The requests of users that wait for the end of this round."""
+        self.request_ids: list[int] = []
+        """The `test-ports` commands that wait for the end of this round."""
 
     def requests(self, entropy: Entropy) -> list[Message]:
-        """Have the interface accept a new key for each tester, and send each tester its key."""
+        """Create a temporary WireGuard key for each tester, add the keys to the interface, and send them out."""
         secrets = {tester: new_secret(entropy) for tester in self.unanswered}
         out: list[Message] = [m.DialBacksExpected(self._mesh, tuple(map(x25519_public, secrets.values())))]
         for tester, secret in secrets.items():
@@ -150,15 +150,15 @@ class Round:
             self.results[tester] = m.DialBackResult(tcp, udp, outside, str(address) if address else "")
 
     def finish(self, members: Members, outdated_peers: list[str]) -> list[Message]:
-        """Have the interface forget the keys of this round, and answer the users who wait."""
+        """Remove the temporary keys from the interface, and reply to the waiting `test-ports` commands."""
         testers = self.results | self.inconclusive | self._pings
         tests = [self._row(key, members[key].record.name) for key in testers if key in members]
-        answer: PortTests = {
+        response: PortTests = {
             "tests": sorted(tests, key=lambda row: row["member"]),
             "silent": sorted(members[key].record.name for key in self.unanswered if key in members),
             "too_old": outdated_peers,
         }
-        replies = [m.Reply(ticket, answer) for ticket in self.tickets]
+        replies = [m.Reply(request_id, response) for request_id in self.request_ids]
         return [m.DialBacksExpected(self._mesh, ()), *replies]
 
     def _row(self, tester: NodeKey, name: str) -> PortTest:
@@ -174,11 +174,11 @@ class Round:
 
 
 class DialBackResponder:
-    """The side of a tester."""
+    """The tester's side."""
 
     def __init__(self, mesh: str) -> None:
         self._mesh = mesh
-        self._allowances = TokenBuckets(RATE, BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_REQUESTERS)
+        self._rate_limits = TokenBuckets(RATE, BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_REQUESTERS)
 
     def start_test(self, message: m.Received, members: Members, now: float) -> list[Message]:
         """Start the test that a member has asked for. Raises `RemoteError`."""
@@ -189,7 +189,7 @@ class DialBackResponder:
             return []
         pinged = str(member.address) if member.record.protocol >= Since.PINGS else ""
         can_be_dialled = member.may_be_peer and member.record.wireguard
-        if not (can_be_dialled or pinged) or not self._allowances.take(member.key, now):
+        if not (can_be_dialled or pinged) or not self._rate_limits.take(member.key, now):
             return []
         round_number = int.from_bytes(number, "big")
         return [m.DialBack(self._mesh, member, round_number, message.address, Secret(secret), message.line, pinged)]
@@ -197,7 +197,7 @@ class DialBackResponder:
     def report_result(
         self, message: m.DialledBack, members: Members, reach: m.UdpReach = m.UdpReach.INTERNET
     ) -> list[Message]:
-        """Send the result of a test to the member. `reach` is how far this node's own tunnels get over UDP."""
+        """Send the result of a test to the requester. `reach` is the scope of this node's own working UDP tunnels."""
         result = message.found
         octets = bytes((result.tcp, result.udp, result.outside)) if result is not None else b""
         if result is not None and result.unpublished:

@@ -1,13 +1,11 @@
-"""Decides when the rounds of `reachability` change the accepted outcome, and when the next round begins.
+"""Debounces the outcomes of the dial-back rounds (`reachability.py`), which test whether this node accepts inbound
+connections, and schedules the next round.
 
-| The change | Rounds that have to agree |
-|---|---|
-| The node can be dialled after all. | two, a second apart |
-| Nobody has dialled the node at its present endpoints, and its WireGuard does not answer, as behind a NAT. | the same |
-| Testers outside have dialled the node there before, or only its gossip port fails. | four, over at least 35 s |
+The accepted outcome changes when two rounds, a second apart, contradict it. On a lossy link such rounds fail together,
+and one lost packet can time out a TCP connection. So a failure needs four rounds over at least 35 s if only TCP fails,
+or if members outside this network have reached the node at its current endpoints before.
 
-On a bad line, rounds that are a second apart fail together, and one lost packet can make a TCP connection too late.
-Each further change has to wait longer, up to an hour.
+After each change a hold-down timer blocks the next one. It doubles up to an hour, as in route flap damping.
 """
 
 from __future__ import annotations
@@ -20,7 +18,7 @@ from smeg.local.connectivity.dial_backs import Outcome
 QUICK_PAUSES = (1.0,)
 """Seconds between the rounds that have to contradict the accepted outcome."""
 CAUTIOUS_PAUSES = (5.0, 10.0, 20.0)
-"""The same if a bad line may be the reason for the failures."""
+"""The same if packet loss may be the reason for the failures."""
 RETRIES = 4
 """How often an inconclusive round is repeated while a change is likely."""
 RETRY_AFTER = 5.0
@@ -30,18 +28,17 @@ INTERVAL_GROWTH = 4
 """The factor by which the interval grows after each round that changes nothing."""
 LONGEST_INTERVAL = 900.0
 FIRST_HOLD = 30.0
-"""Seconds from one change until the next is allowed. The time doubles with each change."""
+"""Seconds of the first hold-down."""
 LONGEST_HOLD = 3600.0
 HOLD_RESET_AFTER = 4 * LONGEST_HOLD
-"""Seconds without a change after which the next change counts as the first."""
+"""Seconds without a change after which the hold-down is reset."""
 
 
 class Hysteresis:
     def __init__(self) -> None:
         self.accepted = Outcome.DIALLABLE
         self.is_proven = False
-        """Whether the accepted outcome is that the node can be dialled, and testers outside its network have dialled it
-        at its present endpoints."""
+        """Whether the accepted outcome is `DIALLABLE`, confirmed from outside this network at the current endpoints."""
         self._contradictions = 0
         """Consecutive rounds that would change the role."""
         self._retries_left = 0
@@ -50,7 +47,7 @@ class Hysteresis:
         self._interval = FIRST_INTERVAL
 
     def endpoints_changed(self) -> None:
-        """The accepted outcome may be outdated, so the next change does not have to wait."""
+        """Cancel the hold-down, because the accepted outcome may be outdated."""
         self.is_proven = False
         self._held_until = -inf
         self._interval = FIRST_INTERVAL
@@ -58,14 +55,15 @@ class Hysteresis:
         self._retries_left = RETRIES
 
     def count_round(self, outcome: Outcome | None, now: float, from_outside: bool = True) -> float:
-        """`outcome` is None if the round was inconclusive. Returns the seconds until the next round."""
-        wait = self._count(outcome, now)
+        """Apply the outcome of a round, which is None if it was inconclusive. Returns the seconds until the next
+        round."""
+        wait = self._apply_outcome(outcome, now)
         self.is_proven = self.accepted is Outcome.DIALLABLE and (
             self.is_proven or (from_outside and outcome is Outcome.DIALLABLE)
         )
         return wait
 
-    def _count(self, outcome: Outcome | None, now: float) -> float:
+    def _apply_outcome(self, outcome: Outcome | None, now: float) -> float:
         if outcome is None and self._retries_left:
             self._retries_left -= 1
             return RETRY_AFTER
@@ -81,6 +79,10 @@ class Hysteresis:
             return max(pauses[self._contradictions - 1], self._held_until - now)
         if now < self._held_until:
             return self._held_until - now
+        return self._accept(outcome, now)
+
+    def _accept(self, outcome: Outcome, now: float) -> float:
+        """Change the accepted outcome, and start the next hold-down. Returns its length in seconds."""
         self.accepted = outcome
         self._contradictions = self._retries_left = 0
         self._interval = self._hold_backoff.failed(now)

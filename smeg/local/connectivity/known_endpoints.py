@@ -1,7 +1,7 @@
-"""Remembers at which endpoints the other members know this node, also across restarts.
+"""Remembers, across restarts, the endpoints that this node had when it last reached another member.
 
-These are its endpoints at the last contact with a member. They are saved only while the record lacks one of them.
-`smeg/answers/paths/isolation.py` reports a node that is no longer there and hears nobody.
+They are saved only while the node's published record lacks one of them. `smeg/answers/paths/isolation.py` uses them to
+diagnose a node that hears from nobody because its address has changed.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""The peers that this node's record names if it is a client: its relay, and the peers through which its routes lead.
+"""Chooses the peers with which this node, as a client, keeps tunnels: its relay first, then its other next hops. They
+are published in the field `via` of its record.
 
-A route through a peer other than the relay needs a tunnel of its own. If there are several bridges or exits, each
-client chooses one. The relay might choose another, from which the answers would not come.
+Each client picks its own bridge or exit node, and needs a direct tunnel to it. The relay might pick another one, and
+the replies would then take a different route.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from smeg.schedule import Schedule
 
 
 class OwnRelay:
-    """Chooses these peers for the node `own` in one mesh."""
+    """`own` is the key of this node."""
 
     def __init__(self, own: NodeKey) -> None:
         self._own = own
@@ -29,9 +30,9 @@ class OwnRelay:
         self._unfit: frozenset[NodeKey] = frozenset()
         self._stall_of_peers = 0.0
         self._next_hops: frozenset[NodeKey] | None = None
-        """The peers through which this node's routes lead. None until the routes are known."""
-        self._agreed: frozenset[NodeKey] | None = None
-        """The peers to which this node has a direct path. None until the tunnels of an earlier daemon are known."""
+        """The next hops of this node's routes. None until the routes are known."""
+        self._direct_peers: frozenset[NodeKey] | None = None
+        """The peers with a negotiated direct path. None until the tunnels of the previous daemon are known."""
         self._choice: RelayChoice | None = None
 
     def update(self, message: Message) -> None:
@@ -44,28 +45,28 @@ class OwnRelay:
             case m.RoutesChanged():
                 self._next_hops = frozenset(route.via for route in (*message.routes, *message.own_routes))
             case m.PathsChanged():
-                self._agreed = direct_peers(message.hops, self._members)
+                self._direct_peers = direct_peers(message.hops, self._members)
                 self._unfit = message.unfit
             case m.TunnelsPolled():
                 self._silent = frozenset(message.silent)
             case m.PeerLagChanged():
                 self._stall_of_peers = message.seconds
 
-    def update_record(self, own: OwnRecordWriter, schedule: Schedule) -> None:
-        """Put the peers that are chosen now into the record."""
-        if own.role is not Role.CLIENT:
+    def update_record(self, writer: OwnRecordWriter, schedule: Schedule) -> None:
+        """Put the currently chosen peers into the next record."""
+        if writer.role is not Role.CLIENT:
             self._choice = None
             return
-        named = own.wanted.via
+        published = writer.wanted.via
         if self._choice is None:
-            self._choice = RelayChoice(self._own, next(iter(named), None))
+            self._choice = RelayChoice(self._own, next(iter(published), None))
         down, stall = self._down_or_timed_out, self._stall_of_peers
         self._choice.update(self._members, self._pruned, schedule, down, self._silent, self._unfit, stall)
         direct = set(self._next_hops or ())
         if Relays(self._members, self._pruned).decrypted_members():
-            # Packets that a peer decrypts and relays to this node take the direct path, too. So all members need it.
-            direct.update(self._agreed or ())
-        if self._next_hops is None or self._agreed is None:
-            # Shortly after a restart, the peers in the earlier record stay.
-            direct.update(named[1:])
-        own.set_via(self._choice.via(key for key in direct if self._members.rings.is_peer(key)))
+            # Packets that a peer decrypts and relays to this node use the direct path too, so all members must know it.
+            direct.update(self._direct_peers or ())
+        if self._next_hops is None or self._direct_peers is None:
+            # Shortly after a restart, keep the published peers that follow the relay.
+            direct.update(published[1:])
+        writer.set_via(self._choice.via(key for key in direct if self._members.rings.is_peer(key)))

@@ -1,18 +1,17 @@
-"""Decides whether this node is a peer or a client, and which endpoints its record names. The first row that applies
-decides:
+"""Decides whether this node is a peer or a client, and which endpoints it publishes in its record. The first matching
+row applies:
 
-| If | The node is a | The record names |
+| If | Role | The record has |
 |---|---|---|
 | the certificate allows only a client | client | no endpoints |
 | `role` is `client` or `metered` | client | no endpoints, and that reason |
-| `role` is `peer`, or other members can dial it (`reachability`) | peer | its endpoints |
-| it has duties: devices, or packets to forward | peer | its endpoints, and that it cannot be dialled |
-| it stands in, because no peer is alive | peer | the same |
-| otherwise | client | its endpoints, for later tests, and the failed protocols |
+| `role` is `peer`, or dial-back tests succeed (`reachability.py`) | peer | endpoints |
+| it serves devices, or forwards packets | peer | endpoints, and `diallable=False` |
+| it is a fallback peer, because no peer is alive | peer | endpoints, and `diallable=False` |
+| otherwise | client | endpoints for later tests, and the failed protocols |
 
-`publisher` takes the new record to all members. They accept the role in it, with one exception
-(`smeg/model/membership/members.py`): while the mesh has no other peer, or has a node of release 1, a client counts as a
-peer if its certificate allows that.
+Other members accept the published role, with one exception (`smeg/model/membership/members.py`): while the mesh has no
+other peer, or has a node of release 1, a client counts as a peer if its certificate allows that.
 """
 
 from __future__ import annotations
@@ -37,11 +36,11 @@ class OwnRole(Behaviour):
         self._context = context
         self._settings = settings
         self._reachability = Reachability(context.mesh, context.directory.own, context.random, context.entropy)
-        self._dial_backs = DialBackResponder(context.mesh)
+        self._responder = DialBackResponder(context.mesh)
         self._udp_reach = m.UdpReach.NONE
         self._latest_interface: m.InterfaceReady | None = None
         self._port_mapping: m.PortsMapped | None = None
-        """None until the attempt to open ports on the router is over."""
+        """None until the attempt to map ports on the router is over."""
         self._nat_address: str | None = None
         """The address of a NAT that forwards this host's ports."""
 
@@ -51,11 +50,11 @@ class OwnRole(Behaviour):
         return self._latest_interface
 
     def wanted_grant(self, offered: Grant) -> Grant:
-        """The rights that this node asks for when it joins, out of those that an invitation offers."""
+        """The permissions that this node requests when it joins, out of those that an invitation offers."""
         return replace(offered, role=Role.CLIENT) if self._settings.role.is_client else offered
 
     def resume(self, record: Record | None) -> None:
-        """The test results in the record from before this start hold until a new test contradicts them."""
+        """Restore the test results from the saved record. They hold until a new test contradicts them."""
         if record is not None:
             hosts = (endpoint.host for endpoint in record.gossip)
             self._nat_address = next((host for host in hosts if not is_private(host) and self._is_behind(host)), None)
@@ -78,10 +77,10 @@ class OwnRole(Behaviour):
             case m.MembersChanged() | m.LivenessChanged() | m.RttsMeasured():
                 self._reachability.update(message, now)
 
-    # The decision.
+    # Choosing the role.
 
-    def _duty(self) -> str:
-        """For `status`: why this node has to be a peer even if nobody can dial it. Empty if it does not have to."""
+    def _reason_to_stay_peer(self) -> str:
+        """For `status`: why this node must be a peer even if it is unreachable. Empty if there is no such reason."""
         if self._context.committer.stored.statics or self._context.backup_devices:
             return "devices connect to it"
         return "it forwards packets for others" if self._settings.forwards_for_others else ""
@@ -104,15 +103,15 @@ class OwnRole(Behaviour):
         if self._settings.role is RoleSetting.PEER or outcome is Outcome.DIALLABLE:
             return contents
         contents = replace(contents, keepalive=self._settings.keepalive)
-        stays_peer = self._duty() or self._reachability.is_fallback_peer
+        stays_peer = self._reason_to_stay_peer() or self._reachability.is_fallback_peer
         return replace(contents, diallable=False) if stays_peer else replace(contents, client=outcome.value)
 
     def update_record(self) -> None:
         """Put the current name, role and endpoints into the next record."""
         writer = self._context.publisher.writer
         contents, before = self.record_contents(writer.certified.role), writer.wanted
-        endpoints_are_a_guess = self._settings.provisional and self._port_mapping is None
-        if endpoints_are_a_guess and contents.gossip and before.gossip:
+        are_endpoints_provisional = self._settings.provisional and self._port_mapping is None
+        if are_endpoints_provisional and contents.gossip and before.gossip:
             wireguard = tuple(Endpoint(endpoint.host, self._interface.listen_port) for endpoint in before.wireguard)
             contents = replace(contents, gossip=before.gossip, wireguard=wireguard)
         writer.set_name(contents.name)
@@ -132,7 +131,7 @@ class OwnRole(Behaviour):
         own = [endpoint.host for endpoint in self._settings.gossip if (":" in endpoint.host) == (":" in nat_address)]
         return bool(own) and all(map(is_private, own))
 
-    # The tests.
+    # Dial-back tests.
 
     def act(self, schedule: Schedule) -> list[Message]:
         # In a dry run there is no interface that could answer a test.
@@ -144,18 +143,19 @@ class OwnRole(Behaviour):
         return [*out, m.RoleReason(self._context.mesh, self._why_peer())]
 
     def _needs_tests(self) -> bool:
-        """A node with the role `peer` tests only the address of a NAT that it has learned with the role `auto`."""
+        """With the role `peer`, tests only verify a NAT address that was learned earlier with the role `auto`."""
         role = self._settings.role
         has_learned_address = role is RoleSetting.PEER and self._nat_address is not None
         return self._context.publisher.certified.role is Role.PEER and (role is RoleSetting.AUTO or has_learned_address)
 
     def _why_peer(self) -> str:
-        """For `status`: why a node with the role `auto` is a peer. In all other cases, its record has the reason."""
+        """For `status`: why a node with the role `auto` is a peer. Empty in all other cases, which its record
+        explains."""
         if self._context.publisher.certified.role is Role.CLIENT or self._settings.role is not RoleSetting.AUTO:
             return ""
         is_diallable = self._reachability.outcome is Outcome.DIALLABLE
-        if duty := self._duty():
-            return duty if is_diallable else f"{duty}, although other members cannot connect to it"
+        if reason := self._reason_to_stay_peer():
+            return reason if is_diallable else f"{reason}, although other members cannot connect to it"
         if not is_diallable:
             return "it acts as a peer because no other peer answers" if self._reachability.is_fallback_peer else ""
         if self._reachability.last_outcome is Outcome.DIALLABLE:
@@ -163,16 +163,16 @@ class OwnRole(Behaviour):
         return "its reachability is not known yet"
 
     def test_ports(self, request: m.Request, now: float) -> list[Message]:
-        """Have other members send packets to this node, and answer with what arrived."""
+        """Start a dial-back round for the command `test-ports`. The reply is sent when the round ends."""
         return self._reachability.test_for_user(request.ticket, now)
 
     def handle_dial_back(self, message: m.Received | m.DialledBack, now: float) -> list[Message]:
-        """Handle a member's request for a test, the result of that test, or a member's answer to this node."""
+        """Handle a member's request for a test, the local result of that test, or a member's result for this node."""
         if isinstance(message, m.DialledBack):
-            return self._dial_backs.report_result(message, self._context.directory.members, self._udp_reach)
+            return self._responder.report_result(message, self._context.directory.members, self._udp_reach)
         try:
             if message.payload[:1] == PayloadKind.DIAL_BACK_REQUEST.value:
-                return self._dial_backs.start_test(message, self._context.directory.members, now)
+                return self._responder.start_test(message, self._context.directory.members, now)
             self._reachability.add_answer(message, now)
         except RemoteError:
             pass

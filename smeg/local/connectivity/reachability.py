@@ -1,19 +1,17 @@
-"""Finds out whether other members can dial this node. `own_role` then decides between peer and client.
+"""Tests whether this node accepts inbound connections, like libp2p's AutoNAT. `own_role.py` then makes it a peer or a
+client.
 
-In each round, up to three peers are asked to dial back: each tester connects to the gossip port, and tries a handshake
-with the WireGuard interface. `dial_backs` has the messages. The majority of the answers is the `Outcome` of the round.
+In each round, up to three peers (*testers*) dial back: each connects to the gossip port, and tries a WireGuard
+handshake (`dial_backs.py`). The majority of the results is the round's `Outcome`. A tester is *outside* if it is on
+another network than this node. Success is proof but a timeout is not, so a node that was reached at its current
+endpoints stays diallable while any outside tester gets through.
 
-Each change of a role moves tunnels, so several rounds have to agree before the accepted outcome changes
-(`hysteresis`). An answer is a proof, but a timeout is not. So a node that was dialled at its present endpoints counts
-as diallable for as long as any tester outside its network gets through.
-
-A server at home reaches the laptop beside it, but the members that come in through the router do not. So such a server,
-a *gateway*, counts as an outside tester that has failed.
+A change of role moves tunnels, so several rounds have to agree first (`hysteresis.py`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from math import inf
 from random import Random
 
@@ -37,17 +35,17 @@ FIRST_ROUND_AFTER = 0.5
 NEW_ENDPOINTS_KNOWN_AFTER = 2.0
 """Seconds until the testers know this node's new endpoints."""
 LEAST_INTERVAL = 15.0
-"""Seconds from one round until a restored connection may cause the next."""
+"""The minimum seconds between a round and one that a reconnection triggers."""
 INCONCLUSIVE_BACKOFF = (2.0, 30.0)
-"""The least and the most seconds until a round is repeated that doubtful results have left undecided."""
+"""The minimum and maximum seconds until an inconclusive round is repeated."""
 FALLBACK_AFTER = 60.0
-"""Seconds without a living peer after which a client acts as a peer, because somebody has to let others in."""
+"""Seconds without a live peer after which a client acts as a peer, so that the mesh has one."""
 ASKERS_PER_NEW_PEER = 8
 """How many nodes ask a new peer immediately, on average, if they have not had a tester outside their network yet."""
 
 
 class Testers:
-    """The members that can dial the node `own` back, and the choice among them."""
+    """Selects testers for the node `own`."""
 
     def __init__(self, own: NodeKey, random: Random) -> None:
         self._own = own
@@ -58,7 +56,7 @@ class Testers:
         """The testers of the last round that are outside this node's network."""
         self._seen = self.members, self.pruned
         self._seen_peers: set[NodeKey] = set()
-        """The peers that could test when the members and their states were `_seen`."""
+        """The eligible peers as of the last `poll_new_peers`."""
         self._new_peers: frozenset[NodeKey] = frozenset()
 
     def is_live_peer(self, key: NodeKey) -> bool:
@@ -68,37 +66,40 @@ class Testers:
         return key in self.members and self.members[key].record.diallable
 
     def has_peer(self) -> bool:
-        return next(self._able(self.members.rings.peers), None) is not None
+        return next(self._eligible(self.members.rings.peers), None) is not None
 
     def poll_new_peers(self) -> bool:
-        """Whether there are new peers since the last call. In a large mesh, only a few nodes ask them immediately."""
+        """Record the peers that are new since the last call. Returns whether to start a round with them now, which in a
+        large mesh only a few random nodes do."""
         (members, pruned), self._seen = self._seen, (self.members, self.pruned)
         changed = self.members.changed_since(members) | (pruned ^ self.pruned)
-        able = frozenset(self._able(filter(self.members.rings.is_peer, changed)))
-        new = able - self._seen_peers
+        eligible = frozenset(self._eligible(filter(self.members.rings.is_peer, changed)))
+        new = eligible - self._seen_peers
         self._seen_peers -= changed
-        self._seen_peers |= able
+        self._seen_peers |= eligible
         if not new or self._random.random() * len(self._seen_peers) >= ASKERS_PER_NEW_PEER:
             return False
         self._new_peers = new
         return True
 
     def choose_peers(self) -> list[NodeKey]:
-        """Up to two peers that were outside this node's network in the last round, or else seem to be by their
-        addresses. Then new peers, then any. A fleet behind one NAT would otherwise mostly ask itself."""
-        peers = list(self._able(self.members.rings.peers))
+        """Pick up to two peers that were outside in the last round, or else seem to be by their addresses. Fill up with
+        new peers, then with any. A fleet behind one NAT would otherwise mostly test itself."""
+        peers = list(self._eligible(self.members.rings.peers))
         chosen = [key for key in peers if key in self.outside][: TESTERS_PER_ROUND - 1]
-        chosen = chosen or self._sample(self._elsewhere(peers), ())[: TESTERS_PER_ROUND - 1]
+        chosen = chosen or self._sample(self._on_other_networks(peers), ())[: TESTERS_PER_ROUND - 1]
         chosen += self._sample([key for key in peers if key in self._new_peers], chosen)
         chosen += self._sample(peers, chosen)
         self._new_peers = frozenset()
         return chosen
 
     def choose_clients(self) -> list[NodeKey]:
-        return self._sample(self._able(self.members.rings.clients), ())
+        return self._sample(self._eligible(self.members.rings.clients), ())
 
-    def gateways_among(self, neighbours: Iterable[NodeKey]) -> list[NodeKey]:
-        """The testers in this node's network that can be dialled through a NAT. Empty if this node can be, too."""
+    def port_forwarded_among(self, neighbours: Iterable[NodeKey]) -> list[NodeKey]:
+        """The testers on this node's LAN that also have a public address, unless this node has one, too. Members
+        connect to them through the router, and would fail to reach this node. So they count as outside testers that
+        failed."""
         if self._own not in self.members or _has_public_ipv4(self.members[self._own].record):
             return []
         records = {key: self.members[key].record for key in neighbours if key in self.members}
@@ -108,7 +109,7 @@ class Testers:
         records = (self.members[key].record for key in self.members.rings.peers if self.is_live_peer(key))
         return sorted(record.name for record in records if record.protocol < Since.DIAL_BACKS)
 
-    def _elsewhere(self, peers: list[NodeKey]) -> list[NodeKey]:
+    def _on_other_networks(self, peers: list[NodeKey]) -> list[NodeKey]:
         """If this node has private IPv4 addresses, the peers that have none in the same networks."""
         own = _private_networks(self.members[self._own].record) if self._own in self.members else set()
         return [key for key in peers if own.isdisjoint(_private_networks(self.members[key].record))] if own else []
@@ -118,14 +119,14 @@ class Testers:
         others = [key for key in candidates if key not in chosen]
         return self._random.sample(others, min(len(others), TESTERS_PER_ROUND - len(chosen)))
 
-    def _able(self, keys: Iterable[NodeKey]) -> Iterator[NodeKey]:
+    def _eligible(self, keys: Iterable[NodeKey]) -> Iterator[NodeKey]:
         for key in keys:
             if key != self._own and key not in self.pruned and self.members[key].record.protocol >= Since.DIAL_BACKS:
                 yield key
 
 
 def _private_networks(record: Record) -> set[str]:
-    """The /24 of each private IPv4 address. A record does not tell the real size of a network."""
+    """The /24 of each private IPv4 address. A record does not have the real prefix length."""
     return {each.host.rpartition(".")[0] for each in record.gossip if "." in each.host and is_private(each.host)}
 
 
@@ -140,7 +141,7 @@ class FallbackPeer:
         self._testers = testers
         self._alone_since: float | None = None
         self._dead_peers: frozenset[NodeKey] | None = None
-        """The peers for which this node stands in. None while it does not."""
+        """The peers that were dead when the fallback began. None while it is not active."""
 
     @property
     def active(self) -> bool:
@@ -151,7 +152,7 @@ class FallbackPeer:
             self._alone_since = None
         elif self._alone_since is None:
             self._alone_since = now
-        # A new peer does not end this, because it may be another client that stands in.
+        # A new peer does not end this, because it may be another fallback peer.
         if self._dead_peers is not None and any(map(self._testers.is_live_peer, self._dead_peers)):
             self.end()
 
@@ -164,14 +165,14 @@ class FallbackPeer:
 
 
 class Reachability:
-    """Runs the rounds for the node `own`: regularly while `enabled` is set, and whenever a user asks."""
+    """Runs the rounds for the node `own`: periodically while `enabled` is set, and for the command `test-ports`."""
 
     def __init__(self, mesh: str, own: NodeKey, random: Random, entropy: Entropy) -> None:
         self._random = random
         self._entropy = entropy
         self._testers = Testers(own, random)
         self._hysteresis = Hysteresis()
-        self._doubt_backoff = Backoff(None, *INCONCLUSIVE_BACKOFF, 2 * INCONCLUSIVE_BACKOFF[1])
+        self._retry_backoff = Backoff(None, *INCONCLUSIVE_BACKOFF, 2 * INCONCLUSIVE_BACKOFF[1])
         self._fallback = FallbackPeer(self._testers)
         self._mesh = mesh
         self._round: Round | None = None
@@ -195,7 +196,6 @@ class Reachability:
 
     @property
     def is_fallback_peer(self) -> bool:
-        """Whether this node has to be a peer whatever the outcome, because all peers are dead."""
         return self._fallback.active
 
     def resume(self, outcome: Outcome, nat_address: str | None) -> None:
@@ -220,7 +220,7 @@ class Reachability:
             self._next_round_at = min(self._next_round_at, soon)
 
     def endpoints_changed(self, now: float) -> None:
-        """This host has new addresses or forwarded ports, or its configuration was reloaded."""
+        """Test again, because this host has new addresses or forwarded ports, or a new configuration."""
         self._hysteresis.endpoints_changed()
         self._had_outside_tester = False
         self._no_round_before = now + NEW_ENDPOINTS_KNOWN_AFTER
@@ -229,11 +229,11 @@ class Reachability:
         if self._round is not None:
             # The running round tests the old endpoints. It goes on only for users who wait for it.
             self._round.decides_role = False
-            if not self._round.tickets:
+            if not self._round.request_ids:
                 self._round.ends_at = now
 
     def link_restored(self, now: float) -> None:
-        """A connection was lost and made again. The reason may be that the NAT has another address."""
+        """Test again soon after a reconnection, because the NAT may have a new address."""
         if self.nat_address is not None and self._next_round_at is not None:
             soon = max(now + FIRST_ROUND_AFTER, self._last_round_at + LEAST_INTERVAL, self._no_round_before)
             self._next_round_at = min(self._next_round_at, soon)
@@ -253,15 +253,15 @@ class Reachability:
         self._round = self._new_round(self._testers.choose_peers(), schedule.now)
         return self._round.requests(self._entropy)
 
-    def test_for_user(self, ticket: int, now: float) -> list[Message]:
-        """Answer a user with the results of the running round, or of a new one. Without peers, clients are asked."""
+    def test_for_user(self, request_id: int, now: float) -> list[Message]:
+        """Reply to a request with the results of the running round, or of a new one. Without peers, clients test."""
         if self._round is not None:
-            self._round.tickets.append(ticket)
+            self._round.request_ids.append(request_id)
             return []
         peers = self._testers.choose_peers()
         self._round = self._new_round(peers or self._testers.choose_clients(), now)
         self._round.decides_role = bool(peers)
-        self._round.tickets.append(ticket)
+        self._round.request_ids.append(request_id)
         return self._round.requests(self._entropy)
 
     def add_answer(self, message: m.Received, now: float) -> None:
@@ -277,23 +277,26 @@ class Reachability:
     def _end_round(self, ended: Round, now: float) -> list[Message]:
         self._round = None
         if ended.decides_role:
-            self._evaluate(ended, now)
+            self._apply_round(ended, now)
         return ended.finish(self._testers.members, self._testers.names_of_outdated_peers())
 
-    def _evaluate(self, ended: Round, now: float) -> None:
-        outside = self._testers.outside = [key for key, result in ended.results.items() if result.outside]
-        # Testers on the same network cannot contradict an earlier tester from outside.
-        outcome = majority_outcome(ended.results.values()) if outside or not self._had_outside_tester else None
-        if not outside and (gateways := self._testers.gateways_among(ended.results)):
-            outside = self._testers.outside = gateways
-            outcome = Outcome.PRIVATE
-        if not outside and outcome is Outcome.DIALLABLE and not any(map(self._testers.is_diallable, ended.results)):
-            # These neighbours know that nobody gets into their network from outside.
-            outcome = None
-        if self._hysteresis.is_proven and Outcome.DIALLABLE in (Outcome.of_result(ended.results[k]) for k in outside):
-            outcome = Outcome.DIALLABLE
+    def _outcome_of(self, results: Mapping[NodeKey, m.DialBackResult], outside: list[NodeKey]) -> Outcome | None:
+        """None if the round is inconclusive."""
+        if self._hysteresis.is_proven and Outcome.DIALLABLE in (Outcome.of_result(results[key]) for key in outside):
+            return Outcome.DIALLABLE
+        majority = majority_outcome(results.values())
         if outside:
-            self._had_outside_tester = True
+            return majority if any(result.outside for result in results.values()) else Outcome.PRIVATE
+        # Success on the LAN proves nothing if the testers themselves are unreachable from outside.
+        is_lan_only = majority is Outcome.DIALLABLE and not any(map(self._testers.is_diallable, results))
+        # Nor can testers on the LAN contradict an earlier outside tester.
+        return None if is_lan_only or self._had_outside_tester else majority
+
+    def _apply_round(self, ended: Round, now: float) -> None:
+        outside = [key for key, result in ended.results.items() if result.outside]
+        outside = self._testers.outside = outside or self._testers.port_forwarded_among(ended.results)
+        outcome = self._outcome_of(ended.results, outside)
+        self._had_outside_tester |= bool(outside)
         if outcome is not None:
             self.last_outcome = outcome
         if outside and outcome not in (None, Outcome.DIALLABLE):
@@ -302,13 +305,13 @@ class Reachability:
         if self.enabled:
             wait = self._hysteresis.count_round(outcome, now, from_outside=bool(outside))
             if ended.inconclusive and not outside:
-                wait = min(wait, self._doubt_backoff.failed(now))
+                wait = min(wait, self._retry_backoff.failed(now))
             self._next_round_at = now + wait * self._random.uniform(1.0, 1.1)
         self._update_nat_address(ended, outcome, now)
 
     def _update_nat_address(self, ended: Round, outcome: Outcome | None, now: float) -> None:
-        """The address is dropped once it is accepted that this node cannot be dialled. It is also dropped if all
-        testers answer that they cannot tell, because this node's connections come from another address."""
+        """Adopt the address at which testers reached this node. Drop it once the node is accepted as unreachable, or if
+        no tester could run the test because this node's connections now come from another address."""
         addresses = sorted(result.unpublished for result in ended.results.values() if result.unpublished)
         if addresses:
             # A public address is preferred, because only the router's neighbours can reach a private one.

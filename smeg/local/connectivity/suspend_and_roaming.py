@@ -1,7 +1,7 @@
-"""Notices that this host has slept or moved. No other code decides that.
+"""Detects that this host was suspended or has changed networks. No other code decides that.
 
-What a host has learned about the network before a sleep or a move says nothing about the network afterwards. So each
-actor that collects such evidence forgets the evidence on `SleptOrMoved`. Times are monotonic seconds.
+Both events invalidate what the host has learned about the network, so the actors discard their path and liveness
+measurements on `SleptOrMoved`. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from smeg.local.connectivity.address_discovery import MAX_REPORTS, Address, seen
 SHORTEST_SUSPENSION = 1.0
 """Seconds. The two clocks whose difference shows a suspension are not read at the same instant."""
 LONGEST_DELAY = 8.0
-"""Seconds. A daemon that runs even later has not only been slow, and other members have given up waiting for it."""
+"""Seconds. A daemon that wakes up later than this was frozen, not merely slow, and other members have timed it out."""
 REPORTED_MOVE_INTERVAL = 60.0
-"""The shortest time in seconds between two moves that only members have reported. Some NATs give each connection
+"""The minimum seconds between two moves that are known only from members' reports. Some NATs give each connection
 another address, and a member may lie."""
 
 
@@ -29,14 +29,16 @@ class Interruptions:
         self._suspended_seconds = suspended_seconds
         self._ran_at = -inf
         self._seen_at: dict[tuple[bytes, int], Address] = {}
-        """The address that each member has reported last, by the member's CURVE key and the IP version."""
+        """The source address that each member reported last, by the member's gossip key (`curve`) and the IP
+        version."""
         self._move_reported_at = -inf
 
     def daemon_runs(self, now: float, deadline: float | None, suspended_seconds: float) -> m.SleptOrMoved | None:
-        """`deadline` is the time at which the caller had asked to run again.
+        """Record a wake-up of the daemon, which was scheduled for `deadline`. Returns an event if it was suspended.
 
-        The monotonic clock stands still while the host is suspended. It goes on while a virtual machine is paused or
-        the daemon is stopped, and then the caller runs much too late."""
+        The monotonic clock stops while the host is suspended. It keeps running while a virtual machine is paused or the
+        daemon is stopped, which shows as a very late wake-up.
+        """
         was_suspended = suspended_seconds - self._suspended_seconds >= SHORTEST_SUSPENSION
         was_stopped = deadline is not None and now - max(deadline, self._ran_at) > LONGEST_DELAY
         self._ran_at = now
@@ -53,8 +55,8 @@ class Interruptions:
         return m.SleptOrMoved(has_slept=False, has_moved=True)
 
     def address_reported(self, curve: bytes, raw: bytes, now: float) -> m.SleptOrMoved | None:
-        """A member has reported the address from which this host's connection comes. If the same member has reported
-        another address before, the router in front of this host has moved."""
+        """Record the source address that a member sees for this host. If it differs from that member's previous report,
+        the public address of this host's NAT has changed."""
         address = seen_address(raw)
         if address is None:
             return None

@@ -1,8 +1,8 @@
-"""A node that was restored from a backup catches up, and replaces the machine that made the backup.
+"""Brings a node up to date after a restore from a backup, and fences off the machine that the backup came from.
 
-The other members have the newest record and annexes of this node. So the restored node waits for these before it
-publishes anything, and copies its profile and static clients from them. Then it publishes in an annex when it was
-restored. A daemon that finds a later time there than its own runs with an older copy of the state, and ends the mesh.
+Other members have this node's newest record and annexes. So a restored node (`StoredMesh.stale`) publishes nothing
+until it has received these, and copies its profile and devices from them. It then publishes its restore time in an
+annex. A daemon that sees a later restore time than its own has the older state, and stops the mesh.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ WAIT_TIMEOUT = 10.0
 WAIT_AFTER_UPDATE = 1.0
 """Seconds to wait for more of them after the last one."""
 INTRODUCE_TO = 2
-"""How many contacts learn at once that this node was restored."""
+"""How many bootstrap peers are contacted right after the recovery."""
 
 
 class BackupRecovery:
@@ -44,8 +44,8 @@ class BackupRecovery:
         self._replicated_record: Record | None = None
         self._replicated_annexes: Mapping[str, Annex] = {}
         self._timeout_at = 0.0
-        self._twin_restored_at = 0
-        """When a twin says that it was restored. Members may no longer send this daemon the annex that says so."""
+        self._duplicate_restored_at = 0
+        """The restore time that a daemon with the same keys has reported directly. Its annex may never arrive here."""
         self._wait_until = 0.0
 
     def begin(self, now: float) -> None:
@@ -66,15 +66,15 @@ class BackupRecovery:
             case m.FactsChanged():
                 self._replicated_annexes = message.facts.annexes.get(self._node, {})
             case m.DuplicateWasRestored():
-                self._twin_restored_at = message.restored
-        has_news = self._publisher.paused and before != (self._replicated_record, self._replicated_annexes)
-        if has_news and self._lifecycle.is_member:
+                self._duplicate_restored_at = message.restored
+        has_update = self._publisher.paused and before != (self._replicated_record, self._replicated_annexes)
+        if has_update and self._lifecycle.is_member:
             self._wait_until = min(self._timeout_at, now + WAIT_AFTER_UPDATE)
 
     def why_replaced(self) -> Problem | None:
         """The problem, if this node's state was restored on another machine."""
         stored = self._committer.stored
-        if stored.stale or max(self._last_restored_at(), self._twin_restored_at) <= stored.restored:
+        if stored.stale or max(self._last_restored_at(), self._duplicate_restored_at) <= stored.restored:
             return None
         message = f"another machine has taken the place of this one in {stored.name}: a backup was restored there"
         return REPLACED.problem(message)
@@ -84,14 +84,14 @@ class BackupRecovery:
         return restored_at(self._replicated_annexes[LABEL].body) if LABEL in self._replicated_annexes else 0
 
     def finish(self) -> None:
-        """The waiting is over, or there was none. Publish from now on."""
+        """Start publishing, after the wait for newer documents if there was one."""
         if self._publisher.paused:
             self._publisher.paused = False
             self._catch_up()
         self._publisher.annexes.set(LABEL, body(self._committer.stored.restored))
 
     def _catch_up(self) -> None:
-        """Copy what this node had published after the backup: its profile, static clients and their evictions."""
+        """Copy what this node had published after the backup: its profile, its devices and its device evictions."""
         writer, stored, annexes = self._publisher.writer, self._committer.stored, self._replicated_annexes
         record = self._publisher.record
         if self._replicated_record is not None and self._replicated_record.counter > record.counter:
@@ -111,7 +111,6 @@ class BackupRecovery:
         self._committer.commit(Change(files=files, documents=(resigned.raw,), retry=True, on_saved=self._introduce))
 
     def _introduce(self, now: float) -> list[Message]:
-        """If this node was evicted after the backup, it learns that only from a member to which it introduces
-        itself."""
+        """Contact some peers. That is the only way to learn of an eviction of this node since the backup."""
         stored = self._committer.stored
         return introduce(stored, self._publisher.record, stored.contacts[:INTRODUCE_TO])

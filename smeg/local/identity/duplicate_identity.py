@@ -1,16 +1,14 @@
-"""Finds a twin: another daemon that runs with the keys of this node, for example in a clone of this machine.
+"""Detects a duplicate identity: another daemon that runs with this node's keys, for example on a cloned machine.
 
-Nothing on this host tells a clone from a machine that has moved. So a twin exists only while it answers a fresh
-challenge:
+Nothing on this host tells a clone from a machine that has moved. So a duplicate has to respond to a fresh challenge:
 
-1. When something has changed, a daemon sends a call to its witnesses (`smeg/local/identity/reflectors.py`).
-2. A witness mirrors the call to every connection that has proved the caller's key. It keeps no state.
-3. A twin answers the same way, and says for how long it has been at work. No wall clock is read.
-4. The daemon that started later gives way (`actors/node/duplicate_identity.py`). It goes on calling, and answers no
-   calls. When its calls are no longer answered, it returns, and counts as newly started.
+1. After a change, a daemon sends a challenge to a few members, its *reflectors* (`reflectors.py`).
+2. A reflector statelessly mirrors the challenge to every connection that is authenticated with the sender's key.
+3. A duplicate responds by the same route with its uptime. No wall clock is read.
+4. The younger daemon pauses (`actors/node/duplicate_identity.py`). It keeps sending challenges, but responds to none.
+   When it gets no more responses, it resumes with an uptime of zero.
 
-A daemon that was restored from a backup never gives way. The other daemon ends its membership
-(`smeg/local/identity/backup_recovery.py`).
+A daemon that was restored from a backup never pauses. The other daemon stops instead (`backup_recovery.py`).
 """
 
 from __future__ import annotations
@@ -41,53 +39,54 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, expect, pack, unpack
 
 SHORTEST_WAIT = 1.0
-"""Seconds between two calls. The time doubles with each call that follows the same change."""
+"""Seconds between two challenges. The interval doubles until the next change."""
 LONGEST_WAIT = 60.0
 ECHOES = 2
-"""After a change, a daemon calls until witnesses have mirrored so many of its calls."""
+"""After a change, challenges are repeated until reflectors have mirrored this many back to the sender."""
 PAUSED_CHALLENGE_INTERVAL = 4.0
-"""Seconds between two calls of a daemon that has given way."""
+"""The maximum seconds between two challenges of a paused daemon."""
 NONCE_LIFETIME = 10.0
-"""Seconds for which the answer to a call counts."""
+"""Seconds for which a response to a challenge is accepted."""
 RESUME_AFTER = (20.0, 25.0)
-"""Seconds without an answer after which a daemon returns. A restart of its twin takes less. The time is drawn from this
-range, so that several clones do not return together."""
+"""Seconds without a response after which a paused daemon resumes. A restart of the duplicate takes less. The time is
+drawn from this range, so that several clones do not resume together."""
 MESSAGE_RATE = 5.0
 MESSAGE_BURST = 20.0
-"""Greetings that are taken from one key."""
+"""The token bucket for each sender key, in messages per second and messages."""
 MAX_SENDERS = 1024
 MAX_PAUSED_DUPLICATES = 1024
 
 
-class _Calls(Struct):
-    """The calls in one mesh."""
+class _MeshState(Struct):
+    """The state of the challenges in one mesh."""
 
-    witnesses: m.DuplicateCheckContacts
+    config: m.DuplicateCheckContacts
+    """The reflectors, and this node's restore time and record sequence number (`counter`)."""
     last_at: float = -SHORTEST_WAIT
     wait: float = SHORTEST_WAIT
     missing_echoes: int = ECHOES
-    twin_counter: int = 0
-    """The highest counter that a twin has reported in an answer."""
+    duplicate_counter: int = 0
+    """The highest record sequence number that a duplicate has reported."""
 
-    def begin_again(self) -> None:
+    def reset_backoff(self) -> None:
         self.wait, self.missing_echoes = SHORTEST_WAIT, ECHOES
 
 
-class _Challenge(Struct):
+class _SentChallenge(Struct):
     sent_at: float
     was_mirrored: bool = False
 
 
 class Pause(Struct):
-    """The time since this daemon has given way."""
+    """The state of this daemon while it is paused."""
 
     mesh: str
-    """The mesh in which the twin was found."""
+    """The mesh in which the duplicate was found."""
     since: float
     answered_at: float
-    """When the latest call was sent that the twin has answered."""
-    patience: float
-    """Seconds without an answer after which this daemon returns."""
+    """The send time of the latest challenge that got a response."""
+    timeout: float
+    """Seconds without a response after which this daemon resumes."""
 
 
 class DuplicateDetector:
@@ -99,34 +98,34 @@ class DuplicateDetector:
         self._random = random
         self._id = random.randbytes(RANDOM_BYTES)
         self._started_at = now
-        self._calls: dict[str, _Calls] = {}
-        self._challenges: dict[bytes, _Challenge] = {}
-        self._senders = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
-        self._waiting_twins: deque[tuple[str, bytes]] = deque(maxlen=MAX_PAUSED_DUPLICATES)
-        """The meshes and ids of the twins that are known to have given way."""
+        self._meshes: dict[str, _MeshState] = {}
+        self._sent: dict[bytes, _SentChallenge] = {}
+        self._rate_limits = TokenBuckets(MESSAGE_RATE, MESSAGE_BURST, None, MAX_SENDERS)
+        self._paused_duplicates: deque[tuple[str, bytes]] = deque(maxlen=MAX_PAUSED_DUPLICATES)
+        """The mesh and the daemon id of each duplicate that is known to have paused."""
         self._used_counters: dict[str, int] = {}
-        """After a return, for each mesh that has not started again yet: the counter that the twin may have reached."""
+        """After a resume, for each mesh that has not restarted yet: the counter that the duplicate may have reached."""
         self.pause: Pause | None = None
-        """None while this daemon is at work."""
+        """None while this daemon is active."""
 
-    def set_reflectors(self, witnesses: m.DuplicateCheckContacts) -> None:
-        calls = self._calls.setdefault(witnesses.mesh, _Calls(witnesses))
-        # A daemon that has given way keeps the witnesses through which it has found its twin.
-        calls.witnesses = witnesses if self.pause is None else replace(calls.witnesses, counter=witnesses.counter)
-        calls.begin_again()
+    def set_reflectors(self, config: m.DuplicateCheckContacts) -> None:
+        state = self._meshes.setdefault(config.mesh, _MeshState(config))
+        # A paused daemon keeps the reflectors through which it has found the duplicate.
+        state.config = config if self.pause is None else replace(state.config, counter=config.counter)
+        state.reset_backoff()
 
     def link_restored(self, mesh: str) -> None:
-        """A twin may have started while this daemon was cut off."""
-        if mesh in self._calls:
-            self._calls[mesh].begin_again()
+        """Challenge again, because a duplicate may have started while this daemon was disconnected."""
+        if mesh in self._meshes:
+            self._meshes[mesh].reset_backoff()
 
     def mesh_stopped(self, mesh: str) -> None:
         if self.pause is None:
-            self._calls.pop(mesh, None)
+            self._meshes.pop(mesh, None)
 
     def receive(self, message: m.Received, now: float) -> list[Message]:
         """Raises `RemoteError`."""
-        if not self._senders.take(message.curve, now):
+        if not self._rate_limits.take(message.curve, now):
             raise RemoteError("member-rate", "the member sends too many greetings")
         kind, items = unpack(message.payload)
         (sealed,) = expect(items, MESSAGE_BYTES)
@@ -136,90 +135,93 @@ class DuplicateDetector:
                     message.mesh, message.curve, (), pack(PayloadKind.DUPLICATE_HELLO_FORWARDED, [sealed])
                 )
             ]
-        if kind is not PayloadKind.DUPLICATE_HELLO_FORWARDED or message.mesh not in self._calls:
+        if kind is not PayloadKind.DUPLICATE_HELLO_FORWARDED or message.mesh not in self._meshes:
             return []
-        calls, greeting = self._calls[message.mesh], unseal(sealed, message.mesh, self._identity)
-        if greeting.daemon == self._id:
-            self._note_echo(calls, greeting)
-        elif greeting.purpose is MessageKind.RESPONSE:
-            return self._note_answer(calls, greeting, now)
+        state, received = self._meshes[message.mesh], unseal(sealed, message.mesh, self._identity)
+        if received.daemon == self._id:
+            self._handle_echo(state, received)
+        elif received.purpose is MessageKind.RESPONSE:
+            return self._handle_response(state, received, now)
         elif self.pause is None:
-            return self._answer(calls, greeting, Contact(message.curve, ()), now)
+            return self._respond(state, received, Contact(message.curve, ()), now)
         return []
 
-    def _note_echo(self, calls: _Calls, own: IdentityMessage) -> None:
-        challenge = self._challenges.get(own.challenge)
+    def _handle_echo(self, state: _MeshState, own: IdentityMessage) -> None:
+        challenge = self._sent.get(own.nonce)
         if challenge is not None and not challenge.was_mirrored:
             challenge.was_mirrored = True
-            calls.missing_echoes -= 1
+            state.missing_echoes -= 1
 
-    def _answer(self, calls: _Calls, call: IdentityMessage, witness: Contact, now: float) -> list[Message]:
-        """A call proves nothing, because it may be an old one that somebody repeats."""
-        mesh = calls.witnesses.mesh
-        out: list[Message] = [self._greet(calls, witness, MessageKind.RESPONSE, call.challenge, now)]
-        if call.purpose is MessageKind.CHALLENGE:
-            # The caller may be the earlier daemon. Only its answer to a call from here can show that.
-            calls.begin_again()
-        elif (mesh, call.daemon) not in self._waiting_twins:
-            self._waiting_twins.append((mesh, call.daemon))
-            out.append(m.DuplicatePaused(mesh, call.counter))
+    def _respond(self, state: _MeshState, request: IdentityMessage, reflector: Contact, now: float) -> list[Message]:
+        """A challenge may be a replay, so it does not prove that a duplicate exists."""
+        mesh = state.config.mesh
+        out: list[Message] = [self._message_to(state, reflector, MessageKind.RESPONSE, request.nonce, now)]
+        if request.purpose is MessageKind.CHALLENGE:
+            # The sender may be the older daemon. Only its response to a challenge from here can show that.
+            state.reset_backoff()
+        elif (mesh, request.daemon) not in self._paused_duplicates:
+            self._paused_duplicates.append((mesh, request.daemon))
+            out.append(m.DuplicatePaused(mesh, request.counter))
         return out
 
-    def _note_answer(self, calls: _Calls, answer: IdentityMessage, now: float) -> list[Message]:
-        own, challenge = calls.witnesses, self._challenges.get(answer.challenge)
-        if challenge is None or now - challenge.sent_at > NONCE_LIFETIME or answer.restored < own.restored:
+    def _handle_response(self, state: _MeshState, response: IdentityMessage, now: float) -> list[Message]:
+        own, challenge = state.config, self._sent.get(response.nonce)
+        if challenge is None or now - challenge.sent_at > NONCE_LIFETIME or response.restored < own.restored:
             return []
-        if answer.restored > own.restored:
-            return [m.DuplicateWasRestored(own.mesh, answer.restored)]
-        calls.twin_counter = max(calls.twin_counter, answer.counter)
+        if response.restored > own.restored:
+            return [m.DuplicateWasRestored(own.mesh, response.restored)]
+        state.duplicate_counter = max(state.duplicate_counter, response.counter)
         if self.pause is not None:
             self.pause.answered_at = max(self.pause.answered_at, challenge.sent_at)
-        elif self._has_started_later(answer, challenge.sent_at, now):
+        elif self._is_younger(response, challenge.sent_at, now):
             self.pause = Pause(own.mesh, now, now, self._random.uniform(*RESUME_AFTER))
         else:
-            calls.begin_again()
+            state.reset_backoff()
         return []
 
-    def _has_started_later(self, answer: IdentityMessage, called_at: float, now: float) -> bool:
-        """The twin has measured its age between the call and now. If that leaves the order open, the ids decide."""
-        if answer.age > now - self._started_at:
+    def _is_younger(self, response: IdentityMessage, sent_at: float, now: float) -> bool:
+        """The duplicate measured its uptime between `sent_at` and now. If that leaves the order open, the ids
+        decide."""
+        if response.age > now - self._started_at:
             return True
-        return answer.age >= called_at - self._started_at and answer.daemon < self._id
+        return response.age >= sent_at - self._started_at and response.daemon < self._id
 
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
-        if self.pause is not None and schedule.is_due(self.pause.answered_at + self.pause.patience):
+        if self.pause is not None and schedule.is_due(self.pause.answered_at + self.pause.timeout):
             self.pause, self._id, self._started_at = None, self._random.randbytes(RANDOM_BYTES), now
-            for mesh, calls in self._calls.items():
-                # The twin may have skipped counters after its last answer, because this daemon had given way.
-                self._used_counters[mesh] = max(calls.twin_counter, calls.witnesses.counter) + COUNTER_SKIP
-            self._calls.clear()
-            self._challenges.clear()
+            for mesh, state in self._meshes.items():
+                # The duplicate may have raised its counter after its last response, on learning of this pause.
+                self._used_counters[mesh] = max(state.duplicate_counter, state.config.counter) + COUNTER_SKIP
+            self._meshes.clear()
+            self._sent.clear()
         out: list[Message] = []
-        for mesh, calls in self._calls.items():
+        for mesh, state in self._meshes.items():
             if mesh in self._used_counters:
                 out.append(m.DuplicatePaused(mesh, self._used_counters.pop(mesh)))
-            if calls.witnesses.contacts and schedule.is_due(self._next_call_at(calls)):
-                out += self._call(calls, now)
+            if state.config.contacts and schedule.is_due(self._next_challenge_at(state)):
+                out += self._send_challenge(state, now)
         return out
 
-    def _next_call_at(self, calls: _Calls) -> float | None:
+    def _next_challenge_at(self, state: _MeshState) -> float | None:
         if self.pause is not None:
-            return calls.last_at + min(calls.wait, PAUSED_CHALLENGE_INTERVAL)
-        return calls.last_at + calls.wait if calls.missing_echoes > 0 else None
+            return state.last_at + min(state.wait, PAUSED_CHALLENGE_INTERVAL)
+        return state.last_at + state.wait if state.missing_echoes > 0 else None
 
-    def _call(self, calls: _Calls, now: float) -> list[Message]:
-        calls.last_at, calls.wait = now, min(2 * calls.wait, LONGEST_WAIT)
-        self._challenges = {key: each for key, each in self._challenges.items() if now - each.sent_at < NONCE_LIFETIME}
-        challenge = self._random.randbytes(RANDOM_BYTES)
-        self._challenges[challenge] = _Challenge(now)
+    def _send_challenge(self, state: _MeshState, now: float) -> list[Message]:
+        state.last_at, state.wait = now, min(2 * state.wait, LONGEST_WAIT)
+        self._sent = {key: each for key, each in self._sent.items() if now - each.sent_at < NONCE_LIFETIME}
+        nonce = self._random.randbytes(RANDOM_BYTES)
+        self._sent[nonce] = _SentChallenge(now)
         purpose = MessageKind.CHALLENGE if self.pause is None else MessageKind.PAUSED_CHALLENGE
-        return [self._greet(calls, witness, purpose, challenge, now) for witness in calls.witnesses.contacts]
+        return [self._message_to(state, reflector, purpose, nonce, now) for reflector in state.config.contacts]
 
-    def _greet(self, calls: _Calls, witness: Contact, purpose: MessageKind, challenge: bytes, now: float) -> Message:
-        own, mesh = calls.witnesses, calls.witnesses.mesh
-        greeting = IdentityMessage(purpose, self._id, challenge, now - self._started_at, own.restored, own.counter)
-        # A connection with this node's own key leads straight to the twin.
-        kind = PayloadKind.DUPLICATE_HELLO_FORWARDED if witness.curve == self._curve else PayloadKind.DUPLICATE_HELLO
-        payload = pack(kind, [seal(greeting, mesh, self._identity)])
-        return m.SendToKeyHolders(mesh, witness.curve, witness.endpoints, payload)
+    def _message_to(
+        self, state: _MeshState, reflector: Contact, purpose: MessageKind, nonce: bytes, now: float
+    ) -> Message:
+        own, mesh = state.config, state.config.mesh
+        message = IdentityMessage(purpose, self._id, nonce, now - self._started_at, own.restored, own.counter)
+        # A connection with this node's own key leads straight to the duplicate.
+        kind = PayloadKind.DUPLICATE_HELLO_FORWARDED if reflector.curve == self._curve else PayloadKind.DUPLICATE_HELLO
+        payload = pack(kind, [seal(message, mesh, self._identity)])
+        return m.SendToKeyHolders(mesh, reflector.curve, reflector.endpoints, payload)

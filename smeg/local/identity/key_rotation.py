@@ -1,12 +1,11 @@
-"""Replaces the WireGuard key of this node when its user asks for it.
+"""Rotates this node's WireGuard key, for `smeg-cli rotate-key`.
 
-The node makes a new key and asks in an annex for a certificate that names it. An admin's daemon signs one (`renewer`).
-When `own_certificate` has found it, the node saves it with both keys, and its actors start again from what is on disk.
-So it makes no difference whether the daemon is killed in between. For a while the node has an interface for each of the
-two keys.
+The node generates a key (`planned`) and publishes a certificate request in an annex. An admin's daemon signs the
+certificate. When `own_certificate.py` finds it, the node saves it with both keys and restarts the mesh's actors from
+the disk, so a crash in between is harmless. During the overlap the node has one interface for each key.
 
-If somebody has stolen the former key, the user can end it early. Then the node asks for a certificate that does not
-name it.
+If the old key (`former`) was stolen, the user can end the overlap early. The node then requests a certificate without
+it.
 """
 
 from __future__ import annotations
@@ -32,9 +31,9 @@ from smeg.schedule import Schedule
 
 DAY = 24 * 3600
 CHECK_INTERVAL = 30.0
-"""Seconds between two checks whether the former key can be forgotten."""
+"""Seconds between two checks whether the old key can be deleted."""
 KEEP_FORMER_KEY = 120
-"""Seconds for which the former key stays on disk after its end, because its interface has to be removed first."""
+"""Seconds for which the old key stays on disk after it expires, because its interface has to be removed first."""
 
 
 class KeyRotation(Behaviour):
@@ -52,11 +51,11 @@ class KeyRotation(Behaviour):
             self._listen_port = message.listen_port
 
     def publish_request(self) -> None:
-        """Publish an annex that asks for a certificate with the planned key, or for one without the former key if that
-        is to end early. If neither is wanted, withdraw the annex."""
+        """Publish the annex that requests a certificate with the new key, or without the old key if the overlap was
+        ended early. If neither is wanted, withdraw the annex."""
         stored = self._committer.stored
         wanted = stored.planned
-        if wanted is None and self._ends_early():
+        if wanted is None and self._is_overlap_cut_short():
             wanted = PlannedKey(stored.wireguard, 0)
         body = b""
         if wanted is not None:
@@ -64,17 +63,17 @@ class KeyRotation(Behaviour):
             body = KeyRequest(x25519_public(wanted.secret), proof, self._listen_port, wanted.overlap).body()
         self._publisher.annexes.set(LABEL, body)
 
-    def _ends_early(self) -> bool:
-        """Whether the user has ended the former key early, but this node's certificate still names it."""
-        kept, signed = self._committer.stored.former, self._publisher.certified.former
-        return kept is not None and signed is not None and kept.until <= self._wall() < signed.until
+    def _is_overlap_cut_short(self) -> bool:
+        """Whether the user has ended the overlap early, but this node's certificate still lists the old key."""
+        kept, certified_former = self._committer.stored.former, self._publisher.certified.former
+        return kept is not None and certified_former is not None and kept.until <= self._wall() < certified_former.until
 
     @method_handles(ROTATE_KEY)
     def rotate_key(self, arguments: RotateKeyRequest) -> Change[Rotated]:
-        """Plan a new WireGuard key, as the user asks. Raises `LocalError`."""
+        """Start a rotation, or end the overlap of the last one. Raises `LocalError`."""
         stored = self._committer.stored
         if arguments.get("end_old") is True:
-            return self._end_former()
+            return self._end_overlap()
         if stored.planned is not None:
             return Change(response={**self._response(stored.planned), "already": True, "changed": False})
         if stored.statics:
@@ -95,11 +94,11 @@ class KeyRotation(Behaviour):
         planned = PlannedKey(new_secret(self._context.entropy), arguments.get("overlap", DAY))
         return self._change_keys(replace(stored, planned=planned), self._response(planned))
 
-    def _end_former(self) -> Change[Rotated]:
-        """End the former key early, as the user asks. Raises `LocalError`."""
+    def _end_overlap(self) -> Change[Rotated]:
+        """End the overlap early. Raises `LocalError`."""
         stored, wall = self._committer.stored, self._wall()
-        former, signed = stored.former, self._publisher.certified.former
-        if former is None or signed is None or signed.until <= wall:
+        former, certified_former = stored.former, self._publisher.certified.former
+        if former is None or certified_former is None or certified_former.until <= wall:
             message = f"this node has only one key in {stored.name}"
             raise LocalError("no-old-key", message, "`smeg-cli rotate-key` replaces it")
         response: Rotated = {
@@ -121,7 +120,7 @@ class KeyRotation(Behaviour):
         return Change(files=files, response=response, on_saved=saved)
 
     def _signer_name(self) -> str:
-        """The name of the node that signs a new certificate for this one when asked. Raises `LocalError`."""
+        """The name of the admin node that will sign the new certificate. Raises `LocalError`."""
         directory = self._directory
         admin_nodes, all_members = directory.admin_nodes(), directory.all_members()
         key = directory.own if directory.own in admin_nodes else directory.first_admin_up()
@@ -155,8 +154,7 @@ class KeyRotation(Behaviour):
         return f"{seconds // 3600} h" if seconds >= 2 * 3600 else f"{seconds // 60 + 1} min"
 
     def switch_key(self, admission: tuple[bytes, ...], certified: CertifiedNode) -> Change[Rotated]:
-        """An admin has signed a certificate for the planned key. Save it with both keys, then have the actors of the
-        mesh restarted."""
+        """Save the certificate for the new key together with both keys, then restart the actors of the mesh."""
         stored = self._committer.stored
         assert stored.planned is not None
         until = certified.former.until if certified.former is not None else self._wall()
@@ -171,10 +169,10 @@ class KeyRotation(Behaviour):
         return Change(files=changed, on_saved=lambda now: [m.MeshRekeyed(stored.id)])
 
     def act(self, schedule: Schedule) -> list[Message]:
-        """Forget the former key some time after its end."""
+        """Delete the old key some time after it has expired."""
         stored = self._committer.stored
         if stored.former is not None and not self._committer.is_writing_files and schedule.is_due(self._check_at):
             self._check_at = schedule.now + CHECK_INTERVAL
-            if self._wall() >= stored.former.until + KEEP_FORMER_KEY and not self._ends_early():
+            if self._wall() >= stored.former.until + KEEP_FORMER_KEY and not self._is_overlap_cut_short():
                 self._committer.commit(self._change_keys(replace(stored, former=None)))
         return []

@@ -1,4 +1,4 @@
-"""Alarms about this node's own membership: its certificate ends soon, or it is no longer a member."""
+"""Reports problems with this node's own membership: its certificate expires soon, or it is no longer a member."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from smeg.problems.members import (
 from smeg.schedule import Schedule
 
 WARNING_PERIOD = 30 * DAY
-"""In seconds. The user is warned if the certificate ends within this time, because an admin should have renewed it."""
+"""In seconds. An admin should have renewed the certificate before it gets this close to its expiry."""
 CHECK_INTERVAL = 600.0
 """Seconds between two checks of the certificate."""
 _PROBLEMS = {
@@ -50,8 +50,7 @@ _PROBLEMS = {
 
 
 def problem_of(verdict: Verdict, mesh: str) -> Problem | None:
-    """The problem that a verdict on this node means for its user. None if there is nothing to do, or if the node was
-    removed."""
+    """The problem to show for this node's membership status (`verdict`). None for a member, and for a removed node."""
     texts = _PROBLEMS.get(verdict)
     if texts is None:
         return None
@@ -59,13 +58,13 @@ def problem_of(verdict: Verdict, mesh: str) -> Problem | None:
     return kind.problem(message.format(mesh=mesh), mesh=mesh)
 
 
-def _end_text(expires: int, wall: int) -> str:
+def _expiry_text(expires: int, wall: int) -> str:
     return f"{'ended' if expires <= wall else 'ends'} on {utc_time(expires):%Y-%m-%d}"
 
 
 def expiry_warning(mesh: str, expires: int, wall: int, *, time_limited: bool, outdated: Collection[str]) -> Problem:
-    """Times are in seconds since 1970. `outdated` are the names of members that run releases 1 and 2."""
-    end = _end_text(expires, wall)
+    """Times are in Unix seconds. `outdated` are the names of members that run release 1 or 2."""
+    end = _expiry_text(expires, wall)
     if time_limited:
         return MEMBERSHIP_ENDING.problem(f"this node's membership of {mesh} {end}", "limited", mesh=mesh)
     message = f"no admin of {mesh} has renewed the certificate of this node, which {end}"
@@ -85,7 +84,7 @@ class MembershipAlarms(Behaviour):
         self._warning: Problem | None = None
         self._check_at: float | None = None
         self.has_left = False
-        """Whether the node has signed that it leaves, but was stopped before it had finished."""
+        """Whether the node has signed a leave, but was stopped before completing it."""
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.MembersChanged):
@@ -104,7 +103,7 @@ class MembershipAlarms(Behaviour):
             raise LocalError(problem.code, problem.message, hint)
 
     def why_removed(self) -> Problem | None:
-        """Why this node was removed. None if it has left by itself."""
+        """Why this node was removed. None if it has left voluntarily."""
         if self.has_left:
             return None
         if self._verdict is Verdict.ENDED:
@@ -113,9 +112,9 @@ class MembershipAlarms(Behaviour):
         return EVICTED.problem(f"an admin evicted this node from {self._name}")
 
     def act(self, schedule: Schedule) -> list[Message]:
-        """Warn the user if the certificate is about to end. The warning is over as soon as it is renewed."""
+        """Warn the user while the certificate is about to expire."""
         certified, wall = self._context.publisher.certified, self._context.wall()
-        # A node that is already out has another alarm.
+        # A node that is no longer a member has another problem.
         if certified.expires - wall >= WARNING_PERIOD or self._verdict is not Verdict.MEMBER:
             self._warning = None
         elif schedule.is_due(self._check_at):
@@ -128,11 +127,11 @@ class MembershipAlarms(Behaviour):
         return []
 
     def _admin_warning(self, wall: int) -> Problem | None:
-        """A warning if no admin can renew certificates, because the admins' own certificates end, too."""
+        """A warning if no admin can renew certificates, because the admins' own certificates expire, too."""
         last = max((admin.grant.expires for admin in self._context.directory.admins), default=None)
         if last is None or last - wall >= WARNING_PERIOD:
             return None
-        end = _end_text(last, wall)
+        end = _expiry_text(last, wall)
         message = (
             f"the certificate of the last admin of {self._name} {end}; after that, members stay connected, but nobody "
             "can join"

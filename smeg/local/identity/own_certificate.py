@@ -1,7 +1,8 @@
-"""This node adopts a newer certificate as soon as an admin offers one (`renewer`).
+"""Adopts a renewed certificate for this node as soon as an admin offers one in an annex
+(`smeg/local/admin/certificate_renewal.py`).
 
-The certificate is saved and published together with a record that names it. The other members check it like any other
-credential. If it is for a new WireGuard key, `key_rotation` takes over.
+The certificate is saved and published together with a new node record that refers to it. If it certifies a new
+WireGuard key (`StoredMesh.planned`), `key_rotation.py` takes over.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ from smeg.schedule import Schedule
 class _Offer(Struct, frozen=True):
     renewed_at: int
     admission: tuple[bytes, ...]
-    """The admin's certificate, and the new one of this node."""
+    """The certificate chain: the admin's certificate, then the new one of this node."""
     certified: CertifiedNode
 
 
@@ -55,11 +56,11 @@ class OwnCertificate(Behaviour):
         if not self._has_to_wait(schedule.now) and schedule.is_due(self._check_at):
             self._check_at = None
             if (offer := self._newest_offer()) is not None:
-                self._committer.commit(replace(self._adopt(offer), on_failed=self._keep_old))
+                self._committer.commit(replace(self._adopt(offer), on_failed=self._roll_back))
         return []
 
     def _has_to_wait(self, now: float) -> bool:
-        """A new key restarts the actors of the mesh, which would interrupt the commands that are not answered yet."""
+        """A new key restarts the actors of the mesh, which would interrupt pending commands."""
         context = self._context
         if self._committer.stored.planned is None:
             return self._committer.is_writing_files
@@ -74,34 +75,34 @@ class OwnCertificate(Behaviour):
         return Change(
             files=replace(self._committer.stored, admission=offer.admission),
             documents=(*offer.admission, self._publisher.sign_record()),
-            on_saved=self._adopted,
+            on_saved=self._on_adopted,
         )
 
-    def _adopted(self, now: float) -> list[Message]:
+    def _on_adopted(self, now: float) -> list[Message]:
         stored, credential = self._committer.stored, self._publisher.certified.credential
         self._key_rotation.publish_request()
         return [m.MayAdmit(stored.id, credential), m.OwnCertificates(stored.id, stored.admission)]
 
-    def _keep_old(self, problem: Problem, now: float) -> list[Message]:
-        """The newer certificate could not be saved. Continue with the old one, and try again later."""
+    def _roll_back(self, problem: Problem, now: float) -> list[Message]:
+        """Roll back to the old certificate because the new one could not be saved, and retry later."""
         stored = self._committer.stored
         self._publisher.writer.certified = verify_admission(stored.id, stored.admission, self._verifier)
         self._check_at = now + RETRY_AFTER
         return []
 
     def _newest_offer(self) -> _Offer | None:
-        """The newest offer that is newer than this node's certificate, and names keys that this node has."""
+        """The newest offer that is newer than this node's certificate, and certifies keys that this node has."""
         offers = list(self._offers())
         if not offers:
             return None
         stored, current = self._committer.stored, self._publisher.certified
         own = (each for each in map(self._verifier.read, stored.admission) if isinstance(each, NodeCertificate))
-        since = max((renewed_at(each) for each in own if each.key == current.node), default=0)
+        last_renewed = max((renewed_at(each) for each in own if each.key == current.node), default=0)
         planned = x25519_public(stored.planned.secret) if stored.planned is not None else None
         usable = (
             offer
             for offer in offers
-            if offer.renewed_at > since
+            if offer.renewed_at > last_renewed
             and (offer.certified.node, offer.certified.curve) == (current.node, current.curve)
             and offer.certified.wireguard in (current.wireguard, planned)
         )

@@ -1,6 +1,7 @@
-"""Once a month this node writes a presence report into its record: the date, and the members that it sees.
+"""Writes a monthly presence report into this node's record: the date, and when it last saw some other members.
 
-Other members need this only if no admin's daemon is up for a year (`smeg.membership.presence`).
+If no admin's daemon is up to renew certificates, members use these reports to expire nodes that have been absent for a
+year (`smeg.membership.presence`).
 """
 
 from __future__ import annotations
@@ -24,10 +25,10 @@ from smeg.membership.presence import MONTH
 from smeg.schedule import Schedule
 
 LONG_ABSENCE = 3 * MONTH
-"""In days. If this node was off for longer, its uninterrupted presence begins again."""
+"""In days. A longer downtime resets `PresenceReport.since`."""
 STARTUP_GRACE = 10.0
-"""Seconds after a start in which a node may not know yet which members are off. Each new report is checked once more
-after the same time."""
+"""Seconds after a start in which a node may not know yet which members are offline. Each new report is rechecked after
+the same time."""
 
 
 class PresenceReporter(Behaviour):
@@ -44,9 +45,9 @@ class PresenceReporter(Behaviour):
         self._clock_was_wrong = False
         """Whether the clock was wrong at the start. Then it is unknown for how long this node was off."""
         self._needs_recheck = False
-        """Whether some of the members in the last report may be off."""
+        """Whether the last report may list offline members as seen."""
         self._previously_seen: Mapping[bytes, int] = {}
-        """`PresenceReport.seen` of the report before."""
+        """`PresenceReport.seen` of the previous report."""
         self._check_at: float | None = None
         self._no_check_before = 0.0
 
@@ -63,7 +64,7 @@ class PresenceReporter(Behaviour):
         before = writer.record
         report = read_presence_report(before.presence_report) if before is not None else None
         if report is None:
-            # A node that ran an older version was there, although its record does not say so.
+            # Older versions write no report, so assume that the node has been present since it joined.
             self._up_since = self._admission_day
             report = PresenceReport(max(today, self._admission_day), self._up_since)
         else:
@@ -97,7 +98,7 @@ class PresenceReporter(Behaviour):
 
     def _today(self) -> int | None:
         """The date in days since 1970. If this host's clock is certainly behind, it is the second latest date in the
-        members' records. None if that date is too early, too."""
+        members' reports. None if that date is too early, too."""
         today = self._wall() // DAY
         if today >= self._admission_day:
             return today
@@ -105,7 +106,8 @@ class PresenceReporter(Behaviour):
         return days[0] if days and days[0] >= self._admission_day else None
 
     def _last_seen_days(self, today: int) -> dict[bytes, int]:
-        """`PresenceReport.seen`: the day on which each of the next members in the order of keys was last seen."""
+        """`PresenceReport.seen`: by key prefix, the day on which each of this node's successors in key order was last
+        seen."""
         members = self._directory.members.ranks.keys
         own = bisect_left(members, self._own)
         seen_days: dict[bytes, int] = {}
@@ -121,17 +123,16 @@ class PresenceReporter(Behaviour):
         return {**seen_days, self._own[:KEY_PREFIX_BYTES]: today}
 
     def _last_seen(self, node: NodeKey, today: int) -> int | None:
-        """The last day on which a member was there, as far as is known."""
+        """The last day on which a member is known to have been online."""
         if self._directory.is_up(node):
             return today
         report = read_presence_report(self._directory.members[node].record.presence_report)
-        # The date in the member's own record counts for a month, because the other nodes may not have checked in this
-        # time.
+        # Trust the member's own report for a month, because other nodes may not have checked during that time.
         own_day = report.day if report is not None and 0 <= today - report.day < MONTH else 0
         prefix = node[:KEY_PREFIX_BYTES]
         if prefix in self._previously_seen:
             return max(own_day, self._previously_seen[prefix])
-        # This node has not named the member before, but others may have seen it.
+        # This node has not listed the member before, but others may have seen it.
         return max([own_day, *(each.seen.get(prefix, 0) for each in self._reports())]) or None
 
     def _reports(self) -> list[PresenceReport]:

@@ -1,14 +1,13 @@
-"""This node's profile: its alias, its description and its services, as commands and the configuration set them.
+"""Sets this node's profile (alias, description and services) from commands and from the configuration.
 
-The profile is a field of this node's record. So a command signs a new record, and `committer` writes and publishes it.
-Every member then has the profile in its `MembersChanged`, from which `smeg/names/index.py` makes the DNS names.
+The profile is a field of the node's signed record, so each change publishes a new record. Every member derives DNS
+names from it (`smeg/names/index.py`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from functools import reduce
-from typing import cast
 
 from smeg import messages as m
 from smeg.commands.profile import (
@@ -44,12 +43,12 @@ RETRY_AFTER_SECONDS = 10.0
 
 
 class OwnProfile(Behaviour):
-    """The mesh's files keep only what commands have set. The record has the configured values on top of that."""
+    """The mesh's files keep only what commands have set. The published profile has the configured values on top."""
 
     def __init__(self, context: MeshContext, settings: MeshSettings) -> None:
         self._context = context
         self._settings = settings
-        self._granted_alias = ""
+        self._checked_alias = ""
         """A configured alias that no other member had when it was checked."""
         self._apply_at: float | None = 0.0
         self._problem: Problem | None = None
@@ -57,8 +56,8 @@ class OwnProfile(Behaviour):
     # The configuration.
 
     def resume(self, record: Record | None) -> None:
-        """An alias from before this start is not checked again."""
-        self._granted_alias = record.profile.alias if record is not None else ""
+        """Keep the alias from before this start without checking it again."""
+        self._checked_alias = record.profile.alias if record is not None else ""
 
     def for_first_record(self) -> NodeProfile:
         try:
@@ -68,9 +67,9 @@ class OwnProfile(Behaviour):
             return self._context.committer.stored.profile
 
     def _with_configured(self, profile: NodeProfile) -> NodeProfile:
-        """Raises `ValueError` if that is too much for a profile."""
+        """Raises `ValueError` if the result exceeds the limits of a profile."""
         if alias := self._settings.alias:
-            profile = replace(profile, alias=alias if alias == self._granted_alias else "")
+            profile = replace(profile, alias=alias if alias == self._checked_alias else "")
         return reduce(NodeProfile.with_service, self._settings.services, profile)
 
     def update(self, message: Message, now: float) -> None:
@@ -85,20 +84,20 @@ class OwnProfile(Behaviour):
             or not schedule.is_due(self._apply_at)
         ):
             return []
-        self._problem = self._apply()
+        self._problem = self._apply_configuration()
         self._apply_at = None if self._problem is None else schedule.now + RETRY_AFTER_SECONDS
         return []
 
-    def _apply(self) -> Problem | None:
+    def _apply_configuration(self) -> Problem | None:
         """Put as much of the configuration into the next record as possible. Returns why something is missing."""
         context, alias = self._context, self._settings.alias
         failure = None
-        if alias != self._granted_alias:
+        if alias != self._checked_alias:
             try:
-                self._granted_alias = ""
+                self._checked_alias = ""
                 if alias:
                     _check_alias_is_free(context, alias)
-                self._granted_alias = alias
+                self._checked_alias = alias
             except LocalError as error:
                 failure = error.problem
         try:
@@ -124,15 +123,15 @@ class OwnProfile(Behaviour):
     @method_handles(PUT_ALIAS)
     def put_alias(self, arguments: AliasRequest) -> Change[ChangedAlias]:
         before = self._context.committer.stored.profile.alias
-        change = cast("Change[ChangedAlias]", self._change_alias(label_or_text(arguments["alias"])))
-        if change.response is not None:
-            change.response["replaced"] = before if change.response["changed"] else ""
-        return change
+        change = self._change_alias(label_or_text(arguments["alias"]))
+        assert change.response is not None
+        response: ChangedAlias = {**change.response, "replaced": before if change.response["changed"] else ""}
+        return Change(files=change.files, documents=change.documents, response=response, on_failed=change.on_failed)
 
     def _change_alias(self, alias: str) -> Change[ChangedProfile]:
         if not self._settings.alias:
             return self._change(PUT_ALIAS.name, lambda profile: replace(profile, alias=alias))
-        if alias != self._settings.alias or alias != self._granted_alias:
+        if alias != self._settings.alias or alias != self._checked_alias:
             raise set_in_configuration_error("alias", "the alias of this node")
         return self._change(PUT_ALIAS.name, lambda profile: profile)
 
@@ -144,14 +143,14 @@ class OwnProfile(Behaviour):
 
     @method_handles(SET_SERVICE)
     def set_service(self, arguments: SetServiceRequest) -> Change[ChangedProfile]:
-        def revised(profile: NodeProfile) -> NodeProfile:
+        def edit(profile: NodeProfile) -> NodeProfile:
             service = read_service(arguments["service"])
             if service in self._settings.services:
                 return profile
             self._check_not_configured(service.name, service.protocol)
             return profile.with_service(service)
 
-        return self._change(SET_SERVICE.name, revised)
+        return self._change(SET_SERVICE.name, edit)
 
     @method_handles(DELETE_SERVICE)
     def delete_service(self, arguments: DeleteServiceRequest) -> Change[ChangedProfile]:
@@ -163,10 +162,10 @@ class OwnProfile(Behaviour):
         if any(each.name == name and protocol in (None, each.protocol) for each in self._settings.services):
             raise set_in_configuration_error("services", f"the service {name}")
 
-    def _change(self, command: str, revised: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedProfile]:
+    def _change(self, command: str, edit: Callable[[NodeProfile], NodeProfile]) -> Change[ChangedProfile]:
         publisher, stored = self._context.publisher, self._context.committer.stored
         try:
-            profile = revised(stored.profile)
+            profile = edit(stored.profile)
             published = self._with_configured(profile)
         except ValueError as error:
             raise LocalError("bad-argument", str(error), f"see `smeg-cli {command} --help`") from error
@@ -187,7 +186,7 @@ class OwnProfile(Behaviour):
 
 
 def _check_alias_is_free(context: MeshContext, alias: str) -> None:
-    """Raise `LocalError` if the alias is a name that an admin has given, or the alias or name of another member."""
+    """Raise `LocalError` if the alias is the name of a DNS record, or the alias or name of another member."""
     directory = context.directory
     directory.facts.settings.given_names.check_is_free(alias, directory.mesh_name, "alias-taken")
     own = directory.members.get(directory.own)
@@ -209,8 +208,8 @@ def _check_alias_is_free(context: MeshContext, alias: str) -> None:
 
 
 def _without(profile: NodeProfile, name: str, protocol: str | None) -> NodeProfile:
-    gone = {(name.lower(), each) for each in PROTOCOLS if protocol in (None, each)}
-    kept = tuple(service for service in profile.services if service.name_and_protocol not in gone)
+    removed = {(name.lower(), each) for each in PROTOCOLS if protocol in (None, each)}
+    kept = tuple(service for service in profile.services if service.name_and_protocol not in removed)
     if kept == profile.services:
         announced = ", ".join("/".join(service.name_and_protocol) for service in profile.services) or "none"
         raise LocalError(

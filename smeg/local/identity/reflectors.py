@@ -1,8 +1,9 @@
-"""Chooses the witnesses through which this daemon looks for a twin (`smeg/local/identity/duplicate_identity.py`).
+"""Chooses the *reflectors*: members that mirror this daemon's challenges to any other daemon with the same keys
+(`duplicate_identity.py`).
 
-Witnesses are members whose connections this node watches. A twin watches the same members, so they have a connection
-with both daemons. There may be no such member, as for the only peer of a mesh. So the twin is also dialled directly,
-at the endpoints in a record of this node that this daemon has not written.
+They are taken from the members that this node's failure detector monitors. A duplicate monitors the same members, so
+they are connected to both daemons. There may be no such member, as for the only peer of a mesh. So the duplicate is
+also dialled directly, at the endpoints in a *foreign* record: a record of this node that this daemon did not write.
 """
 
 from __future__ import annotations
@@ -20,35 +21,34 @@ from smeg.schedule import Schedule
 
 MAX_REFLECTORS = 3
 DIAL_DIRECTLY_FOR = 60.0
-"""Seconds for which the endpoints of such a record are tried. They may only be where this machine was before."""
+"""Seconds for which the endpoints of a foreign record are tried. They may just be this machine's former address."""
 
 
 class ReflectorChoice(Behaviour):
     def __init__(self, context: MeshContext) -> None:
         self._context = context
-        self._watched: tuple[NodeKey, ...] = ()
-        self._witnesses: list[Contact] | None = None
-        """None if the watched members or their records have changed. A peer may watch thousands of members."""
+        self._monitored: tuple[NodeKey, ...] = ()
+        self._reflectors: list[Contact] | None = None
+        """Cached, because a peer may monitor thousands of members. None after a change."""
         self._foreign_hash = b""
-        """The hash of the latest record of this node that this daemon has not written."""
-        self._elsewhere: tuple[Endpoint, ...] = ()
-        """The endpoints in that record."""
-        self._elsewhere_until: float | None = None
+        """The hash of the latest foreign record."""
+        self._foreign_endpoints: tuple[Endpoint, ...] = ()
+        self._foreign_until: float | None = None
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.MonitoredMembers | m.MembersChanged):
-            self._witnesses = None
+            self._reflectors = None
         match message:
             case m.MonitoredMembers():
-                self._watched = message.members
+                self._monitored = message.members
             case m.MembersChanged() if (own := message.members.get(self._context.directory.own)) is not None:
-                if own.record.hash != self._foreign_hash and self._is_written_elsewhere(own):
+                if own.record.hash != self._foreign_hash and self._is_foreign(own):
                     self._foreign_hash = own.record.hash
-                    self._elsewhere = own.record.gossip if own.role is Role.PEER else ()
-                    self._elsewhere_until = now + DIAL_DIRECTLY_FOR if self._elsewhere else None
+                    self._foreign_endpoints = own.record.gossip if own.role is Role.PEER else ()
+                    self._foreign_until = now + DIAL_DIRECTLY_FOR if self._foreign_endpoints else None
 
-    def _is_written_elsewhere(self, own: Member) -> bool:
-        """The first record comes from the disk, which may be a copy."""
+    def _is_foreign(self, own: Member) -> bool:
+        """The first record counts as foreign, because it comes from a disk that may be a copy."""
         if not self._context.lifecycle.is_member:
             return not self._foreign_hash
         written = self._context.publisher.record
@@ -56,27 +56,27 @@ class ReflectorChoice(Behaviour):
 
     def act(self, schedule: Schedule) -> list[Message]:
         stored = self._context.committer.stored
-        if schedule.is_due(self._elsewhere_until):
-            self._elsewhere, self._elsewhere_until = (), None
+        if schedule.is_due(self._foreign_until):
+            self._foreign_endpoints, self._foreign_until = (), None
         if stored.stale:
             return []
-        if self._witnesses is None:
-            self._witnesses = self._members()
-        contacts = (*self._witnesses, *self._own_contact())
+        if self._reflectors is None:
+            self._reflectors = self._choose()
+        contacts = (*self._reflectors, *self._direct_contact())
         return [m.DuplicateCheckContacts(stored.id, contacts, stored.restored, self._context.publisher.record.counter)]
 
-    def _members(self) -> list[Contact]:
-        """Peers come first, because a daemon that has given way can still dial them."""
+    def _choose(self) -> list[Contact]:
+        """Prefer peers, because a paused daemon can still dial them."""
         members = self._context.directory.members
-        watched = (members[key] for key in self._watched if key in members)
-        able = [member for member in watched if member.record.protocol >= Since.TWINS]
-        able.sort(key=lambda member: (member.role is not Role.PEER, member.key))
+        monitored = (members[key] for key in self._monitored if key in members)
+        eligible = [member for member in monitored if member.record.protocol >= Since.TWINS]
+        eligible.sort(key=lambda member: (member.role is not Role.PEER, member.key))
         return [
             Contact(member.certified.curve, member.record.gossip if member.role is Role.PEER else ())
-            for member in able[:MAX_REFLECTORS]
+            for member in eligible[:MAX_REFLECTORS]
         ]
 
-    def _own_contact(self) -> list[Contact]:
+    def _direct_contact(self) -> list[Contact]:
         publisher = self._context.publisher
-        endpoints = tuple(each for each in self._elsewhere if each not in publisher.writer.wanted.gossip)
+        endpoints = tuple(each for each in self._foreign_endpoints if each not in publisher.writer.wanted.gossip)
         return [Contact(publisher.certified.curve, endpoints)] if endpoints else []

@@ -1,7 +1,6 @@
-"""The annex in which a node says when its state was last restored from a backup.
+"""Encodes the annex in which a node publishes when its state was last restored from a backup.
 
-Of two machines with copies of one state, the one that was restored later is the node. The other one ends its
-membership.
+If two machines have copies of one state, the one that was restored later wins, and the other one stops.
 """
 
 from __future__ import annotations
@@ -12,7 +11,7 @@ LABEL = "restored"
 
 
 def body(at: int) -> bytes:
-    """The body of the annex. `at` is in seconds since 1970, or 0 if the state was never restored."""
+    """`at` is in Unix seconds, or 0 if the state was never restored."""
     return str(at).encode() if at else b""
 
 
