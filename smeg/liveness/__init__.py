@@ -1,17 +1,15 @@
-"""Finds out which members of a mesh are alive. It removes nobody from the mesh. `docs/internals/protocol.md` has the
-terms.
+"""Detects which members of a mesh have failed, in the style of SWIM and Rapid. It never removes a member from the mesh.
 
-A peer loses power. `core.py` passes messages and time to these parts:
+Hash rings assign each member a few *observers*, which monitor its heartbeats. When a peer loses power:
 
-1. Its observers miss its heartbeats, and ping it (`probes.py`, `monitored_member.py`). They ping other members, too, to
+1. Its observers miss its heartbeats and ping it (`probes.py`, `monitored_member.py`). They also ping other members, to
    rule out that their own link is down (`local_health.py`).
-2. At the timeout they suspect it. When enough of them agree, `failure_detector.py` declares it dead.
-3. `dissemination.py` floods that to all members, and `anti_entropy.py` repairs what the flood has missed.
-4. On each member, `member_states.py` marks it as pruned, and the other actors get `LivenessChanged`.
-5. When the peer is back, it hears of its death and refutes it with a higher incarnation.
+2. At the timeout they suspect the peer. When a quorum of them agrees, `failure_detector.py` declares it dead.
+3. `dissemination.py` floods that update to all members, and `anti_entropy.py` repairs what the flood has missed.
+4. On each member, `member_states.py` marks the peer as pruned, and the other actors get `LivenessChanged`.
+5. When the peer is back, it learns that it was declared dead, and refutes that with a higher incarnation number.
 
-If all that fails, the refresh finds it: the leader starts epochs (`leader.py`), and `epochs.py` prunes a member that
-has answered none of the last three.
-
-`smeg/model/timeouts.py` says why a node that is short of CPU declares no false failures.
+The fallback is the *refresh*, a mesh-wide roll call in numbered rounds (epochs). The leader starts each epoch
+(`leader.py`), and `epochs.py` has a member pruned that misses three in a row. `core.py` drives all these parts, and
+`smeg/model/timeouts.py` explains how a node that is short of CPU avoids false positives.
 """

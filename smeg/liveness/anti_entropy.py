@@ -1,7 +1,7 @@
-"""Compares the two digests in a heartbeat with this node's own, and has a lasting difference repaired.
+"""Compares the two digests in a heartbeat with this node's own, and triggers a repair if one stays different.
 
-One digest stands for the replica of the membership documents, which the Membership actor repairs. The other stands for
-the members that are reported dead, which `Dissemination` repairs.
+One digest (`root`) covers the replica of the membership documents, which the Membership actor repairs. The other
+(`states`) covers the members that are reported dead, which `Dissemination` repairs.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ EMPTY_ROOT = bytes(8)
 """The digest of an empty replica."""
 REPAIR_INTERVAL = 5.0
 """Seconds between two repairs with one member."""
-LOST_CLIENT_INTERVAL = 0.5
-"""Seconds between two repairs with a lost client."""
+STRAY_CLIENT_INTERVAL = 0.5
+"""Seconds between two repairs with a stray client: one that sends heartbeats here, but belongs to other peers."""
 MAX_UNMONITORED = 1024
-"""Unwatched members whose last repair is remembered. The budget limits the repairs with all members together."""
+"""Unmonitored members whose last repair is remembered. The work budget limits all repairs together."""
 
 
 class Mismatches:
-    """The watched members whose digest differs from this node's."""
+    """The monitored members whose digest differs from this node's."""
 
     def __init__(self) -> None:
         self._repair_at: dict[NodeKey, float] = {}
@@ -40,7 +40,7 @@ class Mismatches:
         return key in self._repair_at
 
     def record_comparison(self, key: NodeKey, is_equal: bool, wait: float, now: float) -> bool:
-        """Record the result of a comparison. `wait`: the seconds for which a new difference may last."""
+        """Record a comparison, and return whether a repair is due. A new mismatch may last for `wait` seconds."""
         if is_equal:
             self._repair_at.pop(key, None)
             return False
@@ -67,34 +67,33 @@ class AntiEntropy:
         self._root_mismatches = Mismatches()
         self._state_mismatches = Mismatches()
         self._root_repairs = TokenBuckets(1 / REPAIR_INTERVAL, 1.0, None, MAX_UNMONITORED)
-        self._state_repairs = TokenBuckets(1 / LOST_CLIENT_INTERVAL, 1.0, None, MAX_UNMONITORED)
+        self._state_repairs = TokenBuckets(1 / STRAY_CLIENT_INTERVAL, 1.0, None, MAX_UNMONITORED)
 
     def set_root(self, root: bytes, now: float) -> None:
         self.root = root
         self._root_changed_at = now
 
     def update(self) -> None:
-        """The watched members have changed."""
+        """Call this after the monitored members have changed."""
         self._root_mismatches.keep_only(self._probes.monitored)
         self._state_mismatches.keep_only(self._probes.monitored)
 
     def compare(self, sender: NodeKey, beat: Beat, own_lag: float, now: float) -> list[Message]:
-        """Call this before the heartbeat counts as a sign of life."""
+        """Compare the digests in a heartbeat. Call this before the heartbeat is recorded as a sign of life."""
         wait = repair_delay(own_lag, beat.lag)
         if sender in self._probes.monitored:
             repair_root = self._root_mismatches.record_comparison(sender, beat.root == self.root, wait, now)
-            # No news of earlier deaths is on its way to a client that has just joined or started.
-            is_new = not (beat.states or self._probes.monitored[sender].was_heard) and self._recipients.is_own_client(
-                sender
-            )
+            # No update about earlier failures is in flight to a client that has just joined or started.
+            has_just_started = not (beat.states or self._probes.monitored[sender].was_heard)
+            is_new = has_just_started and self._recipients.is_own_client(sender)
             is_equal = beat.states == self._states.digest
             repair_states = self._state_mismatches.record_comparison(sender, is_equal, 0.0 if is_new else wait, now)
         elif sender in self._recipients.members:
-            # The sender believes that this node watches it, so it has missed some members or some deaths.
+            # The sender believes that this node monitors it, so it has missed some joins or failures.
             differs = beat.root != self.root and now > self._root_changed_at + wait
             repair_root = differs and self._root_repairs.take(sender, now)
-            lacks_deaths = self._recipients.is_stray_client(sender) and beat.states != self._states.digest
-            repair_states = lacks_deaths and self._state_repairs.take(sender, now)
+            lacks_failures = self._recipients.is_stray_client(sender) and beat.states != self._states.digest
+            repair_states = lacks_failures and self._state_repairs.take(sender, now)
         else:
             return []
         out: list[Message] = []
@@ -105,14 +104,12 @@ class AntiEntropy:
         return out
 
     def report(self, now: float) -> list[Message]:
-        """Report which of the live watched members have the same replica."""
+        """Report which of the live monitored members have the same replica."""
         living = frozenset(key for key in self._probes.monitored if key not in self._states.offline)
         agreeing = frozenset(key for key in living if self._has_same_root(key, now))
         return [m.ReplicasCompared(self._recipients.mesh, self.root, agreeing, living - agreeing)]
 
     def _has_same_root(self, key: NodeKey, now: float) -> bool:
         # Over a metered link the next heartbeat may take a minute, so an older one counts.
-        is_current = self._root_changed_at < self._probes.monitored[key].last_seen <= now or self._probes.is_metered(
-            key
-        )
-        return is_current and key not in self._root_mismatches
+        is_current = self._root_changed_at < self._probes.monitored[key].last_seen <= now
+        return (is_current or self._probes.is_metered(key)) and key not in self._root_mismatches

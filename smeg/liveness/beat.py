@@ -1,4 +1,4 @@
-"""The format of the heartbeat that a node sends to its observers."""
+"""Encodes and decodes the heartbeat that a node sends to the members that monitor it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from msgspec import Struct
 from smeg.errors import RemoteError
 
 BEAT_EVERY = 1.0
-"""Seconds. More heartbeats would cost traffic, and find dead members no sooner: an observer pings a silent member."""
+"""Seconds. A higher rate would not detect failures sooner, because a missing heartbeat is followed up with pings."""
 METERED_EVERY = 60.0
 """Seconds between two heartbeats of a client on a metered link, and between two pings to it."""
 _BEAT = struct.Struct(">cQ8sII")
@@ -17,19 +17,20 @@ BEAT_BYTES = _BEAT.size
 
 
 class Beat(Struct, frozen=True):
-    """24 bytes, after the word that marks them as a heartbeat."""
+    """A heartbeat: 24 bytes on the wire, after the byte with its `PayloadKind`."""
 
     epoch: int
+    """The sender's current round of the mesh-wide roll call (`refresh.py`)."""
     root: bytes
-    """The digest of the sender's replica."""
+    """The digest of the sender's replica of the membership documents."""
     states: int
     """The digest of the members that the sender knows to be reported dead."""
     lag: float
-    """The seconds for which the sender may be silent, because it is late (`lag_monitor`) or sends fewer heartbeats."""
+    """Seconds by which the next heartbeats may be late, because the sender is short of CPU or sends fewer of them."""
 
-    def pack(self, word: bytes) -> bytes:
+    def pack(self, kind: bytes) -> bytes:
         lag = min(round(self.lag * 1000), 2**32 - 1)
-        return _BEAT.pack(word, self.epoch, self.root, self.states, lag)
+        return _BEAT.pack(kind, self.epoch, self.root, self.states, lag)
 
     @classmethod
     def unpack(cls, payload: bytes) -> Beat:

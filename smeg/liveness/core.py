@@ -1,14 +1,12 @@
-"""The core of the Heartbeat actor. It passes messages and time to the parts that find out which members are alive.
+"""Tracks which members of a mesh are alive: the sans-I/O logic of the Heartbeat actor, which drives two mechanisms.
 
-- The refresh: `leader` decides when an epoch starts, and `epochs` spreads the answers. A member that misses three
-  epochs in a row is pruned.
-- The failure detector: `beat_schedule` sends heartbeats, `probes` pings the members whose heartbeats are missing, and
-  `failure_detector` declares a member dead when enough of its observers suspect it.
-- Under overload: `smeg/model/timeouts.py` says why this node declares no false failures, and `work_budget` limits the
-  work that failures cause.
+- The failure detector: `heartbeat_schedule` sends heartbeats, `probes` pings the members whose heartbeats are missing,
+  and `failure_detector` declares a member dead when a quorum of its observers (the peers that monitor it) suspects it.
+- The refresh, a mesh-wide roll call in numbered rounds (epochs): `leader` decides when an epoch starts, and `epochs`
+  spreads the answers. A member that misses three epochs in a row is pruned.
 
-The refresh and the failure detector write their results into `member_states`. `reports` passes these on to the other
-actors, together with the ephemeral members that `hiding` hides.
+Both write their results into `member_states`, and `reports` publishes these to the other actors. `lag` measures how far
+this node is behind with its work, so that it does not mistake its own delay for the silence of others.
 """
 
 from __future__ import annotations
@@ -22,7 +20,7 @@ from smeg import messages as m
 from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import Problem, RemoteError
-from smeg.liveness.anti_entropy import EMPTY_ROOT, AntiEntropy
+from smeg.liveness.anti_entropy import AntiEntropy
 from smeg.liveness.beat import BEAT_EVERY, Beat
 from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.dissemination import Dissemination
@@ -46,20 +44,18 @@ from smeg.model.timeouts import GracePeriods
 from smeg.schedule import Schedule, Scheduled
 from smeg.wire import PayloadKind, pack, unpack
 
-__all__ = ["EMPTY_ROOT", "Heartbeat"]
-
 UPDATE_EVERY = 0.05
-"""Seconds between two updates of the recipients. When many members die at once, their deaths arrive one by one."""
+"""Seconds between two updates of the recipients. When many members fail at once, the reports arrive one by one."""
 UPDATE_PAUSE_PER_MEMBER = 0.0003
-"""Further seconds between two such updates, for each watched member: see `Probes.pause`."""
+"""Further seconds between two such updates, for each monitored member: see `Probes.pause`."""
 PAUSE_THRESHOLD = 1.4
-"""Seconds that a timer may be late. If it is later, this node has stalled: it was stopped, suspended or overloaded."""
+"""If a timer is late by more seconds than this, the process was paused: stopped, suspended or overloaded."""
 MAX_TIMER_DELAY = 0.05
 """Seconds for which waiting messages may delay a timer. The inbox of an overloaded node is never empty."""
 
 
 class Heartbeat(Scheduled):
-    """`dead_for`: see `HiddenMembers` and `GracePeriods`."""
+    """`dead_for`: the seconds for which members had been pruned before this start, by key prefix."""
 
     def __init__(
         self,
@@ -81,11 +77,11 @@ class Heartbeat(Scheduled):
         self._local_health = LocalHealth()
         self._isolation = isolation = Isolation(random)
         self._recipients = recipients = Recipients(mesh, own, states, isolation, probes, budget)
-        self._pruner = pruning = Pruner(refresh, states, probes)
-        self._leadership = Leadership(own, refresh, states, isolation, recipients, pruning, random, detection.fast)
+        self._pruner = pruner = Pruner(refresh, states, probes)
+        self._leadership = Leadership(own, refresh, states, isolation, recipients, pruner, random, detection.fast)
         self._hiding = HiddenMembers(own, detection.hide_after, dead_for, refresh, states, recipients, random)
         self._epochs = Epochs(
-            own, refresh, states, self._leadership, recipients, probes, pruning, random, detection.fast
+            own, refresh, states, self._leadership, recipients, probes, pruner, random, detection.fast
         )
         self._dissemination = Dissemination(own, refresh, states, recipients, self._epochs)
         self._detector = FailureDetector(own, states, probes, recipients, self._dissemination, lag_monitor, budget)
@@ -116,7 +112,7 @@ class Heartbeat(Scheduled):
                 return self._receive_from((message.sender,), message.payload, message.arrived_at or now, now)
             case m.HeartbeatsReceived():
                 return self._receive_from(message.senders, message.payload, message.arrived_at or now, now)
-            case m.CaughtUp() if self._lag_monitor.caught_up(message, now):
+            case m.CaughtUp() if self._lag_monitor.accept_caught_up(message, now):
                 return self._evaluate(message, now)
             case m.MembersChanged():
                 self._set_members(message, now)
@@ -152,19 +148,16 @@ class Heartbeat(Scheduled):
 
     def _receive_from(self, senders: Sequence[NodeKey], payload: bytes, arrived_at: float, now: float) -> list[Message]:
         try:
-            if payload[:1] == PayloadKind.BEAT.value:
-                out = (
-                    self._receive_beats(senders, Beat.unpack(payload), arrived_at, now) if self._has_heartbeats else []
-                )
-            else:
+            if payload[:1] != PayloadKind.BEAT.value:
                 out = [message for sender in senders for message in self._receive(sender, payload, arrived_at, now)]
+            else:
+                out = self._receive_beats(senders, payload, arrived_at, now) if self._has_heartbeats else []
         except RemoteError:
             return []
         out += [message for sender in senders[:ASKED_MEMBERS] for message in self._hiding.ask(sender, now)]
         return out + self._reports.member_heard(now)
 
     def _receive(self, sender: NodeKey, payload: bytes, arrived_at: float, now: float) -> list[Message]:
-        """Raises `RemoteError`."""
         kind, items = unpack(payload)
         match kind:
             case PayloadKind.REFRESH:
@@ -189,22 +182,20 @@ class Heartbeat(Scheduled):
 
     def _answer_ping(self, sender: NodeKey, now: float) -> list[Message]:
         self._isolation.add_contact(sender)
-        pong = self._recipients.send(sender, pack(PayloadKind.PONG, []))
-        # The next heartbeat answers most pings of clients, if this node is behind or thousands ping at once.
-        is_behind = now > self._lag_monitor.read_until(now) + BEAT_EVERY
-        if self._recipients.is_own_client(sender) and (
-            is_behind or not self._recipients.try_spend_on(sender, Cost.PING, now)
-        ):
-            return []
+        if self._recipients.is_own_client(sender):
+            # If this node is behind or thousands ping at once, its next heartbeat answers the clients instead.
+            is_behind = now > self._lag_monitor.read_until(now) + BEAT_EVERY
+            if is_behind or not self._recipients.try_spend_on(sender, Cost.PING, now):
+                return []
         # The sender may have missed a heartbeat because this node is late. Catching up measures the delay.
-        return [pong, *self._lag_monitor.catch_up(now)]
+        return [self._recipients.send(sender, pack(PayloadKind.PONG, [])), *self._lag_monitor.catch_up(now)]
 
-    def _receive_beats(self, senders: Sequence[NodeKey], beat: Beat, arrived_at: float, now: float) -> list[Message]:
-        """Raises `RemoteError`."""
-        self._refresh.check(beat.epoch)
+    def _receive_beats(self, senders: Sequence[NodeKey], data: bytes, arrived_at: float, now: float) -> list[Message]:
+        beat = Beat.unpack(data)
+        self._refresh.validate_epoch(beat.epoch)
         lag, out = self._lag_monitor.lag(now), list[Message]()
         if lag and self._recipients.own_clients:
-            # The pongs of witnesses may wait for long behind other unread messages, and heartbeats never do.
+            # A heartbeat also proves that this node's link works. Unlike a pong, it never queues behind others.
             self._local_health.pong_received(self._lag_monitor.working_time(now))
         own_lag = self._beats.lag_for_clients(lag)
         for sender in senders:
@@ -224,8 +215,8 @@ class Heartbeat(Scheduled):
         ):
             # A metered client gets no answers to epochs otherwise, and so would not learn that a member is back.
             out.append(self._epochs.send_history(sender))
-        is_lost = self._recipients.is_stray_client(sender)
-        if is_metered or (is_lost and self._recipients.try_spend_on(sender, Cost.PING, now)):
+        is_stray = self._recipients.is_stray_client(sender)
+        if is_metered or (is_stray and self._recipients.try_spend_on(sender, Cost.PING, now)):
             # These clients get no regular heartbeats from this node. The reply brings them the current epoch.
             out.append(self._recipients.send(sender, self._own_beat(self._lag_monitor.lag(now))))
         return out
@@ -243,7 +234,7 @@ class Heartbeat(Scheduled):
             clients = (key for key in self._probes.monitored if not members.rings.is_peer(key))
             self._probes.grant_grace([key for key in clients if has_moved or before.rings.is_peer(key)], now)
         self._recipients.set_members(members)
-        # Answers to epochs refer to a list on which all members agree, and older releases keep the forgotten.
+        # Answers to epochs refer to a member list that all nodes share, and older releases never shorten it.
         forgotten = () if members.all_support_forgetting else message.forgotten
         self._states.set_forgotten(forgotten)
         self._refresh.set_members(ranks.change([*message.expired, *forgotten], ()), ranks)
@@ -262,7 +253,7 @@ class Heartbeat(Scheduled):
         self._leadership.members_changed(now)
 
     def _update_recipients(self, schedule: Schedule) -> list[Message]:
-        """If the members or their states have changed, work out the recipients again and report the change."""
+        """If the members or their states have changed, recompute the recipients and report the change."""
         now = schedule.now
         members = self._recipients.members
         silent_peers = NOBODY if self._recipients.is_peer else self._probes.timed_out
@@ -270,7 +261,7 @@ class Heartbeat(Scheduled):
         if inputs == self._inputs:
             return self._report_liveness(silent_peers, now) if self._hiding.is_update_due(schedule) else []
         only_states_changed = inputs[:-1] == self._inputs[:-1]
-        pause = self._probes.pause(UPDATE_PAUSE_PER_MEMBER) + (UPDATE_EVERY if only_states_changed else 0.0)
+        pause = self._probes.scan_pause(UPDATE_PAUSE_PER_MEMBER) + (UPDATE_EVERY if only_states_changed else 0.0)
         if not schedule.is_due(self._updated_at + pause):
             return []
         self._inputs = inputs
@@ -294,12 +285,12 @@ class Heartbeat(Scheduled):
 
     def _report_liveness(self, silent_peers: frozenset[NodeKey], now: float) -> list[Message]:
         self._hiding.update(now)
-        return self._reports.liveness(self._leadership.leader, silent_peers, self._hiding.hidden)
+        return self._reports.report_liveness(self._leadership.leader, silent_peers, self._hiding.hidden)
 
     # Time.
 
     def _account_for_late_timer(self, now: float) -> None:
-        """If this node has stalled, do not count that time as silence of others. Their messages wait to be read."""
+        """If this process was paused, do not count that time as silence of others: their messages are still unread."""
         if self._deadline is None:
             return
         late, self._deadline = now - self._deadline, None
@@ -314,7 +305,6 @@ class Heartbeat(Scheduled):
         return self._recipients.is_peer and not self._local_health.works(self._lag_monitor.working_time(now))
 
     def act(self, schedule: Schedule) -> list[Message]:
-        """Do everything that is due."""
         out = self._lag_monitor.update(schedule.now)
         if self._has_heartbeats:
             out += self._send_beats(schedule)
@@ -322,20 +312,20 @@ class Heartbeat(Scheduled):
         out += self._epochs.act(schedule, self._hiding.hidden)
         out += self._hiding.dial(schedule)
         out += self._dissemination.act(schedule)
-        out += self._reports.silence(self._others(), schedule)
+        out += self._reports.report_isolation(self._reachability(), schedule)
         out += self._update_recipients(schedule)
         out += self._reports.report_peer_lag(self._probes.monitored_peers)
         if not self._lag_monitor.is_catching_up and self._poll_evaluation_due(schedule):
             out += self._lag_monitor.catch_up(schedule.now)
         return out
 
-    def _others(self) -> Reachability:
+    def _reachability(self) -> Reachability:
         members, is_peer, probes = self._recipients.members, self._recipients.is_peer, self._probes
-        audible = members.ranks.keys if is_peer else members.rings.peers
-        if len(members) < 2 or not audible:
+        sources = members.ranks.keys if is_peer else members.rings.peers
+        if len(members) < 2 or not sources:
             return Reachability.NONE
         are_silent = self._isolation.is_active if is_peer else 0 < len(probes.monitored) == len(probes.timed_out)
-        are_pruned = all(self._states.is_pruned(key) or key == self._own for key in audible)
+        are_pruned = all(self._states.is_pruned(key) or key == self._own for key in sources)
         return Reachability.SILENT if are_silent or are_pruned else Reachability.ALIVE
 
     def _poll_evaluation_due(self, schedule: Schedule) -> bool:
@@ -345,7 +335,7 @@ class Heartbeat(Scheduled):
         return self._has_heartbeats and self._detector.poll_check_due(schedule, self._is_cut_off(schedule.now))
 
     def _evaluate(self, answer: m.CaughtUp, now: float) -> list[Message]:
-        """Do the work that needs this node to have sent and read everything."""
+        """Run the timeouts. That is safe only now that this node has sent and read all queued messages."""
         read_until = answer.read_until or answer.asked_at
         self._probes.note_other_traffic(answer.heard, read_until)
         self._states.expire(read_until)
@@ -353,17 +343,18 @@ class Heartbeat(Scheduled):
         return self._detector.check(read_until, self._is_cut_off(now), now) if self._has_heartbeats else []
 
     def _own_beat(self, lag: float) -> bytes:
-        return Beat(self._refresh.epoch, self._anti_entropy.root, self._states.digest, lag).pack(PayloadKind.BEAT.value)
+        beat = Beat(self._refresh.epoch, self._anti_entropy.root, self._states.digest, lag)
+        return beat.pack(PayloadKind.BEAT.value)
 
     def _send_beats(self, schedule: Schedule) -> list[Message]:
         now, lag = schedule.now, self._lag_monitor.lag(schedule.now)
-        self._beats.follow(self._refresh.epoch, now)
+        self._beats.note_epoch(self._refresh.epoch, now)
         if not self._beats.is_due(schedule):
-            second_half = self._beats.second_half(schedule)
+            second_half = self._beats.take_second_half(schedule)
             return self._recipients.send_all(second_half, self._own_beat(lag)) if second_half else []
         out: list[Message] = []
-        first_half = self._beats.first_half((self._anti_entropy.root, self._states.digest), lag, now)
-        clients = self._beats.next_clients()
+        first_half = self._beats.take_first_half((self._anti_entropy.root, self._states.digest), lag, now)
+        clients = self._beats.take_client_turn()
         if self._own in self._recipients.members:
             out += self._recipients.send_all(first_half, self._own_beat(lag))
             out += self._recipients.send_all(clients, self._own_beat(self._beats.lag_for_clients(lag)))
@@ -371,15 +362,14 @@ class Heartbeat(Scheduled):
         if self._isolation.is_active:
             self._dissemination.alarm.excuse(now)
         if len(self._probes.monitored) > FEW_MONITORED or (lag and self._recipients.is_peer):
-            # This measures the delay even while nobody is silent.
+            # This measures the lag even while nobody is silent.
             out += self._lag_monitor.catch_up(now)
         return out + self._anti_entropy.report(now)
 
     def _search_for_contacts(self, schedule: Schedule) -> list[Message]:
-        is_client = not self._recipients.is_peer
-        pinged = self._isolation.take_due_pings(
-            self._recipients.members.rings.peers, schedule, self._hiding.hidden, is_client
-        )
+        """While this node is isolated, ping random peers to find some that it can still reach."""
+        is_client, peers = not self._recipients.is_peer, self._recipients.members.rings.peers
+        pinged = self._isolation.take_due_pings(peers, schedule, self._hiding.hidden, is_client)
         # A client's own peers get its pings anyway if they are silent, and may be silent because they are overloaded.
         own_peers = self._probes.monitored if is_client else ()
         others = [key for key in pinged if key != self._own and key not in own_peers]

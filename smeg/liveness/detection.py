@@ -1,4 +1,4 @@
-"""The times by which dead members are found."""
+"""Holds the configuration of failure detection. All times are in seconds."""
 
 from __future__ import annotations
 
@@ -6,12 +6,13 @@ from msgspec import Struct
 
 
 class DetectionConfig(Struct, frozen=True):
-    """Times in seconds."""
-
     interval: float = 5.0
-    """Between two epochs."""
+    """The time between two epochs, the rounds of the mesh-wide roll call (`refresh.py`)."""
     suspect_after: float = 3.0
+    """The shortest silence after which a member is suspected."""
     restart_grace: float = 30.0
+    """How long a member's daemon may be down, while its host is up, before the member is pruned."""
     fast: bool = True
-    """Whether neighbours send each other heartbeats; without them, only the refresh finds dead members."""
+    """Whether members send each other heartbeats. Without them, only the roll call detects failures."""
     hide_after: float = 600.0
+    """How long an ephemeral member has to be pruned before it loses its name and its tunnel (`hiding.py`)."""

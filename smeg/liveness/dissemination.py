@@ -1,7 +1,7 @@
-"""Floods state updates through the mesh, and refutes those that report this node dead.
+"""Floods SWIM-style state updates (alive, daemon down, dead) through the mesh, and refutes those about this node.
 
-An update that is new to this node changes `member_states`, and is passed on to the neighbours. `flap_damping` may delay
-it. `failure_detector` makes the updates about dead members. Times are monotonic seconds.
+An update that is new to this node is merged into `member_states`, and forwarded to the neighbours. `flap_damping` may
+delay it. Each update carries the epoch: the current round of the mesh-wide roll call, whose answers also refute it.
 """
 
 from __future__ import annotations
@@ -28,17 +28,12 @@ RECENT_FOR = 2.0
 PARTITION_DEATHS = 8
 """If more members than this are offline, the cause is probably a partition."""
 REPORTS_PER_UNIT = 4
-"""Reports of deaths in a repair that cost one unit of the budget."""
+"""So many failure reports in an anti-entropy repair cost one unit of the work budget."""
 
 
 class Dissemination:
     def __init__(
-        self,
-        own: NodeKey,
-        refresh: Refresh,
-        states: MemberStates,
-        recipients: Recipients,
-        epochs: Epochs,
+        self, own: NodeKey, refresh: Refresh, states: MemberStates, recipients: Recipients, epochs: Epochs
     ) -> None:
         self._own = own
         self._refresh = refresh
@@ -49,13 +44,13 @@ class Dissemination:
         """By member: the update to flood, and the neighbour from which it came."""
         self._flooded_at = -FLOOD_EVERY
         self._for_clients: dict[NodeKey, StateUpdate] = {}
-        """By member: the update that the own clients still have to get."""
+        """By member: the update that this peer's clients still have to get."""
         self._clients_paused_until = 0.0
         self._recent: dict[NodeKey, tuple[float, StateUpdate]] = {}
         """By member: when its latest update came, and the update. The oldest is the first."""
         self._partition_until = 0.0
         self._learning_until = 0.0
-        self._uninformed: dict[NodeKey, StateUpdate] = {}
+        self._early_reports: dict[NodeKey, StateUpdate] = {}
         """This node's own reports from its first epochs, in which it may not know the members' incarnations."""
         self._damping = FlapDamping()
         self.alarm = FalseDeathAlarm()
@@ -65,10 +60,10 @@ class Dissemination:
 
     def forget(self, member: NodeKey) -> None:
         self._damping.forget(member)
-        self._uninformed.pop(member, None)
+        self._early_reports.pop(member, None)
 
     def update(self, now: float) -> None:
-        """The states of members have changed, perhaps by an answer to an epoch."""
+        """Call this after the states of members have changed, perhaps by an answer to an epoch."""
         for member in self._damping.recently_reported(now):
             if member not in self._states.offline and not self._damping.is_held(member):
                 self._damping.refuted(member, now)
@@ -88,10 +83,10 @@ class Dissemination:
     # Updates about other members.
 
     def declare(self, member: NodeKey, state: MemberState, now: float) -> list[Message]:
-        """The observers of a member agree on its state."""
+        """Apply and flood the state on which the observers of a member agree."""
         report = StateUpdate(member, self._states.incarnation(member), self._refresh.epoch, state)
         if not report.incarnation and now < self._learning_until:
-            self._uninformed[member] = report
+            self._early_reports[member] = report
         if not self._try_hold_back(report, None, now):
             self._apply(report, None, now)
         return self._flood(now)
@@ -104,7 +99,7 @@ class Dissemination:
             if self._states.is_duplicate(raw):
                 continue
             update = self._states.with_known_incarnation(read_update(raw))
-            self._refresh.check(update.epoch)
+            self._refresh.validate_epoch(update.epoch)
             if (refutation := self._states.refutation_of(update)) is not None:
                 missed_refutations.append(refutation)
             elif update.member == self._own:
@@ -121,9 +116,10 @@ class Dissemination:
         return out + self._flood(now)
 
     def _take_renewed_report(self, update: StateUpdate, sender: NodeKey) -> StateUpdate | None:
-        """A refutation that others forward may be older than this node's start. So it only tells this node the
-        incarnation, with which it renews its report. A live member refutes that, too. Otherwise repairs spread it."""
-        report = self._uninformed.pop(update.member, None) if update.state is MemberState.ALIVE else None
+        """If `update` refutes one of the `_early_reports`, return that report with the incarnation of `update`. A
+        forwarded refutation may predate this node's start, and a member that is really alive refutes the report
+        again."""
+        report = self._early_reports.pop(update.member, None) if update.state is MemberState.ALIVE else None
         if report is None or report is not self._states.death_reports.get(update.member):
             return None
         if sender == update.member or update.epoch > report.epoch or not self._states.is_newer(update):
@@ -132,8 +128,8 @@ class Dissemination:
 
     def _is_plausible(self, update: StateUpdate) -> bool:
         """An update from an epoch far ahead would win against all true ones. A metered client lags further behind."""
-        lag = round(METERED_TIMEOUT / self._refresh.interval) if self._recipients.is_metered else 0
-        return update.member in self._recipients.members and update.epoch <= self._refresh.epoch + KEPT_EPOCHS + lag
+        extra = round(METERED_TIMEOUT / self._refresh.interval) if self._recipients.is_metered else 0
+        return update.member in self._recipients.members and update.epoch <= self._refresh.epoch + KEPT_EPOCHS + extra
 
     def _is_outdated(self, update: StateUpdate) -> bool:
         return self._refresh.answered_after(update.member, update.last_epoch_alive)
@@ -147,8 +143,7 @@ class Dissemination:
             self._enqueue(update, source, now)
 
     def _try_hold_back(self, update: StateUpdate, source: NodeKey | None, now: float) -> bool:
-        """Delay the death of a member that flaps, but flood it so that the member can refute it. Returns whether the
-        update is held back."""
+        """If the member flaps, delay the update, but flood it so that it can be refuted. Returns whether it is held."""
         member = update.member
         would_prune = self._states.would_prune(update) and not self._states.is_pruned(member)
         if not would_prune or not self._damping.is_flapping(member, now):
@@ -161,7 +156,7 @@ class Dissemination:
     # Refutation.
 
     def _refute(self, update: StateUpdate, sender: NodeKey, now: float) -> list[Message]:
-        """Answer an update about this node."""
+        """Refute an update that reports this node as failed, by a higher incarnation or by a new epoch."""
         if update.state is MemberState.ALIVE:
             return []
         self.alarm.count(sender, update.raw, now)
@@ -221,7 +216,7 @@ class Dissemination:
         return self._send(self._recipients.own_clients, updates)
 
     def send_recent(self, new_neighbours: Sequence[NodeKey], now: float) -> list[Message]:
-        """When many members die at once, a node may have no live neighbour for a moment, and miss the flood."""
+        """When many members fail at once, a node may have no live neighbour for a moment, and miss the flood."""
         self._expire_recent(now)
         return self._send(new_neighbours, [update for _, update in self._recent.values()]) if new_neighbours else []
 
@@ -230,7 +225,7 @@ class Dissemination:
         return Cost.REPAIR + min(len(self._states.death_reports) / REPORTS_PER_UNIT, RESERVE / 2)
 
     def repair(self, to: NodeKey) -> list[Message]:
-        """A member disagrees on who is dead. It may lack a death, or the answer that has cleared one."""
+        """Send all failure reports and recent answers to a member that disagrees on who is dead."""
         reports = [*self._states.death_reports.values(), *self._states.reports_of_forgotten.values()]
         return [*self._send([to], reports), self._epochs.send_history(to)]
 

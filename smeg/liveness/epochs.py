@@ -1,15 +1,14 @@
-"""Spreads epochs and their answers, and prunes the members that do not answer.
+"""Runs the refresh, a mesh-wide roll call: gossips each round (epoch) and its answers, and finds who has not answered.
 
 1. A peer that learns of a new epoch answers it, also on behalf of its live clients, and floods it at once.
 2. It collects answers for a short time, and forwards them to two peers. Clients get them with the next epoch.
-3. If answers of live members are missing, it asks two peers for them.
+3. If answers of live members are missing, it requests them from two peers.
 4. When the time for answers is over, `pruning` prunes the members that have missed three epochs in a row.
 5. Every two seconds a few nodes send each offline peer the newest epoch, so that it can answer and come back.
 
-A client sends its own peers only what their messages lack. That is usually nothing, but it joins two peers that cannot
-reach each other. An answer may be late although its member is alive, so a heartbeat also counts as an answer.
-
-`refresh` stores and encodes the answers, and `leader` decides when an epoch starts. Times are monotonic seconds.
+A client sends its peers only the answers that their messages lack. That is usually nothing, but it connects two peers
+that cannot reach each other. A heartbeat also counts as an answer, because a live member's answer may be late.
+`refresh` stores the answers as bitmaps, indexed by each member's *rank*, and `leader` decides when an epoch starts.
 """
 
 from __future__ import annotations
@@ -33,11 +32,11 @@ RECONNECT_EVERY = 2.0
 RECONNECTING_NODES = 8
 """Nodes that try to reach each offline peer, on average. Otherwise thousands would dial a host that is switched off."""
 TO_CLIENTS_AFTER = 0.8
-"""The share of the time for answers after which clients get them."""
+"""The fraction of the time for answers after which clients get them."""
 FETCH_AFTER = 0.4
-"""The share of the time for answers after which missing ones are requested."""
+"""The fraction of the time for answers after which missing ones are requested."""
 FETCH_EVERY = 0.3
-"""The share of that time between two requests."""
+"""The fraction of that time between two requests."""
 
 
 class Epochs:
@@ -49,7 +48,7 @@ class Epochs:
         leadership: Leadership,
         recipients: Recipients,
         probes: Probes,
-        pruning: Pruner,
+        pruner: Pruner,
         random: Random,
         has_heartbeats: bool,
     ) -> None:
@@ -59,11 +58,11 @@ class Epochs:
         self._leadership = leadership
         self._recipients = recipients
         self._probes = probes
-        self._pruner = pruning
+        self._pruner = pruner
         self._has_heartbeats = has_heartbeats
         self._random = random
         self._unsent: set[int] = set()
-        """The epochs with answers that have not been passed on yet."""
+        """The epochs with answers that have not been forwarded yet."""
         self._forward_at: float | None = None
         self._forward_to_all = False
         self._to_clients_at: float | None = None
@@ -81,19 +80,17 @@ class Epochs:
     def receive(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
         """Merge the answers that another member has collected. Raises `RemoteError`."""
         epoch, tag, answers = read(items)
-        self._refresh.check(epoch)
+        self._refresh.validate_epoch(epoch)
         is_attached = self._recipients.is_attached(sender)
         # Between a client and its peer, heartbeats carry the epoch. So an old epoch means only that a queue was long.
         is_behind = epoch < self._refresh.epoch - (SILENT_EPOCHS if is_attached and self._has_heartbeats else 0)
         out = self.enter_if_new(epoch, sender, now)
-        self._note_new_answers(
-            [*self._refresh.merge(sender, tag, answers), *self._refresh.add_answer(sender, epoch)], sender, now
-        )
+        new_answers = self._refresh.merge(tag, answers) + self._refresh.add_answer(sender, epoch)
+        self._note_new_answers(new_answers, sender, now)
         if (is_behind or not answers) and self._recipients.try_reserve_reply(sender, now):
             return [*out, self.send_history(sender)] if is_behind else out + self._send_last_two([sender])
-        if answers and not self._forwards(sender) and self._refresh.is_incomplete(epoch, tag, answers):
-            out += [] if self._recipients.is_metered else self._send_last_two([sender])
-        return out
+        is_incomplete = answers and not self._forwards(sender) and self._refresh.is_incomplete(epoch, tag, answers)
+        return out + self._send_last_two([sender]) if is_incomplete and not self._recipients.is_metered else out
 
     def heartbeat_received(self, sender: NodeKey, epoch: int, now: float) -> list[Message]:
         out = self.enter_if_new(epoch, sender, now)
@@ -113,7 +110,7 @@ class Epochs:
             self._revive(epoch, bits)
 
     def enter_if_new(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
-        """The member `source` is in this epoch."""
+        """Enter the epoch that the member `source` is in, if it is new and the rate limit allows."""
         return self.enter(epoch, source, now) if self._refresh.try_admit(epoch, now) else []
 
     def enter(self, epoch: int, source: NodeKey, now: float) -> list[Message]:
@@ -121,7 +118,7 @@ class Epochs:
         recipients, interval = self._recipients, self._refresh.interval
         self._leadership.epoch_began(epoch, now)
         self._refresh.enter(epoch, now, self._vouched_for(now))
-        self._states.answered(self._own, epoch)
+        self._states.apply_answer(self._own, epoch)
         out: list[Message] = [m.EpochSeen(recipients.mesh, epoch)]
         if recipients.is_metered:
             return out
@@ -139,13 +136,13 @@ class Epochs:
         """The members on whose behalf this node answers the next epoch."""
         if not (self._recipients.is_peer and self._has_heartbeats):
             return []
-        # A client that was never heard may be long dead, so this peer waits until others would prune the client.
+        # A client that was never heard may be long dead, so it is vouched for only just before it would be pruned.
         in_danger = set(self._refresh.keys(self._missing_twice()))
         vouched = self._probes.lagging_but_recently_heard(now)
         for key in self._recipients.own_clients:
             client = self._probes.monitored[key]
-            if key not in self._states.offline and not client.is_silent:
-                vouched += [key] if client.was_heard or key in in_danger else []
+            if key not in self._states.offline and not client.is_silent and (client.was_heard or key in in_danger):
+                vouched.append(key)
         return vouched
 
     def _missing_twice(self) -> int:
@@ -157,9 +154,9 @@ class Epochs:
             self._to_clients_at = min(time, self._to_clients_at or time)
 
     def _revive(self, epoch: int, bits: int) -> None:
-        """These members have answered an epoch. Some of them may be offline."""
+        """Bring the offline members among those that have answered an epoch back online."""
         for key in self._refresh.keys(bits & self._offline_bits()):
-            if self._states.answered(key, epoch):
+            if self._states.apply_answer(key, epoch):
                 # The answer may be old, and the member may not have had time to answer later epochs.
                 self._refresh.excuse(key)
                 # A partition may be ending, and everybody should learn that soon.
@@ -175,7 +172,7 @@ class Epochs:
     # Time.
 
     def act(self, schedule: Schedule, hidden: frozenset[NodeKey]) -> list[Message]:
-        """A metered client does nothing here. Its peers answer for it, and send it the deaths."""
+        """A client on a metered link does nothing here. Its peers answer for it, and send it the failures."""
         if self._recipients.is_metered:
             return []
         now = schedule.now
@@ -221,13 +218,12 @@ class Epochs:
     def _fetch(self, now: float) -> list[Message]:
         """Request the missing answers of live members, as long as they would still come in time."""
         refresh = self._refresh
-        is_missing = self._missing_twice() or self._leadership.is_challenge_open()
-        if not is_missing:
+        if not (self._missing_twice() or self._leadership.is_challenge_open()):
             self._fetch_at = None
             return []
         again = now + FETCH_EVERY * refresh.grace
         self._fetch_at = again if again < refresh.answers_due_at() else None
-        # A client's contacts may have gone since they answered its pings. So chance must not decide about the leader.
+        # Some of an isolated client's candidates may be gone, and a bad random pick must not get the leader pruned.
         asks_all = self._has_fetched and not self._recipients.is_peer and self._leadership.is_challenge_open()
         self._has_fetched = True
         candidates = self._recipients.for_answers()
@@ -242,7 +238,7 @@ class Epochs:
 
     def _reconnect(self, schedule: Schedule, hidden: frozenset[NodeKey]) -> list[Message]:
         """Send a random offline peer the newest epoch. When each half of a mesh has pruned the other, nothing else
-        would bring them together. `hiding` dials the hidden peers, less often."""
+        would bring them together. `hiding` dials the `hidden` (long-dead ephemeral) peers, less often."""
         offline = self._states.offline
         members = self._recipients.members
         if len(offline) <= len(hidden):

@@ -1,15 +1,14 @@
-"""Pings silent members, suspects those that time out, and declares a member dead when enough of its observers agree.
+"""Pings silent members, suspects those that time out, and declares a member dead when a quorum of its observers agrees.
 
-1. A member's heartbeats stop. Its observers ping it until its timeout is over (`probes`).
-2. Each observer that has got no answer suspects the member, unless its own link may be down (`local_health`). It sends
+1. A member's heartbeats stop. Its observers, the peers that monitor it, ping it until its timeout is over (`probes`).
+2. Each observer that has got no pong suspects the member, unless its own link may be down (`local_health`). It sends
    the suspicion only to the other observers.
-3. It takes at least two of them, and half of all observers, to declare the member dead. Observers that died recently
-   count towards that half, because they may have died with the member.
-4. `dissemination` floods the death to all members, which prune the member.
+3. The quorum is half of all observers, and at least two. Observers that failed recently count towards the half, because
+   they may have failed together with the member.
+4. `dissemination` floods the new state to all members, which prune the member.
 
-If the member's host refuses connections (`watched_links`) or answers a ping through the tunnel, two observers are
-enough to declare that only its daemon is down. `host_probes` notices when such a host stops answering. Times are
-monotonic seconds.
+If the member's host refuses connections (`monitored_links`) or answers a ping through the tunnel, two observers are
+enough to declare that only its daemon is down. `host_probes` notices when such a host stops answering.
 """
 
 from __future__ import annotations
@@ -35,9 +34,9 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, expect, pack
 
 MIN_SUSPECTING = 2
-"""Observers that have to suspect a member, at least."""
+"""The fewest observers that have to suspect a member."""
 QUORUM = 4
-"""Of eight observers. Of fewer, half."""
+"""The quorum of the usual eight observers. With fewer observers, it is half of them."""
 HOST_UP_FOR = 1.5
 """Seconds for which an answer of a member's host shows that the host is up."""
 RESEND_EVERY = 1.0
@@ -45,7 +44,7 @@ RESEND_EVERY = 1.0
 SUSPICION_LIFETIME = 2.5
 """Seconds for which a suspicion counts unless it is repeated."""
 CHECK_PAUSE_PER_MEMBER = 0.00005
-"""Seconds between two checks of all timers, for each watched member: see `Probes.pause`."""
+"""Seconds between two checks of all timers, for each monitored member: see `Probes.pause`."""
 
 
 class Suspicion(Struct, frozen=True):
@@ -60,35 +59,29 @@ class Suspicions:
     def __init__(self) -> None:
         self.own: dict[Suspicion, float] = {}
         """This node's suspicions, and when to send each again."""
-        self._received: dict[Suspicion, dict[NodeKey, float]] = {}
+        self.received: dict[Suspicion, dict[NodeKey, float]] = {}
         """When each other observer last sent a suspicion."""
-
-    def add_own(self, suspicion: Suspicion, now: float) -> None:
-        self.own[suspicion] = now + RESEND_EVERY
-
-    def add_received(self, suspicion: Suspicion, observer: NodeKey, now: float) -> None:
-        self._received.setdefault(suspicion, {})[observer] = now
 
     def to_resend(self, now: float) -> list[Suspicion]:
         """The suspicions that have waited longest come first."""
         return sorted((suspicion for suspicion, at in self.own.items() if at <= now), key=self.own.__getitem__)
 
     def is_own(self, suspicion: Suspicion, now: float) -> bool:
-        """A node repeats its suspicion only when it has read everything. An old suspicion may have been disproved."""
+        """Whether this node's suspicion is fresh. If it was not repeated in time, an unread message may disprove it."""
         return now < self.own.get(suspicion, -inf) - RESEND_EVERY + SUSPICION_LIFETIME
 
     def confirmations(self, suspicion: Suspicion, now: float) -> set[NodeKey]:
         """The other observers that have this suspicion."""
-        return {key for key, at in self._received.get(suspicion, {}).items() if at > now - SUSPICION_LIFETIME}
+        return {key for key, at in self.received.get(suspicion, {}).items() if at > now - SUSPICION_LIFETIME}
 
     def drop(self, member: NodeKey) -> None:
         for state in MemberState:
             self.own.pop(Suspicion(member, state), None)
-            self._received.pop(Suspicion(member, state), None)
+            self.received.pop(Suspicion(member, state), None)
 
-    def keep_only(self, counts: Callable[[Suspicion], bool]) -> None:
-        self.own = {suspicion: at for suspicion, at in self.own.items() if counts(suspicion)}
-        self._received = {suspicion: times for suspicion, times in self._received.items() if counts(suspicion)}
+    def keep_only(self, keep: Callable[[Suspicion], bool]) -> None:
+        self.own = {suspicion: at for suspicion, at in self.own.items() if keep(suspicion)}
+        self.received = {suspicion: times for suspicion, times in self.received.items() if keep(suspicion)}
 
 
 class FailureDetector:
@@ -111,12 +104,12 @@ class FailureDetector:
         self._dissemination = dissemination
         self._suspicions = Suspicions()
         self._monitored_hosts: set[NodeKey] = set()
-        """Members whose daemons went down while this node watched them. It goes on watching their hosts."""
+        """Members whose daemons went down while this node monitored them. It goes on monitoring their hosts."""
         self._host_probes = HostProbes()
         self._paused_until = -inf
 
     def update(self, now: float) -> None:
-        """The members or their states have changed."""
+        """Call this after the members or their states have changed."""
         before = set(self._probes.monitored)
         self._probes.update(self._recipients.members, now)
         remaining = before & self._probes.monitored.keys()
@@ -130,7 +123,7 @@ class FailureDetector:
 
     @property
     def connections(self) -> tuple[NodeKey, ...]:
-        """The members that the Gossip actor has to dial again when their connection ends."""
+        """The members that the Gossip actor has to redial when their connection closes."""
         return tuple(sorted({*self._probes.monitored, *self._monitored_hosts}))
 
     # Signs of life.
@@ -154,18 +147,20 @@ class FailureDetector:
             self._host_probes.forget(key)
 
     def host_answered(self, key: NodeKey, now: float) -> None:
-        self._probes.host_answered(key, now)
+        if key in self._probes.monitored:
+            self._probes.monitored[key].host_last_seen = now
         if key in self._monitored_hosts:
             self._host_probes.answered(key)
 
     # This node's own evidence.
 
     def poll_check_due(self, schedule: Schedule, is_cut_off: bool) -> bool:
+        """Whether `check` is due. `is_cut_off`: this node's own link may be down. Throttles the next poll."""
         now = schedule.now
         if now < self._paused_until:
             schedule.wake_at(self._paused_until)
             return False
-        self._paused_until = now + self._probes.pause(CHECK_PAUSE_PER_MEMBER)
+        self._paused_until = now + self._probes.scan_pause(CHECK_PAUSE_PER_MEMBER)
         times = self._probes.next_check_at(is_cut_off), *self._suspicions.own.values(), *self._host_probes.due_times
         return schedule.is_due(min(times))
 
@@ -176,7 +171,7 @@ class FailureDetector:
         for key in timed_out:
             is_host_up = self._probes.monitored[key].host_last_seen > read_until - HOST_UP_FOR
             if is_host_up and not self._probes.is_metered(key):
-                self._host_probes.follow(key, now)
+                self._host_probes.start(key, now)
             out += self._suspect(Suspicion(key, MemberState.DAEMON_DOWN if is_host_up else MemberState.DEAD), now)
         out += self._probe_hosts(now)
         for suspicion in self._suspicions.to_resend(now):
@@ -187,14 +182,13 @@ class FailureDetector:
         return out
 
     def _ping(self, read_until: float, now: float) -> list[Message]:
-        """Ping the silent members, and alert the other observers of silent peers. Both observers of a client get its
-        heartbeats."""
+        """Ping the silent members. For a peer, also alert its other observers; those of a client all get heartbeats."""
         members = self._recipients.members
         silent = self._probes.take_due_pings(read_until, now)
         if not silent:
             return []
-        control_targets = self._probes.control_targets(silent, now) if self._recipients.is_peer else []
-        out = self._recipients.send_all([*control_targets, *silent], pack(PayloadKind.PING, []))
+        controls = self._probes.control_targets(silent, now) if self._recipients.is_peer else []
+        out = self._recipients.send_all([*controls, *silent], pack(PayloadKind.PING, []))
         if not self._recipients.is_peer and any(self._probes.monitored[key].pings == 1 for key in silent):
             out.append(m.PeerHeartbeatMissed(self._recipients.mesh))
         for key in silent:
@@ -207,11 +201,11 @@ class FailureDetector:
         return out
 
     def _probe_hosts(self, now: float) -> list[Message]:
-        due, outdated = self._host_probes.take_due(now)
+        due, gone = self._host_probes.take_due(now)
         out: list[Message] = [
             m.HostProbeNeeded(self._recipients.mesh, key) for key in due if key in self._monitored_hosts
         ]
-        for key in outdated:
+        for key in gone:
             self._suspicions.own.pop(Suspicion(key, MemberState.DAEMON_DOWN), None)
             out += self._suspect_once(Suspicion(key, MemberState.DEAD), now)
         return out
@@ -242,12 +236,12 @@ class FailureDetector:
         return [] if suspicion in self._suspicions.own else self._suspect(suspicion, now)
 
     def _suspect(self, suspicion: Suspicion, now: float) -> list[Message]:
-        self._suspicions.add_own(suspicion, now)
+        self._suspicions.own[suspicion] = now + RESEND_EVERY
         payload = pack(PayloadKind.SUSPECT, [suspicion.member, bytes([suspicion.state])])
         return [*self._send_to_observers(suspicion.member, payload), *self._decide(suspicion.member, now)]
 
     def _send_to_observers(self, member: NodeKey, payload: bytes) -> list[Message]:
-        """A client sends nothing, because the fault is more likely its own."""
+        """Send to the member's other observers. A client sends nothing, because the fault is more likely its own."""
         others = [key for key in self._observers(member) if key != self._own] if self._recipients.is_peer else []
         return self._recipients.send_all(others, payload)
 
@@ -272,7 +266,7 @@ class FailureDetector:
         is_monitored = member in self._probes.monitored
         if not (is_monitored or member in self._monitored_hosts) or not self._is_observer(sender, member, now):
             return []
-        self._suspicions.add_received(Suspicion(member, MemberState(state)), sender, now)
+        self._suspicions.received.setdefault(Suspicion(member, MemberState(state)), {})[sender] = now
         if self._is_monitored_peer(member) and state == MemberState.DEAD:
             self._probes.missed_by_other(member, inf, now)
         return self._decide(member, now)
@@ -284,7 +278,7 @@ class FailureDetector:
         return self._recipients.members.rings.observers(member, self._states.offline)
 
     def _recent_observers(self, member: NodeKey, now: float) -> list[NodeKey]:
-        """The observers of a member before the recent deaths."""
+        """The observers that a member had before the recent failures."""
         return self._recipients.members.rings.observers(member, self._states.long_offline(now))
 
     def _is_observer(self, key: NodeKey, member: NodeKey, now: float) -> bool:
@@ -301,7 +295,7 @@ class FailureDetector:
             return []
         out = self._dissemination.declare(member, MemberState.DEAD, now)
         if not self._states.is_pruned(member) and member in self._probes.monitored:
-            # The member flaps, so the report is held back. If the member refutes it, the timeout begins again.
+            # The member flaps, so flap damping delays the report. If the member refutes it, the timeout begins again.
             self._suspicions.drop(member)
             self._probes.monitored[member].wait_again(now + NEWCOMER_GRACE)
         return out

@@ -1,7 +1,6 @@
 """Raises an alarm if one member keeps reporting this node dead: their link is lossy, or the member is malicious.
 
-All members pass reports on, so only the first sender of each is counted. The alarm is for the user, and changes no
-member's state.
+All members forward reports, so only the first sender of each is counted. The alarm only informs the user.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ class FalseDeathAlarm:
         self.problem: Problem | None = None
 
     def excuse(self, now: float) -> None:
-        """This node has slept, moved or lost its own link, so a report of its death is not false."""
+        """Ignore reports for a while: this node has slept, changed networks or lost its link, so they may be true."""
         self._excused_until = now + EXCUSED_FOR
 
     def count(self, sender: NodeKey, report: bytes, now: float) -> None:
@@ -42,7 +41,7 @@ class FalseDeathAlarm:
             self._reports.append((now, report, sender))
 
     def update(self, members: Members, now: float) -> None:
-        """Raise the alarm or end it. It lasts until all reports of the culprit have expired."""
+        """Raise or clear the alarm. It lasts until all reports of the culprit have expired."""
         while self._reports and self._reports[0][0] < now - REPORT_WINDOW:
             self._reports.popleft()
         if self.culprit is None and len(self._reports) < FALSE_REPORTS:

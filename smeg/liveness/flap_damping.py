@@ -1,9 +1,8 @@
-"""Flap damping: a member that has refuted several reports of its death gets time to refute the next one.
+"""Damps flapping: a member that has refuted several reports of its failure gets time to refute the next one.
 
-Nearly every report of a death is true, so it usually applies at once. But a member with a bad link, or one about which
-another member lies, would lose packets with each false report. SWIM gives this time to every member.
-
-It does not matter who sends the reports, so no member is ever ignored. Times are monotonic seconds.
+Nearly every such report is true, so it usually applies at once. But a member with a bad link, or one about which
+another member lies, would lose packets with each false report. The delay is SWIM's suspicion period, which SWIM gives
+to every member. It does not depend on who sends the reports, so no member is ever ignored. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -38,7 +37,7 @@ class FlapDamping:
         return list(self._reported_at)
 
     def refuted(self, member: NodeKey, now: float) -> None:
-        """The member is alive. If it was reported dead within `HOLD_TIME`, that counts as a flap."""
+        """Record that the member is alive. If it was reported dead within `HOLD_TIME`, that counts as a flap."""
         self._held.pop(member, None)
         if now <= self._reported_at.pop(member, -inf) + HOLD_TIME:
             self._refuted_at[member] = (*self._refuted_at.get(member, ()), now)[-FLAPS:]

@@ -1,17 +1,15 @@
-"""Decides when this node sends heartbeats, and to which observers.
+"""Decides when this node sends heartbeats, and to which of its observers (the members that monitor it).
 
-In a quiet mesh they go to the primary observers only, and after a change to all. Every second observer gets its
-heartbeat half a second after the others.
+While nothing changes, only the two primary observers get heartbeats; after a change, all do. The observers are split
+into two halves, and the second half gets each heartbeat half a second later.
 
-Waking up is most of what a heartbeat costs, so sending and receiving share a wake-up. Each peer moves its heartbeats to
-the phase of the last epoch, which has reached all peers at about the same time, whatever their clocks say. A heartbeat
-that is nearly due goes out when another one arrives. A client reads heartbeats only when it sends one or is about to
-ping, so it sends shortly after its peers.
+The CPU wake-up is most of a heartbeat's cost, so sending and receiving are coalesced. Each peer shifts its heartbeats
+to the phase at which the last epoch (a round of the mesh-wide roll call) arrived, which is about the same on all peers,
+whatever their clocks say. A heartbeat that is nearly due goes out when another one arrives. A client reads heartbeats
+only when it sends one or is about to ping, so it sends shortly after its peers.
 
-A peer with hundreds of clients sends each of them only every second or third heartbeat (`heartbeat_turns`). These
-clients keep their own phase, because thousands of heartbeats must not reach a peer at once.
-
-Times are monotonic seconds.
+A peer with hundreds of clients serves them round-robin: each gets only every second or third heartbeat
+(`heartbeat_turns`). These clients keep their own phase, because thousands of heartbeats must not reach a peer at once.
 """
 
 from __future__ import annotations
@@ -42,39 +40,41 @@ CLIENT_PHASE = 0.2
 class HeartbeatSchedule:
     def __init__(self, recipients: Recipients, probes: Probes) -> None:
         self._coalesce_for = 0.0
-        """How long a peer's heartbeat waits for another to arrive. It differs, so that one peer sets off the rest."""
+        """Seconds that a peer's heartbeat waits for another one to arrive. Random, so one peer triggers the rest."""
         self._recipients = recipients
         self._probes = probes
         self.next_at: float | None = None
         self._second_half: tuple[NodeKey, ...] = ()
         self._second_half_at: float | None = None
         self._last: object = None
-        """The digests and the stall in the last heartbeat, and the observers at that time."""
+        """The digests and the lag in the last heartbeat, and the observers at that time."""
         self._to_all_until = 0.0
         self._turn = 0
         self._turns = 1
-        """The turns that the clients were last told of."""
+        """The `heartbeat_turns` that were last announced to the clients."""
         self._epoch = 0
         self._epoch_began: float | None = None
 
-    def begin(self, now: float, share: float) -> None:
-        """`share` is a random number between 0 and 1."""
-        self.next_at = now + share * BEAT_EVERY
-        self._coalesce_for = share * EARLY_SECONDS
+    def begin(self, now: float, jitter: float) -> None:
+        """`jitter` is a random number between 0 and 1."""
+        self.next_at = now + jitter * BEAT_EVERY
+        self._coalesce_for = jitter * EARLY_SECONDS
 
-    def follow(self, epoch: int, now: float) -> None:
+    def note_epoch(self, epoch: int, now: float) -> None:
         """Note when the current epoch has reached this node."""
         if epoch != self._epoch:
             self._epoch, self._epoch_began = epoch, now
 
     def is_due(self, schedule: Schedule) -> bool:
-        """Whether it is time for `first_half`."""
+        """Whether it is time for `take_first_half`."""
         return self._is_nearly_due(schedule, self.next_at)
 
-    def first_half(self, digests: tuple[bytes, int], lag: float, now: float) -> list[NodeKey]:
-        """A heartbeat is due. Returns the observers that get it at once, and schedules the rest and the next one. The
-        own clients are left to `next_clients`."""
-        is_quiet = self._is_quiet((digests, ceil(lag)), now)
+    def take_first_half(self, digests: tuple[bytes, int], lag: float, now: float) -> list[NodeKey]:
+        """Return the observers that get the due heartbeat at once, and schedule the second half and the next heartbeat.
+        The clients of this peer are left to `take_client_turn`."""
+        self._note_contents((digests, ceil(lag)), now)
+        # Observers that run release 1 expect every heartbeat.
+        is_quiet = now > self._to_all_until and not self._recipients.members.has_release_1_member
         planned = max(now, self.next_at or now)
         planned += self._shift(planned)
         self.next_at = planned + (METERED_EVERY if is_quiet and self._recipients.is_metered else BEAT_EVERY)
@@ -84,8 +84,8 @@ class HeartbeatSchedule:
         self._second_half_at = planned + STAGGER if self._second_half else None
         return [key for key in receivers if key not in staggered]
 
-    def second_half(self, schedule: Schedule) -> tuple[NodeKey, ...]:
-        """The other observers, when their time has come."""
+    def take_second_half(self, schedule: Schedule) -> tuple[NodeKey, ...]:
+        """The other observers, once their heartbeat is due."""
         if not self._is_nearly_due(schedule, self._second_half_at):
             return ()
         self._second_half_at = None
@@ -96,7 +96,7 @@ class HeartbeatSchedule:
         return time is not None and schedule.is_due(time - EARLY_SECONDS, slack=coalesce_for)
 
     def _shift(self, planned: float) -> float:
-        """The seconds by which the next heartbeats move."""
+        """The seconds by which to shift the next heartbeat towards the common phase."""
         phase = self._epoch_began
         if not self._recipients.is_peer:
             heard = (peer for peer in self._probes.monitored_peers if peer.was_heard and not peer.pings)
@@ -105,7 +105,7 @@ class HeartbeatSchedule:
             return 0.0
         return max(-MAX_SHIFT_SECONDS, min(MAX_SHIFT_SECONDS, remainder(phase - planned, BEAT_EVERY)))
 
-    def _is_quiet(self, contents: object, now: float) -> bool:
+    def _note_contents(self, contents: object, now: float) -> None:
         is_metered = self._recipients.is_metered
         current = (None if is_metered else contents, self._recipients.observers)
         if current != self._last:
@@ -113,11 +113,9 @@ class HeartbeatSchedule:
             self._to_all_until = now + TO_ALL_FOR
         elif now > self._to_all_until + TO_ALL_EVERY and not is_metered:
             self._to_all_until = now
-        # Observers that run release 1 expect every heartbeat.
-        return now > self._to_all_until and not self._recipients.members.has_release_1_member
 
-    def next_clients(self) -> list[NodeKey]:
-        """The clients whose turn it is. When their heartbeats become rarer, all clients first get the longer stall."""
+    def take_client_turn(self) -> list[NodeKey]:
+        """The clients that get this heartbeat. Before the rate drops, all clients get one that announces the drop."""
         clients = self._recipients.own_clients
         before, self._turns = self._turns, heartbeat_turns(len(clients))
         self._turn += 1

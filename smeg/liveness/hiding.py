@@ -1,18 +1,18 @@
 """Decides which ephemeral members this node hides: those that have been pruned for `hideAfter`.
 
-Hiding is this node's own judgement, like pruning, and nothing is signed for it. The Membership core leaves hidden
-members out of `MembersChanged.members`, so they get no name and no tunnel. Only gossip still knows them. So a hidden
-member can answer an epoch like any pruned one, and then it is back.
+Like pruning, hiding is a local decision, and nothing is signed for it. Hidden members are left out of
+`MembersChanged.members`, so they get no DNS name and no tunnel. Only gossip still knows them, so a hidden member comes
+back like any pruned one: by answering an epoch, a round of the mesh-wide roll call.
 
-A node that has just started would show the dead of two days for another ten minutes, and look for its neighbours among
-them. So it asks a few members for how long they have missed each one (`PRUNED_EPHEMERALS`), and prunes these members at
-once. A false answer lasts until the next epoch. Times are monotonic seconds.
+A node that has just started would show long-dead members for another `hideAfter`, and pick neighbours among them. So it
+asks a few members for how long each has been pruned (`LONG_DEAD`), and prunes these members at once. A false reply has
+effect only until the next epoch. Times are monotonic seconds.
 """
 
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from random import Random
 
 from smeg.core import Message
@@ -34,15 +34,15 @@ DIALLING_NODES = 2
 """Nodes that try to reach each hidden peer in an interval, on average."""
 ASKED_MEMBERS = 4
 MAX_ASKERS = 1024
-"""Members whose questions are counted."""
+"""The most members whose requests are rate-limited."""
 ASKING_SECONDS = 60.0
 """How long after its start this node asks, and believes the answers."""
 _ENTRY = struct.Struct(f">{PREFIX_BYTES}sI")
-"""The beginning of a key, and the seconds for which that member has been pruned."""
+"""A key prefix, and the seconds for which that member has been pruned."""
 
 
 class HiddenMembers:
-    """`dead_for` has the seconds for which members were pruned before this start, by the beginnings of their keys."""
+    """`dead_for` has the seconds for which members were pruned before this start, by key prefix."""
 
     def __init__(
         self,
@@ -74,7 +74,7 @@ class HiddenMembers:
     # Hiding.
 
     def update(self, now: float) -> None:
-        """The members or their states have changed."""
+        """Recompute `hidden`, after the members or their states have changed."""
         members, before = self._recipients.members.table, self._pruned_since
         pruned = (key for key in self._states.offline if self._states.is_pruned(key) and key in members)
         since = {key: before.get(key, now) for key in pruned if members[key].is_ephemeral and key != self._own}
@@ -107,7 +107,7 @@ class HiddenMembers:
     # After a start.
 
     def documents_complete(self, now: float) -> list[Message]:
-        """This node knows all members. Only the first call does anything."""
+        """Start asking, now that this node knows all members. Only the first call does anything."""
         own = self._recipients.members.get(self._own)
         if self._asks_until is not None or own is None:
             return []
@@ -119,7 +119,7 @@ class HiddenMembers:
         return self.ask(admitter, now) if admitter is not None else []
 
     def ask(self, key: NodeKey, now: float) -> list[Message]:
-        """This member is probably alive."""
+        """Ask a member that is probably alive for its long-dead members, unless enough members were asked."""
         if self._asks_until is None or now >= self._asks_until or len(self._asked) >= ASKED_MEMBERS:
             return []
         member = self._recipients.members.get(key)
@@ -129,7 +129,7 @@ class HiddenMembers:
         return [self._recipients.send(key, pack(PayloadKind.PRUNED_EPHEMERALS, []))]
 
     def receive(self, sender: NodeKey, items: list[bytes], now: float) -> list[Message]:
-        """A question or an answer. Raises `RemoteError`."""
+        """Handle a `LONG_DEAD` request, which has no items, or a reply. Raises `RemoteError`."""
         if any(len(item) != _ENTRY.size for item in items):
             raise RemoteError("malformed", "the list of dead members cannot be read")
         if not items and self._pruned_since and self._answers.take(sender, now):
@@ -142,14 +142,10 @@ class HiddenMembers:
         return []
 
     def _prune_long_dead(self, dead_for: Mapping[bytes, float], now: float) -> None:
-        last_missed = self._refresh.epoch - 1
-        for key in self._ephemeral_among(dead_for):
-            if not self._refresh.answered_after(key, last_missed):
+        members, last_missed = self._recipients.members, self._refresh.epoch - 1
+        listed = [key for key in members if key[:PREFIX_BYTES] in dead_for] if dead_for else []
+        for key in listed:
+            if key != self._own and members[key].is_ephemeral and not self._refresh.answered_after(key, last_missed):
                 self._states.prune(key, last_missed, now)
                 since = now - min(dead_for[key[:PREFIX_BYTES]], self._hide_after)
                 self._pruned_since[key] = min(since, self._pruned_since.get(key, now))
-
-    def _ephemeral_among(self, prefixes: Mapping[bytes, float]) -> Iterable[NodeKey]:
-        members = self._recipients.members
-        named = (key for key in members if key[:PREFIX_BYTES] in prefixes) if prefixes else ()
-        return [key for key in named if key != self._own and members[key].is_ephemeral]

@@ -1,8 +1,8 @@
-"""Follows the hosts of clients whose daemons are silent while their hosts answer pings through the tunnel.
+"""Schedules pings, through the tunnel, to the hosts of clients whose daemons are silent while their hosts still answer.
 
-Such an answer says little about the future. A laptop that goes to sleep stops its programs before its network, and an
-observer that has no connection with a client never hears its daemon. So the answer counts only for a few seconds,
-unless the client is declared down. Then its host has to go on answering. Times are monotonic seconds.
+One reply says little about the future: a laptop that suspends stops its processes before its network, and a peer that
+has no gossip connection with a client never hears its daemon. So a reply counts only for a few seconds, unless the
+client's daemon is declared down. Then the host has to go on answering. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -27,8 +27,8 @@ class HostProbes:
     def __init__(self) -> None:
         self._hosts: dict[NodeKey, _Host] = {}
 
-    def follow(self, key: NodeKey, now: float) -> None:
-        """This node suspects that only the daemon of this client is down."""
+    def start(self, key: NodeKey, now: float) -> None:
+        """Start probing, because this node suspects that only the daemon of this client is down."""
         self._hosts[key] = _Host(now + PROBE_INTERVAL)
 
     def forget(self, key: NodeKey) -> None:
@@ -47,11 +47,11 @@ class HostProbes:
         return (host.probe_at for host in self._hosts.values())
 
     def take_due(self, now: float) -> tuple[list[NodeKey], list[NodeKey]]:
-        """The hosts to probe now, and the hosts whose answers no longer count."""
+        """The hosts to probe now, and the hosts that count as gone from now on."""
         due = [key for key, host in self._hosts.items() if host.probe_at <= now]
-        outdated = [key for key in due if self._hosts[key].unanswered >= MAX_UNANSWERED]
+        gone = [key for key in due if self._hosts[key].unanswered >= MAX_UNANSWERED]
         for key in due:
             self._hosts[key] = _Host(now + PROBE_INTERVAL, self._hosts[key].unanswered + 1)
-        for key in outdated:
+        for key in gone:
             self.forget(key)
-        return [key for key in due if key in self._hosts], outdated
+        return [key for key in due if key in self._hosts], gone

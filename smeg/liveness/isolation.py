@@ -1,12 +1,10 @@
-"""When half of the watched members are silent, this node may be on the small side of a partition. Then it pings random
-peers until enough have answered.
+"""Finds reachable peers when half of the monitored members are silent, as on the small side of a network partition.
 
-These contacts get its state updates and answers, too. So the small side stays connected, although its rings lead mostly
-to the other side.
+The isolated node pings random peers until enough have answered. These *contacts* get its gossip, too. That keeps the
+small side connected, although its neighbours on the hash rings are mostly on the other side.
 
-An isolated client also sends heartbeats to a few contacts. Each replies with a heartbeat, which has the current epoch,
-and with the deaths that the client has missed. So the client goes on answering epochs, and finds out which peers watch
-it now. Times are monotonic seconds.
+An isolated client also sends heartbeats to a few contacts. Their replies bring it the current round of the roll call
+and the failures that it has missed, so it is not pruned, and learns which peers monitor it now.
 """
 
 from __future__ import annotations
@@ -20,9 +18,9 @@ from smeg.model.timeouts import client_ping_pause
 from smeg.schedule import Schedule
 
 SILENT_FRACTION = 0.5
-"""The share of the watched members that has to be silent."""
+"""The fraction of the monitored members that has to be silent."""
 SILENT_AFTER = 0.6
-"""The share of its timeout after which a member counts as silent."""
+"""The fraction of its timeout after which a member counts as silent."""
 PING_EVERY = 1.0
 """Seconds between two rounds of pings."""
 PINGS = 64
@@ -33,7 +31,7 @@ ENOUGH_CONTACTS = 12
 MAX_CONTACTS = 24
 """Includes the members that have found this node by their own pings."""
 CONTACTS_KEPT_FOR = 30.0
-"""Seconds after the isolation has ended, because the contacts may still be isolated."""
+"""Seconds for which contacts are kept after the isolation has ended, because they may still be isolated."""
 
 
 class Isolation:
@@ -75,7 +73,8 @@ class Isolation:
     ) -> list[NodeKey]:
         if self.since is None or not schedule.is_due(self._ping_at):
             return []
-        self._ping_at = schedule.now + max(PING_EVERY, is_client * client_ping_pause(schedule.now - self.since))
+        pause = client_ping_pause(schedule.now - self.since) if is_client else 0.0
+        self._ping_at = schedule.now + max(PING_EVERY, pause)
         if len(self.contacts) >= ENOUGH_CONTACTS:
             return []
         self._rounds += 1

@@ -1,10 +1,10 @@
-"""Measures how late this node is, and finds out up to which time it has really sent and read.
+"""Measures this node's lag: how far it is behind with its own work, as Lifeguard's local health does for SWIM.
 
-A node that is short of CPU must not take its own delay for the silence of others. So before it pings or
-prunes anybody, it sends a `CatchUp` through the Gossip actor. When the answer arrives, everything that the node has
-sent before has left, and everything that had arrived has been handled.
+A node that is short of CPU must not mistake its own delay for the silence of others. So before it pings or prunes
+anybody, it sends a barrier (`CatchUp`) through the Gossip actor. When the reply arrives, all earlier outgoing messages
+have left, and all earlier incoming ones have been handled.
 
-A *delay* is the time that such an answer takes, or the time by which a timer is late. Times are monotonic seconds.
+A *delay* is the time that such a reply takes, or the time by which a timer is late. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class LagMonitor:
         self._paused = 0.0
         """The seconds of the present wait for an answer that do not count towards an overload."""
         self._longest = [0.0, 0.0]
-        """The two longest of these delays."""
+        """The two longest remembered delays."""
         self._lost = 0.0
         """The seconds that `working_time` has left out."""
         self.is_overloaded: bool | None = None
@@ -48,14 +48,14 @@ class LagMonitor:
         return self._asked_at is not None
 
     def catch_up(self, now: float) -> list[Message]:
-        """Ask the Gossip actor for a `CaughtUp`, unless an answer is awaited already."""
+        """Send the barrier, unless one is in flight."""
         if self.is_catching_up:
             return []
         self._asked_at, self._paused = now, 0.0
         return [m.CatchUp(self._mesh, now)]
 
-    def caught_up(self, answer: m.CaughtUp, now: float) -> bool:
-        """Returns whether this is the awaited answer. An actor that has restarted may repeat an earlier answer."""
+    def accept_caught_up(self, answer: m.CaughtUp, now: float) -> bool:
+        """Record the delay and return True if this is the awaited reply. A restarted actor may repeat an old one."""
         if answer.asked_at != self._asked_at:
             return False
         self._asked_at = None
@@ -90,7 +90,7 @@ class LagMonitor:
         return [m.OverloadChanged(self._mesh, self.is_overloaded)] if self.is_overloaded != was_overloaded else []
 
     def lag(self, now: float) -> float:
-        """The lag that this node reports. Zero unless the node was late within a minute."""
+        """The lag that this node reports in its heartbeats. Zero unless it was late within the last minute."""
         waiting = now - self.read_until(now)
         waiting = waiting if waiting > LATE else 0.0
         longest, second = nlargest(2, [*self._longest, waiting]) if waiting else self._longest

@@ -1,12 +1,10 @@
-"""Decides who leads, and when this node starts an epoch.
+"""Determines the leader, and decides when this node starts an epoch: a round of the mesh-wide roll call (`refresh.py`).
 
 - The leader is the live peer with the lowest key. It starts an epoch every interval, and has no other power.
-- In calm times, while no member changes its state, epochs are further apart, because heartbeats find dead members.
-- If no epoch comes for three intervals (26 in calm times), any node starts one as a *challenge*. If the leader does not
-  answer it, it is pruned. This is rarely needed: the failure detector finds a dead leader sooner.
+- While the mesh is *calm* (no member changes its state), epochs are further apart, because heartbeats detect failures.
+- If no epoch comes for three intervals (26 while calm), any node starts one as a *challenge*. A leader that does not
+  answer the challenge is pruned. This is rarely needed: the failure detector finds a dead leader sooner.
 - An isolated peer starts epochs itself, because the leader may be on the other side of a partition.
-
-Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -22,9 +20,9 @@ from smeg.liveness.refresh import SILENT_EPOCHS, Refresh
 from smeg.schedule import Schedule
 
 CALM_INTERVALS = 24
-"""Intervals between two epochs in calm times."""
+"""Intervals between two epochs while the mesh is calm."""
 CALM_AFTER_INTERVALS = 6
-"""Intervals without a change after which calm times begin."""
+"""Intervals without a change after which the mesh is calm."""
 ISOLATED_INTERVALS = (1.1, 1.3)
 """The range of random intervals without an epoch after which an isolated peer starts one."""
 
@@ -37,7 +35,7 @@ class Leadership:
         states: MemberStates,
         isolation: Isolation,
         recipients: Recipients,
-        pruning: Pruner,
+        pruner: Pruner,
         random: Random,
         has_heartbeats: bool,
     ) -> None:
@@ -47,7 +45,7 @@ class Leadership:
         self._states = states
         self._isolation = isolation
         self._recipients = recipients
-        self._pruner = pruning
+        self._pruner = pruner
         self._random = random
         self._has_heartbeats = has_heartbeats
         self.leader: NodeKey | None = None
@@ -70,7 +68,7 @@ class Leadership:
             self._waiting_since = now
 
     def update(self, now: float) -> None:
-        """The members or their states have changed."""
+        """Determine the leader, after the members or their states have changed."""
         self._end_calm(now)
         leader = next((key for key in self._recipients.members.rings.peers if key not in self._states.offline), None)
         if leader != self.leader:
@@ -87,17 +85,14 @@ class Leadership:
         return self._random.random() * self._interval if self._refresh.epoch else 0.0
 
     def discount_pause(self, seconds: float, now: float) -> None:
-        """Do not count a stall of this node as silence of the leader."""
+        """Do not count a pause of this process as silence of the leader."""
         self._waiting_since = min(now, self._waiting_since + seconds)
 
-    # Calm times.
-
     def _is_calm(self, at: float) -> bool:
-        # Members of older versions do not know calm times, and would prune the leader.
-        is_possible = (
-            self._has_heartbeats and self._recipients.members.all_support_calm and not self._isolation.is_active
-        )
-        return is_possible and at > self._last_change_at + CALM_AFTER_INTERVALS * self._interval
+        # Members of older versions expect an epoch in every interval, and would prune the leader.
+        if not self._has_heartbeats or not self._recipients.members.all_support_calm or self._isolation.is_active:
+            return False
+        return at > self._last_change_at + CALM_AFTER_INTERVALS * self._interval
 
     def epoch_interval(self, now: float) -> float:
         return CALM_INTERVALS * self._interval if self._is_calm(now) else self._interval
@@ -109,8 +104,6 @@ class Leadership:
             if self._next_epoch_at is not None:
                 self._next_epoch_at = min(self._next_epoch_at, now + self._jitter())
         self._last_change_at = now
-
-    # Epochs.
 
     def epoch_began(self, epoch: int, now: float) -> None:
         """An epoch that begins less than an interval before the timeout is a challenge, whoever has started it."""
@@ -127,7 +120,7 @@ class Leadership:
         if self._challenge is not None:
             return self._waiting_since + self._refresh.grace
         if self._isolation.since is not None:
-            # The isolation has ended calm times, in which the last epoch may have been long ago.
+            # The mesh may have been calm until the isolation began, and the last epoch long ago.
             since = max(self._waiting_since, self._isolation.since - self._interval)
             return since + (self._isolated_intervals if self._recipients.is_peer else SILENT_EPOCHS) * self._interval
         calm_extra = CALM_INTERVALS - 1 if self._is_calm(self._waiting_since + self._interval) else 0
@@ -144,7 +137,8 @@ class Leadership:
         return not self._refresh.answered_after(self.leader, self._challenge - 1)
 
     def poll_epoch_due(self, schedule: Schedule) -> bool:
-        """Whether this node has to start an epoch now. Also has a leader pruned that has failed its challenge."""
+        """Whether this node has to start an epoch now. Also schedules the pruning of a leader that missed a
+        challenge."""
         if self.leader in (None, self._own) or self.leader in self._states.offline:
             return schedule.is_due(self._next_epoch_at)
         if not schedule.is_due(self._timeout_at()):

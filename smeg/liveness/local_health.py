@@ -1,9 +1,9 @@
 """Tests whether this node's own link works. If it does not, the silence of other members means nothing.
 
-An observer that misses a member also pings two others, the witnesses. It suspects nobody until these have answered for
-a while. A single answer proves nothing: the link may have come back just now, or the answer may be old.
+A node that pings a silent member also sends control pings to two other members. It suspects nobody until pongs have
+arrived for a while. A single pong proves nothing: the link may have come back just now, or the pong may be old.
 
-Times are the working time of `lag_monitor`, so a node that is always late passes the test, too.
+Times are from `LagMonitor.working_time`, which leaves out this node's own delays, so an overloaded node passes, too.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ CONTROL_PINGS = 2
 MAX_GAP = 1.0
 """Seconds without a pong after which the test starts again."""
 MIN_DURATION = 1.0
-"""Seconds for which pongs have to arrive. The missed member is pinged three times meanwhile."""
+"""Seconds for which pongs have to arrive. The silent member is pinged three times meanwhile."""
 
 
 class LocalHealth:

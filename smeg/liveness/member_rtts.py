@@ -1,7 +1,7 @@
-"""Round-trip times to other hosts. Each mesh gets the times of its members that are long enough to matter.
+"""Collects the RTTs to other hosts, and reports to each mesh the RTTs of its members that are long enough to matter.
 
-The kernel measures every gossip connection. Code that waits for other answers, such as WireGuard handshakes, learns
-from here how long they may take.
+The kernel measures every gossip connection. Other timeouts, such as those of WireGuard handshakes, grow with these
+RTTs.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ REMEMBERED = 4096
 
 
 class MemberRtts:
-    """There is one for each daemon. `curve` is always the CURVE key of the other end of a gossip connection."""
+    """There is one for each daemon. `curve` is the ZeroMQ CURVE public key of the other end of a gossip connection."""
 
     def __init__(self, address_book: AddressBook) -> None:
         self._address_book = address_book
@@ -42,7 +42,7 @@ class MemberRtts:
         self._stale = True
 
     def changes(self) -> list[m.RttsMeasured]:
-        """The state of each mesh, if anything may have changed since the last call."""
+        """One report for each mesh, if anything may have changed since the last call."""
         if not self._stale:
             return []
         self._stale = False

@@ -1,17 +1,15 @@
-"""Whether each member of a mesh is alive, daemon-down or pruned, as this node sees it.
+"""Keeps this node's view of whether each member is alive, down or pruned, and merges SWIM-style updates into it.
 
 - A *pruned* member gets no traffic.
 - A member is *down* if its daemon is down and its host is up. It keeps its tunnels, and is pruned after `restartGrace`.
 - A member that is pruned or down is *offline*. It gets no gossip.
 
-A member goes offline for one of two reasons:
+A member goes offline for one of two reasons. Its answer to a later epoch clears both.
 
 - A *state update* reports it `DEAD` or `DAEMON_DOWN`. Updates are flooded to the whole mesh, and the member itself can
   refute both with `ALIVE`. Of two updates about one member, the one with the higher incarnation wins, then the later
   epoch, then the worse state. So the result does not depend on the order in which they arrive.
-- It has missed three epochs of the refresh. Each node finds that out by itself, and does not tell others.
-
-An answer to a later epoch clears both.
+- It has missed three epochs, the rounds of the mesh-wide roll call (the refresh). Each node decides that for itself.
 """
 
 from __future__ import annotations
@@ -28,7 +26,7 @@ from smeg.documents.keys import KEY_BYTES, NodeKey, interned
 from smeg.errors import RemoteError
 
 RECENT_DEATH = 30.0
-"""Seconds for which a death counts as recent."""
+"""Seconds for which a failure counts as recent."""
 MAX_INCARNATION = 2**62
 FIRST_INCARNATION = 2**40
 """The highest incarnation that is accepted in the first update about a member."""
@@ -49,7 +47,7 @@ class MemberState(IntEnum):
 class StateUpdate:
     member: NodeKey
     incarnation: int
-    """Only the member itself raises it, to refute a report of its death."""
+    """Only the member itself raises it, to refute a report that it has failed."""
     epoch: int
     """The epoch in which the update was made."""
     state: MemberState
@@ -70,7 +68,7 @@ class StateUpdate:
         return self.epoch + 1 if self.state is MemberState.DAEMON_DOWN else self.epoch
 
     def digest(self) -> int:
-        """32 bits."""
+        """A 32-bit hash of the member and its state."""
         return int.from_bytes(blake2b(self.member + bytes([self.state]), digest_size=4).digest(), "big")
 
 
@@ -104,15 +102,15 @@ class MemberStates:
         """The updates that report a member dead or daemon-down, and that nothing has cleared."""
         self._forgotten: Container[NodeKey] = ()
         self.reports_of_forgotten: dict[NodeKey, StateUpdate] = {}
-        """The same about nodes that are members only to older releases. Without them, the digests would never agree."""
+        """The same for garbage-collected members. Older releases still list them, and the digests have to agree."""
         self.digest = 0
-        """Equal on two nodes with the same reports."""
+        """The XOR of the digests of all reports, so equal on two nodes with the same reports."""
         self._pruned_in_epoch: dict[NodeKey, int] = {}
         """The members that the refresh has pruned."""
         self._down_until: dict[NodeKey, float] = {}
         self._offline_since: dict[NodeKey, float] = {}
         self.offline = self._offline_since.keys()
-        """A view that follows every change."""
+        """A live view of the offline members."""
         self.version = 0
         """Grows whenever a member changes its state."""
 
@@ -133,6 +131,7 @@ class MemberStates:
         return key in self.offline and key not in self._down_until
 
     def long_offline(self, now: float) -> Container[NodeKey]:
+        """The members that are offline, except those that failed recently."""
         return _OfflineBefore(self._offline_since, now - RECENT_DEATH)
 
     @property
@@ -140,14 +139,14 @@ class MemberStates:
         return min(self._down_until.values(), default=None)
 
     def refutation_of(self, update: StateUpdate) -> StateUpdate | None:
-        """The update by which a member has refuted this report of its death, if it has."""
+        """The update by which a member has refuted this report, if it has."""
         newest = self._newest.get(update.member)
         if newest is None or newest.state is not MemberState.ALIVE or update.state is MemberState.ALIVE:
             return None
         return newest if update.incarnation < newest.incarnation else None
 
     def with_known_incarnation(self, update: StateUpdate) -> StateUpdate:
-        """An observer that has restarted knows no incarnations. If it reports a death two epochs or more after the
+        """An observer that has restarted knows no incarnations. If it reports a failure two epochs or more after the
         newest update, that update cannot refute the report, so the report gets the incarnation of that update."""
         newest = self._newest.get(update.member)
         if newest is None or update.state is MemberState.ALIVE or update.incarnation >= newest.incarnation:
@@ -179,7 +178,7 @@ class MemberStates:
     # Changes.
 
     def merge(self, update: StateUpdate, now: float, outdated: bool) -> bool:
-        """`outdated`: the member has answered a later epoch. Returns whether the update has to be passed on."""
+        """Apply an update, and return whether to forward it. `outdated`: the member has answered a later epoch."""
         if not self.is_newer(update):
             return False
         self._newest[update.member] = update
@@ -194,14 +193,14 @@ class MemberStates:
         return before is None or before.state is not update.state
 
     def prune(self, key: NodeKey, epoch: int, now: float) -> None:
-        """A member has missed too many epochs, the last of them `epoch`."""
+        """Prune a member that has missed too many epochs, the last of them `epoch`."""
         self._pruned_in_epoch[key] = epoch
         self._down_until.pop(key, None)
         self._offline_since.setdefault(key, now)
         self.version += 1
 
-    def answered(self, key: NodeKey, epoch: int) -> bool:
-        """A member has answered an epoch. Returns whether that brings it back."""
+    def apply_answer(self, key: NodeKey, epoch: int) -> bool:
+        """Record that a member has answered an epoch. Returns whether that brings it back online."""
         if key not in self.offline or epoch <= self._pruned_in_epoch.get(key, -1):
             return False
         if key in self.death_reports and epoch <= self.death_reports[key].last_epoch_alive:
@@ -216,12 +215,12 @@ class MemberStates:
             self.version += 1
 
     def forget(self, key: NodeKey) -> None:
-        """The key is no longer a member."""
+        """Drop all state about a node that is no longer a member."""
         self._mark_alive(key)
         self._newest.pop(key, None)
 
     def set_forgotten(self, forgotten: Container[NodeKey]) -> None:
-        """Set the nodes that are members only to older releases."""
+        """Set the garbage-collected members that older releases still list."""
         if forgotten is not self._forgotten:
             self._forgotten = forgotten
             for key in [key for key in self.reports_of_forgotten if key not in forgotten]:

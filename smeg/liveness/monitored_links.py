@@ -1,12 +1,11 @@
-"""The connections with watched members. When one ends, the member is dialled again at once, and the result is evidence.
+"""Redials a monitored member as soon as its gossip connection closes, and turns the result into failure evidence.
 
-If the host refuses where its daemon listened, the host is up and the daemon is down. If nothing answers, the host or
-the path to it is down. If a connection can be made, the member is simply back. The end of a connection proves nothing
-by itself, and neither does anything that happens while there is another connection with the member. Clients are never
-dialled.
+If the host refuses the connection where its daemon listened, the host is up and the daemon is down. If nothing answers,
+the host or the path to it is down. A closed connection proves nothing by itself, and neither does anything that happens
+while there is another connection with the member. Clients are never dialled.
 
-The Gossip actor reports what happens to connections, and gets back whom to dial and what to report. This file does no
-input or output. Times are monotonic seconds.
+The Gossip actor does the I/O. It names members by their ZeroMQ CURVE public keys (`curve`). Times are monotonic
+seconds.
 """
 
 from __future__ import annotations
@@ -26,12 +25,12 @@ from smeg.membership.address_book import AddressBook
 from smeg.schedule import Schedule
 
 RETRY = (1.0, 2.0)
-"""The range of random seconds between two attempts to reach a watched member."""
+"""The range of random seconds between two attempts to reach a monitored member."""
 QUICK_RETRY = (0.03, 0.08)
-"""The same after a connection was accepted and came to nothing. A process that is being killed loses its connections a
-moment before it stops listening."""
+"""The same after a connection was accepted, but its handshake failed. A process that is being killed loses its
+connections a moment before it stops listening."""
 QUICK_RETRIES = 4
-"""How many such attempts follow the end of one connection."""
+"""How many such attempts follow one closed connection."""
 MAX_HISTORIES = 2048
 """Members whose last endpoint and last attempt are remembered."""
 
@@ -58,7 +57,7 @@ class Redial(Struct, frozen=True):
 
 
 class _Outage(Struct):
-    """A watched member without a connection."""
+    """A monitored member without a connection."""
 
     retry_at: float
     endpoints: tuple[Endpoint, ...] = ()
@@ -82,11 +81,9 @@ class MonitoredLinks:
         self._outages: dict[bytes, _Outage] = {}
         self._histories: OrderedDict[bytes, _History] = OrderedDict()
 
-    # Watched members.
-
     def set_monitored(self, message: m.MonitoredMembers) -> set[bytes]:
-        """All watched members of one mesh. The last message counts, whatever its version: a restarted actor counts from
-        one again. Returns the CURVE keys of the members that are no longer watched, mostly because they were pruned."""
+        """Set the monitored members of one mesh. Returns the CURVE keys of those that are no longer monitored. The last
+        message counts, whatever its version, because a restarted actor counts from one again."""
         before = self._monitored.get(message.mesh, frozenset())
         self._monitored[message.mesh] = frozenset(message.members)
         self._drop_unmonitored()
@@ -105,10 +102,9 @@ class MonitoredLinks:
             del self._outages[curve]
 
     def _monitored_as(self, curve: bytes) -> list[tuple[str, NodeKey]]:
-        """The meshes in which the holder of this CURVE key is watched, and its node key there."""
-        nobody: frozenset[NodeKey] = frozenset()
+        """The meshes in which the holder of this CURVE key is monitored, and its node key there."""
         holders = self._address_book.members_with(curve)
-        return [(mesh, member) for mesh, member in holders if member in self._monitored.get(mesh, nobody)]
+        return [(mesh, member) for mesh, member in holders if member in self._monitored.get(mesh, ())]
 
     # Connections.
 
@@ -119,15 +115,15 @@ class MonitoredLinks:
         dialled_at = self._history(curve).dialled_at
         # Do not dial a member in a loop that accepts connections and drops them at once.
         just_dialled = dialled_at is not None and now < dialled_at + RETRY[0]
-        self._outages[curve] = _Outage(now + self._retry_delay() if just_dialled else now)
+        self._outages[curve] = _Outage(now + self._random.uniform(*RETRY) if just_dialled else now)
 
     def host_moved(self) -> None:
-        """In this host's new network, a member's last endpoint may lead to another host, or to the router."""
+        """Forget the last endpoints: in this host's new network, they may lead to another host or to the router."""
         for history in self._histories.values():
             history.endpoint = None
 
     def reached(self, curve: bytes) -> None:
-        """There is a connection with this member, whoever made it."""
+        """There is a connection with this member, whichever side opened it."""
         self._outages.pop(curve, None)
 
     def connected(self, curve: bytes, endpoint: Endpoint) -> list[m.LinkRestored]:
@@ -140,7 +136,7 @@ class MonitoredLinks:
     def attempt_failed(
         self, curve: bytes, endpoint: Endpoint, outcome: Outcome, now: float
     ) -> list[m.LinkRefused | m.LinkSilent]:
-        """Dialling one endpoint has failed, and there is no other connection. Returns the evidence, if it is any."""
+        """Dialling one endpoint has failed, and there is no other connection. Returns any evidence."""
         outage = self._outages.get(curve)
         if outage is None:
             return []
@@ -149,10 +145,14 @@ class MonitoredLinks:
             outage.retry_at = min(outage.retry_at, now + self._random.uniform(*QUICK_RETRY))
         history = self._history(curve)
         if history.endpoint is None:
-            outcome = self._combined(outage, endpoint, outcome)
-            if outcome is not Outcome.REFUSED:
+            # This node has never reached the member itself, so only a whole round of attempts is evidence.
+            outage.outcomes[endpoint] = outcome
+            if not outage.endpoints or any(each not in outage.outcomes for each in outage.endpoints):
                 return []
-            history.endpoint = endpoint
+            outcomes, outage.outcomes = set(outage.outcomes.values()), {}
+            if Outcome.ACCEPTED in outcomes or Outcome.REFUSED not in outcomes:
+                return []
+            history.endpoint, outcome = endpoint, Outcome.REFUSED
         elif endpoint != history.endpoint:
             return []
         match outcome:
@@ -162,28 +162,17 @@ class MonitoredLinks:
                 return [m.LinkSilent(mesh, member) for mesh, member in self._monitored_as(curve)]
         return []
 
-    def _combined(self, outage: _Outage, endpoint: Endpoint, outcome: Outcome) -> Outcome:
-        """The result for a member that this node has never reached itself: `REFUSED` when all endpoints have been tried
-        and every answer was a refusal."""
-        outage.outcomes[endpoint] = outcome
-        if not outage.endpoints or any(each not in outage.outcomes for each in outage.endpoints):
-            return Outcome.UNTRIED
-        outcomes, outage.outcomes = set(outage.outcomes.values()), {}
-        if Outcome.ACCEPTED in outcomes or Outcome.REFUSED not in outcomes:
-            return Outcome.UNTRIED
-        return Outcome.REFUSED
-
     # Dialling.
 
     def due(self, schedule: Schedule) -> list[Redial]:
-        """The members to dial now. Each comes again later, until it is reached or no longer watched."""
+        """The members to dial now. Each comes again later, until it is reached or no longer monitored."""
         found = []
         for curve in [curve for curve, outage in self._outages.items() if schedule.is_due(outage.retry_at)]:
             endpoints = self._address_book.endpoints_of(curve)
             if not endpoints or not self._monitored_as(curve):
                 del self._outages[curve]
                 continue
-            self._outages[curve].retry_at = schedule.now + self._retry_delay()
+            self._outages[curve].retry_at = schedule.now + self._random.uniform(*RETRY)
             history = self._history(curve)
             history.dialled_at = schedule.now
             found.append(Redial(curve, endpoints, history.endpoint))
@@ -195,11 +184,8 @@ class MonitoredLinks:
             outage.endpoints = endpoints
             history = self._history(curve)
             if endpoints and history.endpoint not in endpoints:
-                # It has moved: answers at the old endpoint say nothing about it.
+                # The member has moved: answers at the old endpoint say nothing about it.
                 history.endpoint = None
-
-    def _retry_delay(self) -> float:
-        return self._random.uniform(*RETRY)
 
     def _history(self, curve: bytes) -> _History:
         history = self._histories.get(curve)

@@ -1,13 +1,13 @@
-"""The timers that an observer keeps for one watched member: when to ping it, and when it times out.
+"""Keeps an observer's timers for one member that it monitors: when to ping the member, and when it times out.
 
-In a quiet mesh only the primary observers, the first two of eight, get a peer's heartbeats. A silence goes like this:
+While nothing changes, only the *primary* observers, the first two of eight, get a peer's heartbeats. If they stop:
 
 1. Shortly before half of the timeout, a primary observer pings the member. Usually only one heartbeat was lost.
 2. At half of the timeout the member is *missed*. The primary observer alerts the other observers, and all of them ping.
-3. At the timeout, each observer that has got no answer suspects the member.
+3. At the timeout, each observer that has got no pong suspects the member.
 
-So a failure is found as fast as if all observers got heartbeats. Only unanswered pings prove a silence, because a late
-observer may have dropped the heartbeats. Times are monotonic seconds.
+This detects a failure as fast as heartbeats to all observers would. Only unanswered pings count as proof, because an
+overloaded observer may have dropped the heartbeats. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ from math import inf
 
 PRIMARY_OBSERVERS = 2
 STAGGER = 0.5
-"""Seconds by which half of the observers get each heartbeat later than the others. When a member dies, one half has
-already waited that long, so the death is found that much sooner."""
+"""Seconds by which half of the observers get each heartbeat later than the others. When a member fails, one half has
+already waited that long, so the failure is detected that much sooner."""
 MISSED_AFTER = 0.5
-"""The share of the timeout after which a member is missed."""
+"""The fraction of the timeout after which a member is missed."""
 FIRST_PING_AHEAD = 0.25
-"""Seconds before a member is missed."""
+"""Seconds by which the first ping precedes the time at which a member is missed."""
 PING_INTERVAL = 0.35
 """In seconds. Four pings fit into the second half of the usual timeout, because a ping or its answer may be lost."""
 ARRIVAL_PRECISION = 0.05
@@ -53,7 +53,7 @@ class MonitoredMember:
         """Whether its timeout is over, and this node's own link is not the cause."""
         self.was_heard = False
         self.lag = 0.0
-        """The stall that its last heartbeat has reported, in seconds."""
+        """The lag in its last heartbeat: the seconds by which it expects to be late."""
         self.host_last_seen = -inf
         """When its host last answered through the tunnel while its daemon was silent."""
 
@@ -62,7 +62,7 @@ class MonitoredMember:
         self.timeout = timeout
 
     def set_primary(self, is_primary: bool, now: float) -> None:
-        """A new primary observer pings at once, because the member may have died together with the former one."""
+        """A new primary observer pings at once, because the member may have failed together with the former one."""
         if is_primary and not self.is_primary:
             self.expect_answer(self.timeout, now)
             if self.silent_since is None:
@@ -72,7 +72,7 @@ class MonitoredMember:
         self.is_primary = is_primary
 
     def reset(self, now: float) -> None:
-        """The member is alive now. Restart the timers."""
+        """Restart the timers after a sign of life at this time."""
         self.last_seen = now
         self.silent_since = now if self.is_primary else None
         self.ping_at = self._first_ping_at()
@@ -85,17 +85,17 @@ class MonitoredMember:
         self.is_silent = True
 
     def is_fresh(self, arrived_at: float, now: float) -> bool:
-        """Whether a message shows more than the last sign of life did. A message may have waited in a queue."""
+        """Whether a message, which may have waited in a queue, arrived after the last sign of life."""
         return arrived_at == now or self.last_seen > now or arrived_at > self.last_seen + ARRIVAL_PRECISION
 
     def count_ping(self, sent_until: float) -> None:
-        """All earlier pings had left this node at the time `sent_until`."""
+        """Count a new ping. All earlier pings had left this node's send queue at the time `sent_until`."""
         self.pings += 1
         if self.pings == 2:
             self.ping_left_at = sent_until
 
     def timeout_at(self) -> float:
-        """When the silence is proven. If the first ping has left late, the member still gets its time to answer."""
+        """When the member times out. If the first ping has left late, the member still gets its full time to answer."""
         if self.silent_since is None or self.pings < 2:
             return inf
         return max(self.silent_since + self.timeout, self.ping_left_at + MISSED_AFTER * self.timeout - PING_INTERVAL)
@@ -118,5 +118,5 @@ class MonitoredMember:
         return inf if self.silent_since is None else self.silent_since + MISSED_AFTER * self.timeout
 
     def is_missed(self, now: float) -> bool:
-        """For a member that is pinged. An observer that is not primary pings only members that are missed."""
+        """Whether a member that is being pinged is missed. Only a primary observer pings before that."""
         return not self.is_primary or now >= self.missed_at()

@@ -1,6 +1,7 @@
-"""The members that this node watches: their timeouts, which of them have to be pinged, and which have timed out.
+"""Tracks the members that this node monitors: their timeouts, which of them need a ping, and which have timed out.
 
-`watched_member` has the timers of each. This file sends nothing: `failure_detector` does. Times are monotonic seconds.
+This node is an *observer* of these members. `monitored_member` has the timers of each, and `failure_detector` sends the
+pings. Times are monotonic seconds.
 """
 
 from __future__ import annotations
@@ -26,10 +27,10 @@ from smeg.model.membership.rings import NOBODY
 from smeg.model.timeouts import MAX_LAG, NEWCOMER_GRACE, GracePeriods, TimeoutMargin, client_ping_pause, member_timeout
 
 METERED_TIMEOUT = 4 * METERED_EVERY
-"""In seconds, for a client on a metered link and for the peers that it watches."""
+"""In seconds, for a client on a metered link and for the peers that it monitors."""
 TIMED_OUT_PING_INTERVAL = 1.0
 FEW_MONITORED = 50
-"""So many watched members can be looked at after every message."""
+"""Up to this many monitored members, it is cheap enough to scan them all after every message."""
 
 
 class Probes:
@@ -44,7 +45,7 @@ class Probes:
         self.monitored: dict[NodeKey, MonitoredMember] = {}
         self.monitored_peers: list[MonitoredMember] = []
         self._pinged: dict[NodeKey, MonitoredMember] = {}
-        """The watched members that were pinged. Some of them may have answered since."""
+        """The monitored members that were pinged. Some of them may have answered since."""
         self._budget = budget
         self.margin = TimeoutMargin[NodeKey]()
         self._metered = NOBODY
@@ -52,17 +53,17 @@ class Probes:
         self._offline_at_last_update: set[NodeKey] = set()
         self.grace = grace
 
-    # Which members are watched.
+    # Which members are monitored.
 
     def grant_grace(self, keys: list[NodeKey], now: float) -> None:
-        """These members have to connect to their observers."""
+        """Give these members time to connect to their observers."""
         self.grace.grant(keys, now)
         for member in filter(None, map(self.monitored.get, keys)):
             if not member.timed_out:
                 member.reset(now + NEWCOMER_GRACE)
 
     def update(self, members: Members, now: float) -> None:
-        """Watch the members that the rings assign to this node. Those that were watched before keep their timers."""
+        """Monitor the members that the hash rings assign to this node. Those monitored before keep their timers."""
         self._metered = members.metered
         self._is_peer = members.rings.is_peer(self._own)
         offline = self._states.offline
@@ -84,14 +85,15 @@ class Probes:
         self._pinged = {key: member for key, member in self._pinged.items() if key in self.monitored}
 
     def _is_orphan(self, key: NodeKey, members: Members, now: float) -> bool:
+        """Whether this is a client that has just lost all its peers, in a mesh with many clients."""
         rings, offline = members.rings, self._states.offline
         if not offline or len(rings.clients) <= FEW_MONITORED or rings.is_peer(key):
             return False
         return all(peer in offline for peer in rings.observers(key, self._states.long_offline(now)))
 
-    def pause(self, per_member: float) -> float:
-        """Seconds between two runs of work that looks at all watched members. A peer with thousands of clients gets
-        thousands of heartbeats a second, so without a pause its work would grow with the square of their number."""
+    def scan_pause(self, per_member: float) -> float:
+        """Seconds between two scans of all monitored members. A peer with thousands of clients gets thousands of
+        heartbeats a second, so without a pause its work would be quadratic in their number."""
         return per_member * max(0, len(self.monitored) - FEW_MONITORED)
 
     def _is_primary_for(self, key: NodeKey, members: Members) -> bool:
@@ -119,7 +121,7 @@ class Probes:
         member.reset(now)
 
     def note_other_traffic(self, heard: Mapping[NodeKey, float], read_until: float) -> None:
-        """Any message counts like the answer to a ping. `heard` has the arrival of each member's last message."""
+        """Count any other message like a pong. `heard` has the arrival time of each member's last message."""
         for key, at in heard.items():
             member = self.monitored.get(key)
             if member is None or member.silent_since is None or member.timed_out:
@@ -127,15 +129,11 @@ class Probes:
             if at > member.last_seen + ARRIVAL_PRECISION and (member.pings or member.ping_at <= read_until):
                 member.reset(at)
 
-    def host_answered(self, key: NodeKey, now: float) -> None:
-        if key in self.monitored:
-            self.monitored[key].host_last_seen = now
-
     def longest_lag(self) -> float:
         return min(MAX_LAG, max((member.lag for member in self.monitored.values()), default=0.0))
 
     def lagging_but_recently_heard(self, now: float) -> list[NodeKey]:
-        """The late members that were heard so recently that no observer can have declared them dead."""
+        """The members that report lag, but were heard so recently that no observer can have declared them dead."""
         since = now - MISSED_AFTER * self._suspect_after
         late = ((key, each) for key, each in self.monitored.items() if each.lag and each.is_primary)
         return [key for key, member in late if since <= member.last_seen <= now and not member.timed_out]
@@ -143,14 +141,14 @@ class Probes:
     # Silence.
 
     def missed_by_other(self, key: NodeKey, silence: float, now: float) -> None:
-        """Another observer has missed this watched member for `silence` seconds."""
+        """Another observer has heard nothing from this monitored member for `silence` seconds."""
         self.monitored[key].expect_answer(silence, now)
         alerted = [each for each in self.monitored.values() if not each.is_primary and each.silent_since is not None]
         if len(alerted) > 1:
             self._expect_answers_from_all(now)
 
     def _expect_answers_from_all(self, now: float) -> None:
-        """Many members may have died at once, and with them the primary observers that would miss the others."""
+        """Many members may have failed at once, including the only observers that get the heartbeats of others."""
         for member in self.monitored.values():
             member.expect_answer(MISSED_AFTER * member.timeout, now)
 
@@ -160,7 +158,7 @@ class Probes:
         return min([*pings, *(member.timeout_at() for _, member in self._may_time_out(is_cut_off))], default=inf)
 
     def take_due_pings(self, read_until: float, now: float) -> list[NodeKey]:
-        """The silent members to ping now, as far as the budget goes. The longest waiting come first."""
+        """The silent members to ping now, as far as the work budget allows. The longest waiting come first."""
         if read_until < self.grace.for_all_until:
             self._extend_start_grace()
         due = self._pings_due(read_until, now)
@@ -202,8 +200,7 @@ class Probes:
         return member.is_primary and not member.timed_out and member.is_missed(now)
 
     def control_targets(self, pinged: list[NodeKey], now: float) -> list[NodeKey]:
-        """If a pinged member is missed: the members that were seen last. Their answers show that this node's own link
-        works."""
+        """The most recently seen members, to ping as a test of this node's link. Empty while no ping is overdue."""
         if not any(self.monitored[key].is_missed(now) for key in pinged):
             return []
         silent = set(pinged)
@@ -222,7 +219,7 @@ class Probes:
         return found
 
     def _may_time_out(self, is_cut_off: bool) -> list[tuple[NodeKey, MonitoredMember]]:
-        """While this node may be cut off, it waits for witnesses."""
+        """While this node's link may be down (`is_cut_off`), only members without a control target time out."""
         return [
             (key, member)
             for key, member in self._pinged.items()
@@ -237,7 +234,7 @@ class Probes:
         return frozenset(key for key, member in self.monitored.items() if member.timed_out)
 
     def silent_fraction(self, now: float, timeout_fraction: float) -> float:
-        """The share of the watched members that have been silent for this share of their timeout, despite a ping."""
+        """The fraction of the monitored members that, despite a ping, are silent for this part of their timeout."""
         pinged = (member for member in self._pinged.values() if member.pings)
         silent = sum(member.silence(now) > timeout_fraction * member.timeout for member in pinged)
         return silent / len(self.monitored) if self.monitored else 0.0

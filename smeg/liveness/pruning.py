@@ -1,6 +1,6 @@
-"""Prunes the members that have not answered the refresh, once it is certain that their answers are not merely late.
+"""Prunes the members that have missed the roll call (`refresh.py`), once their answers cannot be merely late.
 
-A verdict waits until this node has read everything, and then for `prune_delay`. Times are monotonic seconds.
+The decision waits until this node has read its queued messages, and longer while any node reports lag (`prune_delay`).
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from smeg.model.timeouts import prune_delay
 class PendingPrune(Struct):
     first_missed: int
     last_missed: int
-    """Epochs."""
+    """The first and the last round (epoch) that the member has missed."""
     due_at: float
     deferred_at: float | None = None
 
@@ -29,30 +29,31 @@ class Pruner:
         self._refresh = refresh
         self._states = states
         self._probes = probes
-        self._open: dict[NodeKey, PendingPrune] = {}
+        self._pending: dict[NodeKey, PendingPrune] = {}
 
     def add(self, silent: Iterable[NodeKey], first_missed: int, last_missed: int, now: float) -> None:
         for key in silent:
             if key not in self._states.offline:
-                self._open.setdefault(key, PendingPrune(first_missed, last_missed, now))
+                self._pending.setdefault(key, PendingPrune(first_missed, last_missed, now))
 
     @property
     def due_at(self) -> float | None:
-        return min((verdict.due_at for verdict in self._open.values()), default=None)
+        return min((pending.due_at for pending in self._pending.values()), default=None)
 
     def prune_due(self, read_until: float, own_lag: float, now: float) -> None:
-        due = {key: verdict for key, verdict in self._open.items() if verdict.due_at <= read_until}
+        """This node has read all messages that arrived up to the time `read_until`."""
+        due = {key: pending for key, pending in self._pending.items() if pending.due_at <= read_until}
         lag = max(own_lag, self._probes.longest_lag()) if due else 0.0
-        for key, verdict in due.items():
-            is_silent = self._refresh.is_silent_since(key, verdict.first_missed)
+        for key, pending in due.items():
+            is_silent = self._refresh.is_silent_since(key, pending.first_missed)
             if is_silent and lag:
-                if verdict.deferred_at is None:
-                    verdict.deferred_at = now
-                # The stall may grow or end meanwhile.
-                ends_at = verdict.deferred_at + prune_delay(self._refresh.grace, lag)
+                if pending.deferred_at is None:
+                    pending.deferred_at = now
+                # The lag may grow or end meanwhile.
+                ends_at = pending.deferred_at + prune_delay(self._refresh.grace, lag)
                 if read_until < ends_at:
-                    verdict.due_at = min(ends_at, now + self._refresh.grace + lag)
+                    pending.due_at = min(ends_at, now + self._refresh.grace + lag)
                     continue
-            del self._open[key]
+            del self._pending[key]
             if is_silent and key not in self._states.offline:
-                self._states.prune(key, verdict.last_missed, now)
+                self._states.prune(key, pending.last_missed, now)

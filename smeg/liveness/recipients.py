@@ -1,7 +1,7 @@
-"""The members to which this node sends heartbeats, state updates and answers to epochs.
+"""Computes the members to which this node sends heartbeats, state updates and answers to the roll call's epochs.
 
-All of them follow from the rings and from the members that are offline. `update` works them out again when either
-has changed.
+All follow from the hash rings, which say who gossips with whom, and from who is offline. *Contacts* are further members
+that an isolated node has found (`isolation.py`).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from smeg.model.membership.rings import NOBODY
 CORRECT_EVERY = 1.0
 """Seconds between two replies to a member whose messages show that it is out of date."""
 FLOOD_PAUSE_PER_CLIENT = 0.0005
-"""Seconds between two floods to the own clients, for each of them."""
+"""Seconds between two floods to this peer's clients, for each of them."""
 CLIENT_CONTACTS = 4
 """A client whose own peers are silent sends heartbeats to this many of its contacts."""
 
@@ -41,11 +41,11 @@ class Recipients:
         self.is_peer = False
         self.is_metered = False
         self.observers: tuple[NodeKey, ...] = ()
-        """The peers that watch this node."""
+        """The peers that monitor this node."""
         self.staggered_observers: tuple[NodeKey, ...] = ()
         """Every second observer. These get each heartbeat a little later than the others."""
         self.neighbours: list[NodeKey] = []
-        """The members to which this node floods news."""
+        """The members to which this node floods updates."""
         self._neighbouring_peers: list[NodeKey] = []
         self.own_clients: tuple[NodeKey, ...] = ()
         """The clients that are connected to this peer."""
@@ -74,7 +74,7 @@ class Recipients:
         self._connected_peers = [key for key in connected if rings.is_peer(key)]
 
     def flood_targets(self) -> tuple[NodeKey, ...]:
-        """The members that get news at once. The own clients get it at most once in each `flood_pause`."""
+        """The members that get updates at once. This peer's clients get them at most once in each `flood_pause`."""
         return _distinct(self._neighbouring_peers, self._isolation.contacts)
 
     @property
@@ -82,13 +82,12 @@ class Recipients:
         return FLOOD_PAUSE_PER_CLIENT * len(self.own_clients)
 
     def for_heartbeats(self, *, is_quiet: bool) -> tuple[NodeKey, ...]:
-        """This node's observers, without its own clients. In a quiet mesh only the primary observers get heartbeats.
-        An isolated client adds some contacts, which reply: see `is_stray_client`."""
+        """The observers that get a heartbeat: only the first two if nothing has changed recently (`is_quiet`). An
+        isolated client adds some contacts, which reply: see `is_stray_client`."""
         if self.is_peer:
             return self.observers[:PRIMARY_OBSERVERS] if is_quiet else self.observers
-        return _distinct(
-            self.observers, self._isolation.contacts[:CLIENT_CONTACTS] if self._isolation.is_active else ()
-        )
+        contacts = self._isolation.contacts[:CLIENT_CONTACTS] if self._isolation.is_active else ()
+        return _distinct(self.observers, contacts)
 
     def is_attached(self, key: NodeKey) -> bool:
         """Whether this node and the member are a client and one of the client's own peers."""
@@ -98,8 +97,8 @@ class Recipients:
         return key in self._probes.monitored and not self.members.rings.is_peer(key)
 
     def is_stray_client(self, sender: NodeKey) -> bool:
-        """Whether the sender of a heartbeat is a client that this node does not watch. Its own peers are dead, behind a
-        partition, or ignore it because its certificate has expired by their clocks."""
+        """Whether the sender of a heartbeat is a client that this node does not monitor. Its own peers are dead, behind
+        a partition, or ignore it because its certificate has expired by their clocks."""
         return (
             sender in self.members and not self.members.rings.is_peer(sender) and sender not in self._probes.monitored
         )
@@ -122,11 +121,11 @@ class Recipients:
         return key in self._metered_clients
 
     def try_spend_on(self, key: NodeKey, units: float, now: float) -> bool:
-        """Whether the budget allows this work for a member. Peers come first, because many clients depend on them."""
+        """Take work for a member from the work budget. Peers have priority, because many clients depend on them."""
         return self._budget.try_spend(units, now, is_essential=self.members.rings.is_peer(key))
 
     def try_reserve_reply(self, key: NodeKey, now: float) -> bool:
-        """The rate limit for replies to a member that is out of date. If this returns True, the reply is counted."""
+        """Count a reply to a member that is out of date, if its rate limit and the work budget allow one."""
         if key not in self.members or now < self._corrected_at.get(key, -CORRECT_EVERY) + CORRECT_EVERY:
             return False
         if not self.try_spend_on(key, Cost.HISTORY, now):

@@ -1,10 +1,9 @@
-"""Stores and encodes the answers to the last six epochs, and finds the members that have not answered.
+"""Stores and encodes the answers to the refresh, a mesh-wide roll call, and finds the members that have not answered.
 
-Answers are bitmaps over a sorted list of keys. A tag names the list, and bitmaps are merged with OR, so answers may
-arrive in any order and over any path. The list contains the members and those whose certificates have expired:
-otherwise nodes with different clocks would have different lists, and could not read each other's answers.
-
-This file sends nothing: `epochs` does. Times are monotonic seconds.
+Each round of the roll call is an *epoch*. Its answers are a bitmap over a sorted list of member keys, in which a
+member's index is its *rank*. A hash (`tag`) identifies the list. Bitmaps are merged with OR, so answers may arrive in
+any order and over any path. The list includes members whose certificates have expired: otherwise nodes with different
+clocks would have different lists, and could not read each other's answers. `epochs.py` sends the messages.
 """
 
 from __future__ import annotations
@@ -25,18 +24,17 @@ KEPT_EPOCHS = 6
 KEPT_LISTS = 4
 """Earlier lists of members whose bitmaps can still be read, because other nodes may be a few changes behind."""
 BATCH_TIME = 0.25
-"""Seconds for which answers are collected before they are passed on; at most an eighth of an interval."""
+"""Seconds for which answers are collected before they are forwarded; at most an eighth of an interval."""
 FAN_OUT = 2
-"""Peers to which each batch of answers is passed on."""
+"""Peers to which each batch of answers is forwarded."""
 MAX_EPOCH = 2**62
 MAX_JUMP = 2**32
 """Epochs that one message may skip. No honest node skips so many, and a malicious one cannot use up the numbers."""
 EPOCH_BURST = 4
-"""Epochs of other nodes that this node enters in a burst."""
 EPOCHS_PER_INTERVAL = 2
-"""Epochs of other nodes that this node enters in each interval after a burst. An honest leader starts one."""
+"""The burst and the rate of the token bucket for epochs that others start. An honest leader starts one per interval."""
 MAX_BACKLOG = 64
-"""Epochs that may be entered at once after a stall."""
+"""Epochs that may be entered at once after this process was paused."""
 FIRST_EPOCH = 2**40
 """The highest number that is accepted for the first epoch that a node learns of."""
 _EPOCH = struct.Struct(">Q")
@@ -71,7 +69,6 @@ class Refresh:
         self._with_known_list: set[int] = set()
         """The epochs for which answers came that refer to an unknown list of members, and to a known one."""
         self._epoch_limit = TokenBucket(EPOCHS_PER_INTERVAL / interval, EPOCH_BURST)
-        """Limits how fast this node enters epochs that others have started."""
 
     @property
     def ranks(self) -> Ranks:
@@ -86,10 +83,10 @@ class Refresh:
             return
         if ranks is not self.ranks:
             self._switch_list(ranks)
-        come = [members.keys[rank] for rank in members.since(self._members).come]
+        joined = [members.keys[rank] for rank in members.since(self._members).come]
         self._members = members
         self._expected = ranks.everybody if ranks is members else ranks.since(members).translate(members.everybody)
-        new = ranks.bits(come) if self._excused else 0
+        new = ranks.bits(joined) if self._excused else 0
         self._excused = {epoch: bits | new for epoch, bits in self._excused.items()}
 
     def _switch_list(self, ranks: Ranks) -> None:
@@ -99,7 +96,7 @@ class Refresh:
         self._excused = {epoch: moves.translate(bits) for epoch, bits in self._excused.items()}
 
     def excuse(self, key: NodeKey) -> None:
-        """A member is back. It does not have to answer the epochs so far."""
+        """Exempt a member that is back from answering the epochs so far."""
         rank = self.ranks.rank(key)
         if rank is not None:
             self._excused = {epoch: bits | 1 << rank for epoch, bits in self._excused.items()}
@@ -107,10 +104,10 @@ class Refresh:
     # Epochs.
 
     def try_admit(self, epoch: int, now: float) -> bool:
-        """Whether to enter an epoch that another member has started."""
+        """Whether to enter an epoch that another member has started. Takes a token from the rate limit."""
         return epoch > self.epoch and self._epoch_limit.take(now)
 
-    def check(self, epoch: int) -> None:
+    def validate_epoch(self, epoch: int) -> None:
         """Raise `RemoteError` for an epoch that no honest member can be in."""
         if epoch > (min(self.epoch + MAX_JUMP, MAX_EPOCH) if self.epoch else FIRST_EPOCH):
             raise RemoteError("malformed", "the epoch is out of range")
@@ -127,7 +124,7 @@ class Refresh:
             self._with_known_list.discard(old)
 
     def discount_pause(self, seconds: float) -> None:
-        """This node has stalled for so long. The epochs and answers of that time still wait to be read."""
+        """This process was paused for so long. The epochs and answers of that time are still unread."""
         self._epoch_limit.grant(EPOCHS_PER_INTERVAL * seconds / self.interval, MAX_BACKLOG)
         self._seen_at = {epoch: at + seconds for epoch, at in self._seen_at.items()}
         if seconds > SILENT_EPOCHS * self.interval:
@@ -150,8 +147,8 @@ class Refresh:
 
     # Answers.
 
-    def merge(self, sender: NodeKey, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
-        """Merge the answers that `sender` has collected. Returns the new ones, as epochs and bits by rank. Raises
+    def merge(self, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
+        """Merge the answers in a message. Returns the new ones, as epochs and bits by rank. Raises
         `RemoteError`."""
         new_answers: list[tuple[int, int]] = []
         for epoch, bits in self._decode(tag, items):
@@ -162,8 +159,8 @@ class Refresh:
         return new_answers
 
     def is_incomplete(self, epoch: int, tag: bytes, items: Iterable[bytes]) -> bool:
-        """Whether a message lacks this node's answer to its newest epoch, or a member that is known to have answered
-        one of its last two epochs. Raises `RemoteError`."""
+        """Whether a message lacks this node's answer to `epoch`, or a known answer to that epoch or the one before.
+        Raises `RemoteError`."""
         known = listed = own = 0
         for at, bits in self._decode(tag, items):
             if epoch - 1 <= at <= epoch and bits is not None:
@@ -178,14 +175,16 @@ class Refresh:
             if len(item) < _HEAD.size:
                 raise RemoteError("malformed", "the answers have no epoch")
             epoch, form = _HEAD.unpack_from(item)
-            if epoch in self._answers and ranks is None:
+            if epoch not in self._answers:
+                continue
+            if ranks is None:
                 yield epoch, None
-            elif epoch in self._answers and ranks is not None:
-                bits = _bits(item[_HEAD.size :], form, ranks)
+            else:
+                bits = _unpack_ranks(item[_HEAD.size :], form, ranks)
                 yield epoch, bits if ranks is self.ranks else self.ranks.since(ranks).translate(bits)
 
     def add_answer(self, sender: NodeKey, epoch: int) -> list[tuple[int, int]]:
-        """A member that is in an epoch has answered it, whatever its list says. Returns the same as `merge`."""
+        """Count a member as having answered the epoch that it is in, whatever its list. Returns the same as `merge`."""
         rank = self.ranks.rank(sender)
         if rank is None or epoch not in self._answers or self._answers[epoch] >> rank & 1:
             return []
@@ -222,9 +221,9 @@ class Refresh:
         bits, ranks = self._answers[epoch], self.ranks
         count = bits.bit_count()
         if count * _RANK < ranks.size:
-            return _HEAD.pack(epoch, _PRESENT) + _list(bits)
+            return _HEAD.pack(epoch, _PRESENT) + _pack_ranks(bits)
         if (len(ranks) - count) * _RANK < ranks.size:
-            return _HEAD.pack(epoch, _ABSENT) + _list(~bits & ranks.everybody)
+            return _HEAD.pack(epoch, _ABSENT) + _pack_ranks(~bits & ranks.everybody)
         return _HEAD.pack(epoch, _BITMAP) + bits.to_bytes(ranks.size, "little")
 
     # Finding silent members.
@@ -248,7 +247,7 @@ class Refresh:
         """The members that have answered neither this epoch, nor the two before it, nor a later one. Empty unless
         this node saw all three as they began."""
         oldest = epoch - SILENT_EPOCHS + 1
-        if not self._seen_all(oldest, epoch) or not self._were_spaced_out(oldest, epoch):
+        if any(at not in self._seen_at for at in range(oldest, epoch + 1)) or not self._were_spaced_out(oldest, epoch):
             return []
         answered = 0
         for at, bits in self._answers.items():
@@ -260,13 +259,9 @@ class Refresh:
 
     def _majority_uses_unknown_list(self, oldest: int, answered: int) -> bool:
         """Whether most others use a list that this node does not know, so that it cannot read their answers."""
-        few = 2 * answered.bit_count() < len(self._members) or not any(
-            epoch >= oldest for epoch in self._with_known_list
-        )
+        has_readable = any(epoch >= oldest for epoch in self._with_known_list)
+        few = 2 * answered.bit_count() < len(self._members) or not has_readable
         return few and any(epoch >= oldest for epoch in self._with_unknown_list)
-
-    def _seen_all(self, oldest: int, newest: int) -> bool:
-        return all(epoch in self._seen_at for epoch in range(oldest, newest + 1))
 
     def _were_spaced_out(self, oldest: int, newest: int) -> bool:
         """Whether at least half the usual time lay between the epochs. A node that returns sees several at once,
@@ -298,11 +293,11 @@ def ranks_in(bits: int) -> list[int]:
     return found
 
 
-def _list(bits: int) -> bytes:
+def _pack_ranks(bits: int) -> bytes:
     return b"".join(rank.to_bytes(_RANK, "big") for rank in ranks_in(bits))
 
 
-def _bits(body: bytes, form: int, ranks: Ranks) -> int:
+def _unpack_ranks(body: bytes, form: int, ranks: Ranks) -> int:
     everybody = ranks.everybody
     if form == _BITMAP:
         if len(body) != ranks.size:

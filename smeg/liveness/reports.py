@@ -1,4 +1,4 @@
-"""Makes the messages for other actors."""
+"""Builds the messages that tell other actors which members are alive, and whether this node is isolated."""
 
 from __future__ import annotations
 
@@ -17,17 +17,17 @@ from smeg.model.timeouts import MAX_LAG, measured_lag
 from smeg.schedule import Schedule
 
 SILENCE_SECONDS = 10.0
-"""A node whose watched members are silent tries other peers. If any can be reached, it answers within this time."""
+"""A node whose monitored members are silent tries other peers. A reachable one answers within this time."""
 
 
 class Reachability(Enum):
-    """The state of the members from which this node could hear: for a client the peers, and for a peer all members."""
+    """The state of the members from which this node could hear: on a client the peers, and on a peer all members."""
 
     NONE = auto()
     """There is no other member."""
     ALIVE = auto()
     SILENT = auto()
-    """All are pruned, or the watched members do not answer pings."""
+    """All are pruned, or the monitored members do not answer pings."""
 
 
 class LivenessReports:
@@ -39,10 +39,11 @@ class LivenessReports:
         self._pruned: frozenset[NodeKey] = frozenset()
         self._down: frozenset[NodeKey] = frozenset()
         self._unseen: frozenset[NodeKey] = frozenset()
+        """The pruned members that have answered no roll call since this node last woke up from a suspend."""
         self.own_endpoints: tuple[Endpoint, ...] = ()
         self._contact: m.FirstContact | None = None
         self._heard_at = inf
-        """When a member was last heard, or from when on one could have been. Infinite while there is no other."""
+        """When a member was last heard, or first could have been. Infinite while there is no other member."""
         self._hears_nobody: bool | None = None
         self._peer_lag: int | None = None
 
@@ -54,19 +55,20 @@ class LivenessReports:
         return [self._contact]
 
     def excuse(self, seconds: float, now: float) -> None:
-        """This node could not hear anybody for so long. A silence that was reported already goes on."""
+        """Discount seconds in which this node could not hear anybody. An isolation that was already reported goes
+        on."""
         if not self._hears_nobody:
             self._heard_at = min(now, self._heard_at + seconds)
 
     def woke_up(self) -> None:
         self._epoch_at_wakeup, self._down = self._refresh.epoch, frozenset()
 
-    def silence(self, others: Reachability, schedule: Schedule) -> list[Message]:
+    def report_isolation(self, others: Reachability, schedule: Schedule) -> list[Message]:
         """Report when this node stops hearing any member, and when it hears a member again."""
         self._heard_at = inf if others is Reachability.NONE else min(self._heard_at, schedule.now)
         ends_at = self._heard_at + SILENCE_SECONDS
         are_silent = others is Reachability.SILENT
-        # A node that turns to other peers has not heard anybody yet.
+        # Switching to other peers resets the timeouts, but only a message from a member ends the isolation.
         hears_nobody = bool((are_silent or self._hears_nobody) and schedule.now >= ends_at)
         if are_silent and schedule.now < ends_at:
             schedule.wake_at(ends_at)
@@ -79,7 +81,7 @@ class LivenessReports:
         before, self._peer_lag = self._peer_lag, int(lag)
         return [m.PeerLagChanged(self._mesh, int(lag))] if int(lag) != before else []
 
-    def liveness(
+    def report_liveness(
         self, leader: NodeKey | None, silent_peers: frozenset[NodeKey], hidden: frozenset[NodeKey]
     ) -> list[Message]:
         """`silent_peers`: on a client, those of its own peers that have timed out."""
@@ -95,7 +97,7 @@ class LivenessReports:
         return [m.LivenessChanged(self._mesh, leader, pruned, down, timed_out, hidden, self._unseen)]
 
     def detection_times(self, monitored: Mapping[NodeKey, MonitoredMember], now: float) -> list[Message]:
-        """For the metrics: how long each watched member that is pruned now had been silent."""
+        """For the metrics: how long each monitored member that is pruned now had been silent."""
         last_seen = [member.last_seen for key, member in monitored.items() if self._states.is_pruned(key)]
         seconds = tuple(now - at for at in last_seen if at <= now)
         return [m.DetectionTimes(self._mesh, seconds)] if seconds else []

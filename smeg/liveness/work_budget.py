@@ -1,7 +1,7 @@
-"""Limits all work that failures cause, so that an overload cannot feed itself.
+"""Limits the work that failures cause with a token bucket, so that an overload cannot feed itself.
 
-The budget is refilled in the node's working time (`lag_monitor`), so a late node gets less. The unit is about the work
-of sending one small message. Times are monotonic seconds.
+The bucket is not refilled while this node lags (`LagMonitor.working_time`), so an overloaded node does less. One unit
+is about the work of sending one small message.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from smeg.rate_limits import TokenBucket
 UNITS_PER_SECOND = 4000.0
 BURST = 2000.0
 RESERVE = BURST / 2
-"""Units that only needed work may use."""
+"""Units that only essential work may use."""
 
 
 class Cost(IntEnum):
-    """In units, with the work for the answers."""
+    """The units for each kind of work, including the handling of its replies."""
 
     PING = 2
     HISTORY = 20
@@ -32,8 +32,8 @@ class WorkBudget:
         self._units = TokenBucket(UNITS_PER_SECOND, BURST)
 
     def try_spend(self, units: float, now: float, *, is_essential: bool) -> bool:
-        """Take the units if there are enough. Pings and all work for peers are needed. Other work can be left out,
-        because a later heartbeat asks for it again."""
+        """Take the units if there are enough. Pings and all work for peers are essential. Other work can be skipped,
+        because a later heartbeat triggers it again."""
         time = self._lag_monitor.working_time(now)
         return self._units.has(time, units + (0.0 if is_essential else RESERVE)) and self._units.take(time, units)
 

@@ -102,5 +102,5 @@ def test_answers_of_expired_members_are_neither_missed_nor_counted() -> None:
         answers = refresh_of(listed, range(4, 10), epoch).history()
         for tag in (listed.tag, b"another."):
             _, _, items = read(unpack(answers)[1])
-            made.merge(living[1], tag, items)
+            made.merge(tag, items)
     assert made.silent(10) == [], "it hears few of the members, and others have a list that it cannot read"

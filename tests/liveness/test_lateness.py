@@ -82,7 +82,7 @@ class Peer(OneCore):
         """The members that have answered the newest epoch according to a message of the refresh."""
         epoch, tag, answers = read(unpack(payload)[1])
         reader = refresh_of(self.known.ranks, epoch=epoch)
-        return {key for _, bits in reader.merge(FIRST, tag, answers) for key in reader.keys(bits)}
+        return {key for _, bits in reader.merge(tag, answers) for key in reader.keys(bits)}
 
 
 @pytest.mark.parametrize("clients", [3, 60])

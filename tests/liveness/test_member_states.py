@@ -69,7 +69,7 @@ class Learner:
             self.states.merge(news, 0.0, later)
         else:
             self.answers.add(news)
-            self.states.answered(*news)
+            self.states.apply_answer(*news)
 
 
 @QUICK
@@ -140,9 +140,9 @@ def test_a_malformed_update_raises_only_a_remote_error(raw: bytes) -> None:
 def test_a_death_is_cleared_only_by_an_answer_to_a_later_epoch() -> None:
     states = MemberStates(GRACE)
     states.merge(StateUpdate(ONE, 0, 5, MemberState.DEAD), 0.0, outdated=False)
-    assert not states.answered(ONE, 5)
+    assert not states.apply_answer(ONE, 5)
     assert states.pruned == {ONE}
-    assert states.answered(ONE, 6)
+    assert states.apply_answer(ONE, 6)
     assert states.pruned == frozenset()
 
 
@@ -151,8 +151,8 @@ def test_daemon_down_is_cleared_only_by_an_answer_two_epochs_later() -> None:
     yet."""
     states = MemberStates(GRACE)
     states.merge(StateUpdate(ONE, 0, 5, MemberState.DAEMON_DOWN), 0.0, outdated=False)
-    assert not states.answered(ONE, 6)
-    assert states.answered(ONE, 7)
+    assert not states.apply_answer(ONE, 6)
+    assert states.apply_answer(ONE, 7)
     assert states.down == frozenset()
 
 

@@ -12,14 +12,14 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.gossip_versions import VERSION, Since
 from smeg.liveness.beat import METERED_EVERY
-from smeg.liveness.core import Detection
+from smeg.liveness.detection import DetectionConfig
 from smeg.liveness.probes import METERED_TIMEOUT
 from smeg.model.membership.members import Members
 from smeg.model.membership.role_reasons import METERED
 from smeg.replacing import replace
 from tests.liveness.liveness_bench import Bench, members, sent
 
-FAST = Detection()
+FAST = DetectionConfig()
 KNOWN = members(4, 2)
 CLIENTS = KNOWN.rings.clients
 

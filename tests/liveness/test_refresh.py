@@ -42,7 +42,7 @@ from tests.liveness.liveness_bench import (
 def learned(known: Ranks, payload: bytes, into: Refresh) -> set[NodeKey]:
     epoch, tag, items = read(unpack(payload)[1])
     assert (epoch, tag) == (into.epoch, known.tag)
-    return {key for _, bits in into.merge(NodeKey(b"sender".ljust(32)), tag, items) for key in into.keys(bits)}
+    return {key for _, bits in into.merge(tag, items) for key in into.keys(bits)}
 
 
 SIZES = st.integers(1, 300)
@@ -95,7 +95,7 @@ def test_malformed_answers_raise_only_a_remote_error(items: list[bytes], tag: by
     made = refresh_of(known)
     for named in (tag, known.tag):
         try:
-            made.merge(known.keys[0], named, items)
+            made.merge(named, items)
         except RemoteError:
             continue
 
@@ -105,7 +105,7 @@ def test_a_list_of_ranks_that_nobody_has_or_of_too_many_is_malformed() -> None:
     made = refresh_of(known)
     for item in (b"\x01\x00\x00\x14", b"\x01" + bytes(9), b"\x02\x00\x00", b"\x00" + bytes(2), b"\x07" + bytes(3)):
         with pytest.raises(RemoteError):
-            made.merge(known.keys[0], known.tag, [(7).to_bytes(8, "big") + item])
+            made.merge(known.tag, [(7).to_bytes(8, "big") + item])
 
 
 # Members that come back.

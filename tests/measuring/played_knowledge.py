@@ -60,14 +60,14 @@ class SharedKnowledge:
         """Returns the epoch, whether the payload has answers to earlier epochs too, and who has answered the epoch."""
         epoch, tag, answers = read(unpack(payload)[1])
         self.enter(epoch)
-        for answered, bits in self.refresh.merge(self._peer, tag, answers):
+        for answered, bits in self.refresh.merge(tag, answers):
             self._answers = None
             for key in self.refresh.keys(bits & self.refresh.ranks.bits(self.states.offline)):
-                self.states.answered(key, answered)
+                self.states.apply_answer(key, answered)
         reader = Refresh(self._peer, EPOCH_SECONDS)
         reader.set_members(self.refresh.ranks, self.refresh.ranks)
         reader.enter(epoch, 0.0)
-        listed = (key for _, bits in reader.merge(self._peer, tag, answers) for key in reader.keys(bits))
+        listed = (key for _, bits in reader.merge(tag, answers) for key in reader.keys(bits))
         return epoch, len(answers) > 1, frozenset(listed)
 
     def enter(self, epoch: int) -> None:
