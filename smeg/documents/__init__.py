@@ -1,12 +1,12 @@
-"""The documents that nodes sign, and how they are parsed.
+"""Defines, signs and parses the documents that a mesh replicates: certificates, node records, annexes and removals.
 
-A node changes its alias:
+When a node changes its alias:
 
 1. `records.py` writes its record again, with a higher counter and the new profile (`profile.py`).
-2. `signing.py` signs the JSON object. From here on the document is stored and passed on as these exact bytes, so fields
+2. `signing.py` signs the JSON object. From here on the document is stored and forwarded as these exact bytes, so fields
    that a version does not know survive.
 3. On each member, `verifier.py` parses the bytes and checks the signature. That proves only form, size and author.
-4. `smeg/membership/document_store.py` decides whether the record counts, by the author's certificates
+4. `smeg/membership/document_store.py` decides whether the record is accepted, by the author's certificates
    (`certificates.py`).
 
 `docs/internals/formats.md` has test vectors for tokens, and `docs/internals/protocol.md` for addresses.

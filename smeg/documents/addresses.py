@@ -1,4 +1,4 @@
-"""Identifiers and addresses that every node can compute: mesh id, overlay prefix, interface id. Nothing is assigned.
+"""Derives the mesh id, the overlay prefix and the overlay addresses from public keys, so that nothing is assigned.
 
 The mesh id is the hash of the root public key. Overlay addresses are unique local addresses (RFC 4193). Their first 64
 bits come from a hash of the mesh id, and their last 64 bits from a hash of the WireGuard public key.
@@ -59,7 +59,7 @@ def host_prefix(address: IPv6Address) -> IPv6Network:
 
 
 def node_id(key: NodeKey) -> str:
-    """A node key as people write it: 52 characters of base32. Commands accept any unique beginning."""
+    """A node key as users write it: 52 characters of base32. Commands accept any unique prefix."""
     return base32(key)
 
 

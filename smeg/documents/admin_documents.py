@@ -1,6 +1,7 @@
-"""Signing the documents of admins other than plain evictions. `removes.py` has their types, and parses them.
+"""Signs the admin documents other than plain evictions. `removes.py` defines their types, and parses them.
 
-The root key can sign admin changes, too, under a certificate that makes it an admin.
+To *seal* is to serialise and sign. In all functions, `by` is the signing admin's certificate, `seed` its secret key,
+and `at` the time in seconds since 1970. The root key can sign admin changes too, under `root_certificate`.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ from smeg.documents.token_facts import PERIOD_SECONDS, TokenSummary, token_field
 
 
 def root_certificate(root: Secret) -> Document:
-    """The certificate under which the root key itself signs. It is always the same one."""
+    """The deterministic, self-signed admin certificate of the root key."""
     return new_admin(root, node_key(root), 0, Grant(Role.PEER, EVERYWHERE, True, MAX_TIME))
 
 
@@ -56,10 +57,9 @@ def seal_admin_change(
     part: int = 0,
     parts: int = 1,
 ) -> Document:
-    """If `appoints` is set, make `about` an admin. Otherwise end `about` and all earlier certificates of its key.
+    """If `appoints` is set, make `about` an admin. Otherwise revoke `about` and all earlier certificates of its key.
 
-    `by` is the certificate of the admin that signs, and `seed` the seed of its key. If one document has no room for all
-    of `still_valid`, it is one of several `parts`.
+    `still_valid` has the hash prefixes of the admin's documents that stay valid. A long list is split into `parts`.
     """
     signer = node_key(seed)
     fields = {"admin": encode(about.document.raw), "appoints": appoints, "at": serial}
@@ -83,8 +83,8 @@ def seal_admin_removal(
 def seal_confirmation(
     mesh: str, by: Document, seed: Secret, part: int, serial: int, nodes: Iterable[NodeKey]
 ) -> Document:
-    """Confirm these nodes, which all have the same `confirmation_part`. They are not quarantined, however many other
-    nodes use their invitations."""
+    """Confirm the membership of these nodes, which all have the same `confirmation_part`. They then stay members even
+    if their invitations are overused."""
     fields = admin_fields(confirmation_key(node_key(seed), part), serial, by, key_prefixes(nodes))
     return seal(Kind.REMOVE, mesh, {"confirms": part, "at": serial, **fields}, seed)
 
@@ -105,8 +105,8 @@ def seal_history_list(
 def seal_lasting(
     mesh: str, eviction: NodeEviction, by: Document, seed: Secret, staying: frozenset[bytes], closed: bool, at: int = 0
 ) -> Document:
-    """Sign an eviction again as a `LastingEviction`. Otherwise a later eviction of the same node would replace it,
-    and with it the invitation that it ends and its list of staying nodes."""
+    """Sign a permanent copy of an eviction. Otherwise a later eviction of the same node would replace it, along with
+    its revocation of the invitation and its list of staying nodes."""
     subject = eviction.subject
     invite = eviction.invite
     fields = admin_fields(lasting_key(subject, invite, node_key(seed)), eviction.serial, by, staying)
@@ -123,7 +123,7 @@ def seal_invite_end(
     at: int,
     token: TokenSummary | None = None,
 ) -> Document:
-    """End the invitation with this hash. Of the nodes that have joined with it, only `staying` stay."""
+    """Revoke the invitation with this hash. Of the nodes that have joined with it, only `staying` stay."""
     subject = cancellation_key(invite)
     fields = admin_fields(lasting_key(subject, invite, node_key(seed)), at, by, key_prefixes(staying))
     fields |= invite_fields(invite, closed=True) | token_fields(token)
@@ -140,7 +140,7 @@ def seal_expired_tokens(
 
 
 def seal_forgetting(mesh: str, by: Document, seed: Secret, records: Iterable[Record], at: int) -> Document:
-    """Forget the nodes of these records, at most `MAX_LIST_ENTRIES`."""
+    """Remove the dead nodes with these records (`ForgottenRecords`), at most `MAX_LIST_ENTRIES`."""
     listed = {record.hash[:PREFIX_BYTES] for record in records}
     subject = forgetting_key(listed)
     fields = admin_fields(lasting_key(subject, b"", node_key(seed)), at, by, listed)
@@ -148,7 +148,7 @@ def seal_forgetting(mesh: str, by: Document, seed: Secret, records: Iterable[Rec
 
 
 def is_expiry(revocation: Revocation, invite: InviteCertificate) -> bool:
-    """Whether this ends an invitation because it had expired."""
+    """Whether the invitation had already expired when it was revoked."""
     return isinstance(revocation, InviteEnd) and revocation.at >= invite.deadline
 
 

@@ -1,11 +1,11 @@
-"""Declares how the body of each annex is read. Any member can sign any bytes under any label.
+"""Provides the decorators that declare the parser of each annex body. Any member can sign any bytes under any label.
 
-A reader takes the bytes of a body, and never raises an exception: a body that does not have the declared type counts as
-absent. The annex itself is stored and passed on all the same, because a later release may be able to read it.
+A decorated reader takes the raw body and never raises: a malformed body counts as absent. The annex is still stored and
+forwarded, because a later release may be able to read it.
 
-To add an annex, give its module a `LABEL` and a function that is marked with `@reads_json` or `@reads_bytes`. Then add
-an example to `tests/helpers/odd_annexes.py`, from which the tests make odd bodies. Only a body that is itself a
-document needs no reader, because it passes the checks of all documents.
+To add an annex, give its module a `LABEL` and a function decorated with `@reads_json` or `@reads_bytes`. Then add an
+example to `tests/helpers/odd_annexes.py`, from which the tests derive malformed bodies. A body that is itself a signed
+document needs no reader, because it is validated like all documents.
 """
 
 from __future__ import annotations
@@ -25,14 +25,15 @@ Result = TypeVar("Result")
 Default = TypeVar("Default")
 
 READERS: dict[str, Callable[[bytes], object]] = {}
-"""The readers of the modules that are loaded, by the label or its beginning."""
+"""The readers of all imported modules, by label or label prefix."""
 
 
 def reads_bytes(
     label: str, otherwise: Default, cached: int = 256
 ) -> Callable[[Callable[[bytes], Result]], Callable[[bytes], Result | Default]]:
-    """Marks the function that reads a body, and that may raise `ValueError` or `RemoteError`. `otherwise` is the
-    result for an empty or unreadable body. The results for so many bodies are `cached`, so nobody may change them."""
+    """Decorate a function that parses a body, and may raise `ValueError` or `RemoteError`. The reader returns
+    `otherwise` for an empty or malformed body. Results are kept in an LRU cache of size `cached`, and must not be
+    mutated."""
 
     def declare(read: Callable[[bytes], Result]) -> Callable[[bytes], Result | Default]:
         @lru_cache(maxsize=cached)
@@ -51,8 +52,8 @@ def reads_bytes(
 def reads_json(
     label: str, content: type[Content], otherwise: Default, cached: int = 256
 ) -> Callable[[Callable[[Content], Result]], Callable[[bytes], Result | Default]]:
-    """Like `reads_bytes`, for a body in JSON. The function gets only values of the type `content`, without the fields
-    that this type does not have."""
+    """Like `reads_bytes`, for a JSON body. The function receives it converted to the type `content`, without unknown
+    fields."""
 
     def declare(read: Callable[[Content], Result]) -> Callable[[bytes], Result | Default]:
         return reads_bytes(label, otherwise, cached)(lambda body: read(msgspec.convert(parse_json(body), content)))

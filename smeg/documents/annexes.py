@@ -1,9 +1,9 @@
-"""Annexes: documents that a node signs beside its record. Under each label the newest one counts.
+"""Signs and parses annexes: labelled documents that a node publishes beside its node record. Per label, the newest
+wins.
 
-A record is small, and every node needs it. Annexes carry data that only some nodes need: routes to other meshes, for
-example, and the certificates that prove a bridge to strangers. An annex without a body withdraws the earlier one with
-its label. Annexes share the counter of the node's records, and the `floor` of a record voids all annexes below it.
-Nothing here knows the meaning of a body.
+A record is small, and every node needs it. Annexes carry data that only some nodes need, such as routes to other
+meshes. An annex with an empty body is a tombstone for its label. Annexes share the sequence number (`counter`) of the
+node's records, and the `floor` of a record voids all annexes with a lower one. Bodies are opaque here.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ MAX_LABEL_BYTES = 160
 MAX_ANNEXES = 1024
 """Labels of one node, withdrawn ones included."""
 MAX_AHEAD = 2**31
-"""The counter of an annex may be at most this much above that of the known record. So the node can still write a record
-above the annex without a step that is too large."""
+"""How far an annex's counter may exceed that of the known record. This keeps the node's next record within the largest
+allowed counter step."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +42,7 @@ class Annex:
 
     @property
     def order(self) -> tuple[int, bytes]:
-        """Of two annexes with the same node and label, the one with the greater order counts."""
+        """Of two annexes with the same node and label, the one with the greater order wins."""
         return self.counter, lower_hash_wins(self.hash)
 
     @property

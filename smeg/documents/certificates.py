@@ -1,4 +1,4 @@
-"""Certificates: the chain root → admin → invite → node, and the countersignature that admits a node.
+"""Signs and parses certificates: the chain root → admin → invite → node, and the countersignature that admits a node.
 
 Each certificate names its issuer by hash, and can only narrow what the issuer allows. `smeg/membership/chain.py`
 verifies certificates.
@@ -23,15 +23,13 @@ from smeg.errors import RemoteError
 
 MAX_SERIAL = 2**53 - 1
 MAX_TIME = 2**40
-"""In seconds since 1970. This is a limit for input, and far in the future."""
+"""The upper bound for timestamps in input, in seconds since 1970."""
 TERM = 365 * 24 * 3600
-"""Seconds for which a node's certificate is valid. An admin's daemon renews it after half of this time."""
+"""The lifetime of a node certificate, in seconds. An admin's daemon renews it at half-life."""
 EVERYWHERE = (IPv6Network("::/0"),)
 
 
 class Role(StrEnum):
-    """The role of a node in the mesh."""
-
     PEER = "peer"
     """Can be reached from outside, forwards packets for its clients, and may admit nodes."""
     CLIENT = "client"
@@ -40,10 +38,10 @@ class Role(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """The rights of a certificate's holder."""
+    """The permissions of a certificate's holder."""
 
     role: Role
-    """The widest permitted role: an issuer that is a peer may make clients, but a client may not make peers."""
+    """The widest permitted role: an issuer with the role peer may certify clients, but not the other way round."""
     prefixes: tuple[IPv6Network, ...]
     """The prefixes for which the holder may advertise routes, beside its own address."""
     exit: bool
@@ -51,8 +49,8 @@ class Grant:
     expires: int
     """In seconds since 1970."""
     ephemeral: bool = False
-    """Whether the mesh tidies up after the holder. Older releases ignore this, so for a node that has joined with an
-    invitation, only the invitation decides."""
+    """Whether the holder's documents are garbage-collected after it has gone. Older releases ignore this, so for a node
+    that has joined with an invitation, only the invitation decides."""
 
     def check_within(self, issuer: Grant) -> None:
         """Raise `RemoteError` (`too-broad`) if this grant allows more than that of the issuer."""
@@ -99,7 +97,7 @@ class AdminCertificate:
 
 @dataclass(frozen=True, slots=True)
 class InviteCertificate:
-    """Lets nodes join. It is signed by an admin, and `key` belongs to the secret key in the token."""
+    """Authorises nodes to join. It is signed by an admin, and `key` belongs to the secret key in the token."""
 
     document: Document
     issuer: bytes
@@ -111,8 +109,7 @@ class InviteCertificate:
     uses: int
     grant: Grant
     term: int = 0
-    """Seconds for which a certificate from this invite should be valid, because an admin will renew it. 0 if no admin
-    will, as in release 1."""
+    """The lifetime of the node certificates issued under this invite, in seconds. 0 in release 1, which renews none."""
 
 
 class FormerKey(Struct, frozen=True):
@@ -164,14 +161,15 @@ class NodeCertificate(Struct, frozen=True):
 
 
 class Countersignature(Struct, frozen=True):
-    """Admits a node. It is signed by a peer that saw a use left. A node certificate from an invite counts only with a
-    countersignature."""
+    """Admits a node. It is signed by a peer that saw a use of the invite left. A node certificate from an invite counts
+    only with a countersignature."""
 
     document: Document
     certificate: bytes
     """Hash of the node certificate."""
     by: bytes
-    """Hash of the countersigner's own credential."""
+    """Hash of the countersigner's own *credential*: the countersignature or admin-signed certificate that admitted
+    it."""
     at: int
     """In seconds since 1970."""
 
@@ -211,8 +209,8 @@ def new_node(
     proof: bytes = b"",
     renewal: Renewal | None = None,
 ) -> Document:
-    """Make and sign a node certificate. `seed` belongs to the issuer: it is that of the invite's key, or of an admin.
-    `proof` is from `prove_keys`."""
+    """Sign a node certificate. `seed` is the issuer's secret key: the invite's or an admin's. `proof` is from
+    `prove_keys`."""
     fields: dict[str, object] = {"issuer": encode(issuer.hash), "key": encode(key), "wireguard": encode(wireguard)}
     fields |= {"curve": encode(curve), "serial": serial, **_grant_fields(grant)}
     if proof:

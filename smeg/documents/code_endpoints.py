@@ -1,9 +1,8 @@
-"""Addresses at which a member answers although it does not publish them: a router forwards ports to it, or a cloud
-translates its address.
+"""Infers a member's endpoints behind port forwarding or 1:1 NAT from the address in a short invitation code.
 
-A person who types a short code names such an address. Codes are served at the TCP port with the number of the member's
-WireGuard port. The member's other ports are expected at the same host. If the router uses other port numbers than the
-member, all of them are expected to be shifted by the same amount.
+A user who joins with a short code types an address at which the member is reachable, although the member may not
+publish it. Codes are served on the TCP port with the number of the member's WireGuard port. The member's other ports
+are assumed to be at the same host and, if the router remaps ports, shifted by the same offset.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ def gossip_endpoints(code_endpoint: Endpoint | None, published: tuple[Endpoint, 
 
 
 def tunnel_endpoints(code_endpoint: Endpoint | None, published: tuple[Endpoint, ...]) -> tuple[Endpoint, ...]:
-    """The same for the member's WireGuard port."""
+    """Like `gossip_endpoints`, for the member's WireGuard port."""
     if code_endpoint is None or not published:
         return published
     same_host = (Endpoint(code_endpoint.host, each.port) for each in published)

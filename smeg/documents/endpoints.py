@@ -1,4 +1,4 @@
-"""Endpoints as text: `192.0.2.1:51800`, `[2001:db8::1]:51800`, `host.example:51800`. An IPv6 address needs brackets."""
+"""Parses and classifies endpoints: `192.0.2.1:51800`, `[2001:db8::1]:51800`, `host.example:51800`."""
 
 from __future__ import annotations
 
@@ -69,8 +69,8 @@ def is_private(host: str) -> bool:
 
 
 def may_be_public_ipv4(host: str) -> bool:
-    """Whether this is a host name, or an IPv4 address that is not private. A public IPv6 address says less, because
-    nearly all hosts at home have such an address, and their routers block connections to it."""
+    """Whether this is a host name, or an IPv4 address that is not private. IPv6 is excluded, because nearly all hosts
+    at home have such an address, and their routers block connections to it."""
     return ":" not in host and not is_private(host)
 
 

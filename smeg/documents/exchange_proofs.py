@@ -1,4 +1,4 @@
-"""Proofs that a node holds the X25519 keys in its certificate. Anybody can check them without asking another node.
+"""Creates and verifies non-interactive proofs that a node holds the X25519 keys (WireGuard, CURVE) in its certificate.
 
 X25519 keys cannot sign by themselves. XEdDSA (Signal, revision 1, section 2.3) makes an Ed25519 signature with one. For
 this it converts the key to the corresponding point of the Edwards curve with an even x. A proof names the mesh and the
@@ -28,7 +28,7 @@ _MESSAGE = b"smegmesh/1/possession\0"
 
 
 def prove_keys(mesh: str, node: NodeKey, wireguard: Secret, curve: Secret) -> bytes:
-    """Make the proof that a node of this mesh holds both secret keys. It has `PROOF_BYTES`."""
+    """Two XEdDSA signatures, `PROOF_BYTES` in all, that prove that the node holds both secret keys."""
     message = _message(mesh, node)
     return _sign(wireguard, message) + _sign(curve, message)
 

@@ -1,8 +1,7 @@
-"""Keys: Ed25519 identities, X25519 key pairs for WireGuard and CURVE, and secrets that are never printed.
+"""Wraps libsodium for Ed25519 identities and X25519 keys (WireGuard, ZeroMQ's CURVE), and keeps secrets out of logs.
 
-The sources are RFC 7748 and RFC 8032. libsodium does the computations. It refuses keys and points of small order, and
-signatures that were made from others by adding the order of the group. `check_ed25519` also checks public keys
-when a document is parsed.
+See RFC 7748 and RFC 8032. libsodium rejects keys and points of small order, and malleated signatures. `check_ed25519`
+also checks public keys when a document is parsed.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ SIGNATURE_BYTES = 64
 Entropy = Callable[[int], bytes]
 """A source of random bytes: `os.urandom` in production, a seeded generator in the simulator."""
 FROM_URL = bytes.maketrans(b"-_", b"+/")
-"""Translates URL-safe base64 to the standard alphabet. Programs written for releases 1 and 2 may import it."""
+"""Translates URL-safe base64 to the standard alphabet. Scripts written for releases 1 and 2 may import it."""
 
 _P = 2**255 - 19
 _D = -121665 * pow(121666, -1, _P) % _P
@@ -78,7 +77,7 @@ class Secret:
 
 
 def new_secret(entropy: Entropy) -> Secret:
-    """Make a new seed of 32 bytes. It suits all kinds of keys in this file."""
+    """Generate a 32-byte secret, usable as an Ed25519 seed or an X25519 private key."""
     return Secret(entropy(KEY_BYTES))
 
 
@@ -124,7 +123,7 @@ def shared_secret(secret: Secret, other: bytes) -> bytes:
 
 
 def possession_proof(secret: Secret, other: bytes, message: bytes) -> bytes:
-    """Make a proof that this node holds `secret`, bound to `message`. Only the holder of the X25519 key `other` can
+    """Compute a proof that this node holds `secret`, bound to `message`. Only the holder of the X25519 key `other` can
     check it.
 
     It is a keyed BLAKE2b hash of 32 bytes. The key is the Diffie-Hellman value, so only the two sides can compute it.
@@ -162,7 +161,7 @@ def check_ed25519(key: bytes) -> NodeKey:
 
 
 def base32(data: bytes) -> str:
-    """Lower-case base32 without padding. People read this form. Up to 39 bytes give a valid DNS label."""
+    """Lower-case base32 without padding. Users see this form. Up to 39 bytes give a valid DNS label."""
     return b32encode(data).decode().rstrip("=").lower()
 
 

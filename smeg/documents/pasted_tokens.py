@@ -1,4 +1,4 @@
-"""Finds the token in pasted text. It may be wrapped, indented, quoted in a mail or in JSON, or between other words.
+"""Extracts a join token from pasted text, where it may be wrapped, indented, quoted in a mail or JSON, or among words.
 
 `tokens.py` then parses the token.
 """
@@ -27,15 +27,15 @@ _ANY_HEAD = re.compile(r"smeg[0-9]+\.")
 
 
 def normalise_pasted(text: str) -> str:
-    """`text` with the quotes and hyphens of a keyboard, and without invisible characters."""
+    """`text` with ASCII quotes and hyphens, and without invisible characters."""
     return with_straight_quotes(_INVISIBLE.sub("", text)).translate(_DASHES)
 
 
 def bare_token(text: str) -> str:
-    """The token in a text, without anything around it. If there is no whole one, the part that looks most like a
-    token. Different whole tokens are all returned, with `SEPARATOR` between them, because none may be guessed."""
+    """The token in a text, without anything around it. If there is no whole one, the part that looks most like a token.
+    Several different tokens are joined by `SEPARATOR`, so that the caller can reject the text."""
     text = normalise_pasted(text)
-    # `#` is also the prompt of root's shell, so a comment counts if the rest of the text has no token.
+    # `#` is also root's shell prompt, so comments are stripped only if a token remains.
     if _ANY_HEAD.search(uncommented := without_comments(text)):
         text = uncommented
     words = _BETWEEN.split(text)
@@ -43,15 +43,15 @@ def bare_token(text: str) -> str:
         words = _BETWEEN.split(_decoded_token("".join(words)) or text)
     joined = "".join(words)
     word_ends = set(accumulate(map(len, words)))
-    whole: dict[str, None] = {}
+    complete_tokens: dict[str, None] = {}
     for candidate in re.finditer(re.escape(HEAD), joined):
         start = candidate.start()
         length = token_length(joined[start : start + len(HEAD) + 4])
         # A token has to end where a word ends. Otherwise the surplus letters may be damage.
         if length is not None and start + length in word_ends:
-            whole[joined[start : start + length]] = None
+            complete_tokens[joined[start : start + length]] = None
     head = _ANY_HEAD.search(joined)
-    return SEPARATOR.join(whole) or (joined[head.start() :] if head is not None else joined)
+    return SEPARATOR.join(complete_tokens) or (joined[head.start() :] if head is not None else joined)
 
 
 def without_comments(text: str) -> str:
@@ -59,7 +59,7 @@ def without_comments(text: str) -> str:
 
 
 def _decoded_token(coded: str) -> str:
-    """The token that this text is the base64 of, as in a secret of Kubernetes. Empty if it is not."""
+    """Decode a token that was base64-encoded again, as in a Kubernetes secret. Empty if the text is no such token."""
     try:
         decoded = urlsafe_b64decode(coded + "==").decode()
     except ValueError:

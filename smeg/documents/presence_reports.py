@@ -1,7 +1,7 @@
-"""Presence reports: once a month each member writes into its record the date, and which members it sees.
+"""Packs presence reports: once a month each member writes the date, and the members it sees, into its node record.
 
-So a mesh without an admin knows which members are still there (`smeg.membership.presence`). Nodes of releases 1 and 2
-keep this field of a record and pass it on, without reading it.
+With them, a mesh without an admin knows which members still exist (`smeg.membership.presence`). Releases 1 and 2 store
+and forward this field without reading it.
 """
 
 from __future__ import annotations
@@ -14,11 +14,10 @@ from smeg.documents.keys import from_base64
 
 DAY = 24 * 3600
 MAX_NAMED_UP = 4
-"""Members in a report that are up."""
+"""Online members in a report."""
 MAX_NAMED = 12
-"""Members in a report, including those that are off."""
+"""All members in a report, including offline ones."""
 KEY_PREFIX_BYTES = 8
-"""Bytes of a node's key that stand for it."""
 MAX_DAY = 2**16 - 1
 """A day in the year 2149. Only a wrong clock shows a later one."""
 _DAYS = struct.Struct(">HH")
@@ -50,8 +49,8 @@ def read_presence_report(packed: bytes) -> PresenceReport | None:
 
 
 def presence_report_in(value: object) -> bytes:
-    """The report in a field of a record, still packed. A malformed field is ignored, but the record counts: older
-    versions accept such a record, and all replicas have to hold the same."""
+    """The report in a field of a record, still packed. A malformed field is ignored, but the record is still accepted:
+    older releases accept it, and all replicas must converge."""
     if not isinstance(value, str) or len(value) > 2 * MAX_PACKED:
         return b""
     try:

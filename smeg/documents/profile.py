@@ -1,7 +1,7 @@
-"""The profile of a node: the alias, the description and the services that its user publishes.
+"""Validates and serialises the profile of a node: the alias, description and DNS-SD services that its user publishes.
 
-The format is checked strictly when a profile is made and when it is read. It is a part of the node's record and of its
-`mesh.json`. Empty fields are left out in both. Nothing here knows whether another node has the same alias.
+A profile is validated both when it is created and when it is read. It is part of the node's signed record and of its
+`mesh.json`, and empty fields are omitted in both. Alias conflicts between nodes are not detected here.
 """
 
 from __future__ import annotations

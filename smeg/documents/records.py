@@ -1,7 +1,7 @@
-"""Records, in which nodes describe themselves, and members as the other nodes see them.
+"""Signs and parses node records, in which each node describes itself, and defines `Member`.
 
-Only the node itself writes its record, and a counter orders the versions. Reading checks form and bounds, and
-`smeg/membership/document_store.py` decides whether a record counts.
+Only the node itself writes its record, and a sequence number (`counter`) orders the versions. Reading checks form and
+bounds, and `smeg/membership/document_store.py` decides whether a record is accepted.
 
 A new field goes into `OwnRecord` and `seal_record`, which write it, and into `Record` and `read_record`. It needs a
 default, because older releases do not write it. `smeg/local/record.py` fills in this node's `OwnRecord`.
@@ -37,15 +37,15 @@ MAX_VIA = 40
 MAX_NAMESAKES = 8
 """Members in `Record.earlier_holders`."""
 MAX_LIST_ENTRIES = 4000
-"""The most nodes that one eviction can list as staying. The other lists that admins sign have the same limit."""
+"""Entries in any list that an admin signs, such as the nodes that stay after an eviction."""
 MAX_CLIENT_REASON = 16
 """Bytes of `Record.client`."""
 MAX_PARTS = 16
-"""Lists of confirmed members that an admin keeps, and documents of one admin change."""
+"""The most documents into which one admin list, admin change or setting is split."""
 PREFIX_BYTES = 8
-"""Bytes of a node's key that stand for it in a list that an admin signs."""
+"""The length of the key or hash prefixes in the lists that admins sign."""
 RECORD_TERM_SECONDS = DAY
-"""From the admission of an ephemeral member, or from a renewal of its record, until `Record.ends`."""
+"""The lease of an ephemeral member: from its admission, or a renewal of its record, until `Record.ends`."""
 NOBODY = NodeKey(b"")
 _PROGRAM_VERSION = re.compile(r"[0-9][0-9a-z.+-]{0,31}")
 
@@ -57,8 +57,7 @@ class Record(Struct, frozen=True):
     node: NodeKey
     counter: int
     credential: bytes
-    """Hash of the countersignature that admits the node. If an admin issued the node's certificate, the hash of
-    that."""
+    """Hash of the document that admits the node: a countersignature, or a node certificate that an admin has issued."""
     name: str
     collision: int
     """How often a node with a lower key already had this node's overlay address."""
@@ -80,15 +79,13 @@ class Record(Struct, frozen=True):
     earlier_holders: tuple[NodeKey, ...] = ()
     """Members that had this node's name before it. They keep the name in the DNS."""
     presence_report: bytes = b""
-    """The members that the node saw recently, packed: see `PresenceReport`. Empty in records of releases 1 and
-    2."""
+    """A packed `PresenceReport`: the members that the node saw recently. Empty in releases 1 and 2."""
     relays: bool = True
-    """Whether the node can pass on encrypted packets between other members. It needs the capability NET_RAW for
-    that."""
+    """Whether the node can relay packets between members without decrypting them, which needs CAP_NET_RAW."""
     ends: int = 0
-    """For an ephemeral member: some time after this, its documents are dropped. In seconds since 1970; 0 for never."""
+    """An ephemeral member's lease end, after which it is garbage-collected. In seconds since 1970; 0 for never."""
     tally: bytes = b""
-    """The uses of ephemeral invitations, packed: see `tallies.py`. Only a few peers have one."""
+    """Packed use counts of ephemeral invitations (`tallies.py`). Only a few peers have one."""
     version: str = ""
     """The version of smegmesh. Empty in records of releases 1 to 3: see `smeg/answers/shared/versions.py`."""
     diallable: bool = True
@@ -109,14 +106,13 @@ class Record(Struct, frozen=True):
 
     @property
     def order(self) -> tuple[int, bytes]:
-        """Of two records of a node, the one with the greater order counts."""
+        """Of two records of a node, the one with the greater order wins."""
         return self.counter, lower_hash_wins(self.hash)
 
 
 @dataclass(frozen=True, slots=True)
 class CertifiedNode:
-    """The facts about a node that a verified chain of signatures proves. Whether the node is a member is a
-    separate question: see `smeg/membership/roster.py`."""
+    """What a verified certificate chain proves about a node. `smeg/membership/roster.py` decides if it is a member."""
 
     node: NodeKey
     wireguard: bytes
@@ -135,9 +131,9 @@ class CertifiedNode:
     raw_certificates: tuple[bytes, ...] = field(default=(), repr=False, compare=False)
     """The node certificate and, if there is one, its countersignature."""
     original_invite: bytes | None = None
-    """If an admin has renewed the certificate: hash of the invite by which the node came in."""
+    """If an admin has renewed the certificate: hash of the invite with which the node joined."""
     original_countersigner: NodeKey | None = None
-    """If an admin has renewed the certificate: the peer that let the node in."""
+    """If an admin has renewed the certificate: the peer that admitted the node."""
     former: FormerKey | None = None
     """The former WireGuard key, if the node has replaced it."""
     admitted_at: int = 0
@@ -159,7 +155,7 @@ class CertifiedNode:
 
     @property
     def countersigner(self) -> NodeKey | None:
-        """The peer that let the node in; None if an admin's key did."""
+        """The peer that admitted the node; None if an admin's key did."""
         return self.original_countersigner if self.parent is None else self.parent.node
 
     @property
@@ -206,12 +202,12 @@ class Member(Struct, frozen=True):
 
     @property
     def is_undiallable_peer(self) -> bool:
-        """Whether it is a peer that has to begin its tunnels itself, and keep them open, as a client does."""
+        """Whether it is a peer that has to initiate its tunnels itself, and send keepalives, as a client does."""
         return not self.record.diallable and self.role is Role.PEER
 
     def waits_for(self, other: Member) -> bool:
-        """Whether both are peers, and only the other member can begin or mend their tunnel. A restart of the tunnel at
-        this end would only forget where the other member is."""
+        """Whether both are peers, and only the other member can initiate their tunnel. Resetting the tunnel at this end
+        would only lose the other member's endpoint."""
         return other.is_undiallable_peer and self.role is Role.PEER and self.record.diallable
 
     @property
@@ -331,7 +327,7 @@ def _end(value: object) -> int:
 
 
 def _tally(value: object) -> bytes:
-    """Empty if it is malformed, for the same reason."""
+    """Empty if it is malformed, as in `_end`."""
     try:
         return from_base64(value) if isinstance(value, str) else b""
     except ValueError:
@@ -339,7 +335,7 @@ def _tally(value: object) -> bytes:
 
 
 def _version(value: object) -> str:
-    """Empty if it is malformed, for the same reason."""
+    """Empty if it is malformed, as in `_end`."""
     return sys.intern(value) if isinstance(value, str) and _PROGRAM_VERSION.fullmatch(value) else ""
 
 

@@ -1,7 +1,7 @@
-"""The keys under which replicas store the documents of admins (`removes.py`).
+"""Derives the keys under which the replicated map of evictions stores the other admin documents (`removes.py`).
 
-They are keys of nodes that do not exist. Anybody can compute their secret keys, but a node that uses one counts as
-evicted.
+That map is keyed by node, so each derived key is the Ed25519 key of a node that does not exist. Anybody can compute its
+secret key, but a node that uses one counts as evicted. A *subject* is such a key that stands in for the evicted node.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ HISTORY_LISTS = 16
 
 
 def lasting_key(subject: NodeKey, invite: bytes, by: bytes) -> NodeKey:
-    """The key under which an admin stores a document that no other admin can replace. `invite` is the hash of the
-    invitation that it ends, or empty."""
+    """A key per subject and admin `by`, so that no other admin can replace the document. `invite` is the hash of the
+    invitation that the document revokes, or empty."""
     return _derive_key("smeg-evict", subject + by + invite)
 
 
@@ -38,7 +38,8 @@ def expired_tokens_key(by: bytes, period: int) -> NodeKey:
 
 
 def setting_key(setting: str, version: int, part: int) -> NodeKey:
-    """The subject of a `SettingPart`. Versions alternate between two sets of keys, so the previous one stays whole."""
+    """The subject of a `SettingPart`. Versions alternate between two sets of keys, so the previous one stays
+    complete."""
     return _derive_key("smeg-setting", bytes([version % 2, part]) + setting.encode())
 
 
@@ -48,7 +49,7 @@ def confirmation_key(by: bytes, part: int) -> NodeKey:
 
 
 def history_list_key(by: bytes, part: int) -> NodeKey:
-    """The key of an admin's list of entries of the history."""
+    """The key of an admin's list of audit log entries."""
     return _derive_key("smeg-history", by + bytes([part]))
 
 

@@ -1,20 +1,20 @@
-"""Documents of the kind `remove`: leaves, evictions, and everything else that admins sign for the whole mesh.
+"""Defines and parses the documents of the wire kind `remove`: leaves, evictions, and everything else that admins sign.
 
 | Type | What it says | Its key in the replica |
 |---|---|---|
 | `Leave` | A node leaves. | that of the node |
 | `NodeEviction` | An admin evicts a node. | that of the node |
-| `LastingEviction` | The same, and no later eviction replaces it. | `lasting_key` |
-| `InviteEnd` | Nobody can join with an invitation any more. | `lasting_key` |
+| `LastingEviction` | A permanent copy, which no later eviction replaces. | `lasting_key` |
+| `InviteEnd` | An invitation is cancelled or has expired. | `lasting_key` |
 | `ExpiredTokens` | Of my tokens that expired before this time, only these still have users. | `lasting_key` |
 | `AdminChange` | A node becomes an admin, or is one no longer. | `admin_change_key` |
-| `Confirmation` | These members stay, whatever others do with their invitations. | `confirmation_key` |
+| `Confirmation` | These members stay even if their invitations are overused. | `confirmation_key` |
 | `SettingPart` | A part of a setting for the whole mesh (`signed_settings`). | `lasting_key` |
 | `ForgottenRecords` | The nodes of these records are dead, and no longer members. | `lasting_key` |
-| `HistoryList` | These entries belong to the history of the mesh. | `history_list_key` |
+| `HistoryList` | These entries belong to the audit log of the mesh. | `history_list_key` |
 
-They share one format so that release 1, which knows only the first two, stores the others and passes them on. To it,
-they evict nodes that do not exist. `admin_documents.py` signs them.
+They share one format so that release 1, which knows only the first two, still stores and forwards the others: it reads
+them as evictions of nodes that do not exist (`remove_keys.py`). `admin_documents.py` signs them.
 
 A new type needs a class here, a case in `_with_real_type`, a key in `remove_keys.py`, and a function that signs it.
 Replicas then store it without further changes, and the other actors find it in `MeshFacts.settings.documents`.
@@ -48,7 +48,7 @@ from smeg.errors import RemoteError
 MAX_SETTING = 120
 """Characters of a setting's name."""
 MAX_EVICTION_REASON = 4096
-"""In bytes. A longer reason is not shown, but the eviction still counts."""
+"""In bytes. A longer reason is not shown, but the eviction is still valid."""
 
 
 class Action(StrEnum):
@@ -61,7 +61,7 @@ class Remove(Struct, frozen=True, kw_only=True):
     node: NodeKey
     """The key under which replicas store it."""
     serial: int
-    """In leaves and evictions, the serial number of the last certificate that ends. Otherwise a version."""
+    """In leaves and evictions, the highest certificate serial number that is revoked. Otherwise a version."""
     at: int = 0
     """When it was signed, in seconds since 1970; 0 if that is not known, as in release 1."""
 
@@ -80,7 +80,7 @@ class Leave(Remove, frozen=True, kw_only=True):
 
     @property
     def order(self) -> tuple[int, int, bytes]:
-        """Of two leaves of one node, the one with the greater order counts."""
+        """Of two leaves of one node, the one with the greater order wins."""
         return self.serial, self.counter, lower_hash_wins(self.hash)
 
     def covers(self, serial: int, counter: int) -> bool:
@@ -94,12 +94,12 @@ class AdminDocument(Remove, frozen=True, kw_only=True):
     subject: NodeKey
     """The evicted node. In other documents than evictions, a key that no node should have."""
     token: TokenSummary | None = None
-    """The token with which the document is dropped. Only its tags and its `InviteEnd` have one."""
+    """For a token's tags and its `InviteEnd`: the token with which the document is garbage-collected."""
 
     @property
     def order(self) -> tuple[int, int, bytes]:
-        """Of two documents under one key, the one with the greater order counts. A plain eviction cannot replace a
-        document for which the key was made."""
+        """Of two documents under one key, the one with the greater order wins. A plain eviction of a derived key cannot
+        replace the document that the key was derived for."""
         owns_key = isinstance(self, AdminChange) or self.subject != self.node
         return owns_key, self.serial, lower_hash_wins(self.hash)
 
@@ -109,7 +109,7 @@ class AdminDocument(Remove, frozen=True, kw_only=True):
 
 
 class Revocation(AdminDocument, frozen=True, kw_only=True):
-    """An eviction or an `InviteEnd`. Both end an invitation, and list the nodes that stay nevertheless."""
+    """An eviction or an `InviteEnd`. Both revoke an invitation, and list the nodes that stay nevertheless."""
 
     invite: bytes
     """Hash of the invitation. Empty if an evicted node had joined without one."""
@@ -117,7 +117,7 @@ class Revocation(AdminDocument, frozen=True, kw_only=True):
     """The first 8 bytes of the keys of the nodes that stay, although they joined with that invitation or were
     admitted by the evicted node."""
     closed: bool
-    """Whether all other users of the invitation are out. Release 1 ignores this."""
+    """Whether all other users of the invitation lose their membership. Release 1 ignores this."""
 
     def expected_key(self, signer: bytes) -> NodeKey:
         return self.node if self.subject == self.node else lasting_key(self.subject, self.invite, signer)
@@ -126,7 +126,8 @@ class Revocation(AdminDocument, frozen=True, kw_only=True):
         return node[:PREFIX_BYTES] in self.staying
 
     def excludes(self, certified: CertifiedNode) -> bool:
-        """Whether this ends the invitation with which another node joined, and does not let that node stay."""
+        """Whether this revokes the invitation with which another node joined, and does not list that node as
+        staying."""
         is_other_user = certified.invite == self.invite and certified.node != self.subject
         return self.closed and is_other_user and not self.keeps(certified.node)
 
@@ -134,20 +135,20 @@ class Revocation(AdminDocument, frozen=True, kw_only=True):
 class NodeEviction(Revocation, frozen=True, kw_only=True):
     @property
     def reason(self) -> str:
-        """The reason that the admin gave. Empty if it is not printable here: the eviction counts anyway."""
+        """The reason that the admin gave. Empty if it is not printable here: the eviction is valid anyway."""
         try:
             return self.document.fields().text("reason", MAX_EVICTION_REASON, default="")
         except RemoteError:
             return ""
 
     def ends(self, certified: CertifiedNode) -> bool:
-        """Whether this ends a certificate of the evicted node. The node may have made several with one invitation, so
-        all of these end, whatever their serial numbers."""
+        """Whether this revokes a certificate of the evicted node. A node can issue itself several with one invitation,
+        so all of those are revoked, whatever their serial numbers."""
         return certified.serial <= self.serial or certified.joined_with == self.invite
 
 
 class LastingEviction(NodeEviction, frozen=True, kw_only=True):
-    """There is room for one eviction under the key of a node. This copy has a key of its own."""
+    """A permanent copy of an eviction, under a derived key. The key of a node holds only its latest eviction."""
 
 
 class InviteEnd(Revocation, frozen=True, kw_only=True):
@@ -155,7 +156,7 @@ class InviteEnd(Revocation, frozen=True, kw_only=True):
 
 
 class ExpiredTokens(AdminDocument, frozen=True, kw_only=True):
-    """It is about the tokens that were made under the certificate `by`, and whose deadlines are in one `period`."""
+    """Lists the expired tokens that still have users, of those issued under `by` with a deadline in one `period`."""
 
     before: int
     """In seconds since 1970."""
@@ -179,12 +180,12 @@ class SettingPart(AdminDocument, frozen=True, kw_only=True):
     """None if release 3 has signed it."""
 
     def __hash__(self) -> int:
-        # A lineage is not hashable.
+        # `causal_context` is not hashable.
         return hash(self.document)
 
     @property
     def made_at(self) -> int:
-        """When a person made the change: for a copy, the time of its original."""
+        """When the admin made the change. For a re-signed copy, this is the time of the original."""
         original = self.causal_context.original if self.causal_context is not None else None
         return original.at if original is not None else self.at
 
@@ -202,7 +203,7 @@ class AdminChange(AdminDocument, frozen=True, kw_only=True):
     part: int
     """The number of this document, starting at 0."""
     parts: int
-    """The number of documents of the admin change. They count only together."""
+    """The number of documents of the admin change. They are valid only together."""
 
 
 class Confirmation(AdminDocument, frozen=True, kw_only=True):
@@ -294,7 +295,7 @@ def read_remove(document: Document, fields: Fields | None = None) -> Leave | Adm
 
 
 def read_as_eviction(document: Document, fields: Fields | None = None) -> NodeEviction:
-    """Parse any document of an admin as a release does that does not know its type. Raises `RemoteError`."""
+    """Parse any admin document as an eviction, as a release that lacks its type does. Raises `RemoteError`."""
     fields = fields or document.fields()
     common = _remove_attributes(document, fields)
     listed = fields.blob("admitted", MAX_LIST_ENTRIES * PREFIX_BYTES)
@@ -333,8 +334,7 @@ def _admin_attributes(document: AdminDocument) -> dict[str, Any]:
 
 
 def _with_real_type(eviction: NodeEviction, fields: Fields) -> AdminDocument:
-    """Give a document its type, by the fields that later releases have added. Only a `Revocation` ends an
-    invitation."""
+    """Convert a document that was parsed as an eviction to its actual type, by the fields that later releases added."""
     base = _admin_attributes(eviction)
     listed = eviction.staying
     admin = fields.blob("admin", MAX_DOCUMENT)

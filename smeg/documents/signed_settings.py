@@ -1,8 +1,8 @@
-"""Settings that admins sign for the whole mesh, such as its rules. `smeg.model.settings.merged_state` says which
-version counts.
+"""Signs and reassembles the versions of mesh-wide settings, such as the access rules (ACL).
 
-A long setting has several parts, which count only together. While the parts of a new version arrive, the version before
-is still complete. An empty value stands for no setting.
+A long value is split into several documents, which are valid only together. While the parts of a new version arrive,
+the previous version stays complete. An empty value means unset. `smeg.model.settings.merged_state` picks the winning
+version.
 """
 
 from __future__ import annotations
@@ -39,11 +39,11 @@ class Setting:
     tie_break: bytes
     """The hash of its first document. Of two versions with one number, release 3 takes that with the greater hash."""
     causal_context: CausalContext | None = field(default=None, compare=False)
-    """None if release 3 has signed it."""
+    """The version vectors. None if release 3 has signed it."""
     key: bytes = b""
     """The key of its first document in the replica."""
     made_at: int = 0
-    """Like `at`, but for a copy the time of its original."""
+    """Like `at`, but for a re-signed copy the time of its original."""
 
 
 def seal_setting(
@@ -58,7 +58,7 @@ def seal_setting(
     token: TokenSummary | None = None,
 ) -> list[Document]:
     """Sign a version of a setting. The value has at most `MAX_VALUE_BYTES` bytes. Without a `causal_context`, the
-    documents are those of release 3. With a `token`, they are dropped when it is retired."""
+    documents are those of release 3. With a `token`, they are garbage-collected along with that token."""
     chunks = [value[start : start + PART_BYTES] for start in range(0, max(1, len(value)), PART_BYTES)]
     documents = []
     for part, chunk in enumerate(chunks):
@@ -90,5 +90,5 @@ def versions(documents: Iterable[AdminDocument]) -> dict[str, list[Setting]]:
 
 
 def newest(documents: Iterable[AdminDocument]) -> dict[str, Setting]:
-    """The version of each setting that counts for release 3."""
+    """The highest version of each setting, which is the one that release 3 uses."""
     return {name: settings[0] for name, settings in versions(documents).items()}

@@ -1,9 +1,8 @@
-"""Signed documents: a signature over exact bytes, and strict reading of their body.
+"""Signs and parses the envelope of all documents, and reads the fields of their JSON bodies strictly.
 
-Every document is `signature (64 bytes) ‖ body`. The body is a JSON object with a `kind`. The signature covers a prefix
-for this kind and the body, so no document passes for another kind. The bytes are stored and passed on as they came, and
-are never made again for a verification. So fields that this version does not know survive. Nothing here decides whose
-signature counts.
+Every document is `signature (64 bytes) ‖ body`. The body is a JSON object with a `kind`. The Ed25519 signature covers a
+domain separator for the kind, and the body. Documents are stored and forwarded as received and never re-serialised, so
+unknown fields survive. Whether the signer is authorised is not checked here.
 """
 
 from __future__ import annotations
@@ -35,7 +34,7 @@ from smeg.untrusted_json import parse_json
 MAX_DOCUMENT = 8192
 """In bytes, signature included."""
 MAX_REMOVE = 49152
-"""Bytes of a remove. It may be larger than other documents, because an eviction lists the nodes that stay."""
+"""The larger limit for `Kind.REMOVE`, because an eviction lists the nodes that stay."""
 HASH_BYTES = 32
 MAX_PREFIXES = 64
 
@@ -76,7 +75,7 @@ def signed_part(kind: Kind, body: bytes) -> bytes:
 
 
 def seal(kind: Kind, mesh: str, fields: Mapping[str, Any], seed: Secret) -> Document:
-    """Make and sign a document. `fields` are JSON values: `encode` turns bytes into text for them."""
+    """Serialise and sign a document. `fields` are JSON values: `encode` turns bytes into text for them."""
     body = {"kind": kind.value, "mesh": mesh, **fields}
     encoded = orjson.dumps(body)
     raw = sign(seed, signed_part(kind, encoded)) + encoded

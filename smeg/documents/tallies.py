@@ -1,11 +1,12 @@
-"""Tallies: how often ephemeral invitations were used before some time. A peer signs one as a part of its record.
+"""Packs and merges tallies: counts of the uses of ephemeral invitations before some time, which peers sign in their
+records.
 
-Uses are counted from credentials. So the credentials of ephemeral members can be dropped only when a tally has counted
-them (`smeg/membership/garbage_collection.py`).
+Uses are normally counted from *credentials*, the certificates that admitted the nodes. The credentials of ephemeral
+members can thus be garbage-collected only once a tally has counted them (`smeg/membership/garbage_collection.py`).
 
-A tally has a count for each invitation and *sponsor*: the permanent peer that admitted a node, itself or through
-ephemeral ones. So the counts do not grow in number when jobs admit jobs, and they still add up when the sides of a long
-partition have admitted nodes through different peers. Of two counts for one sponsor, the higher one is true.
+A tally is like a grow-only counter per invitation, with one count per *sponsor*: the permanent peer that admitted a
+node, directly or through ephemeral peers. So the number of counts stays small when ephemeral nodes admit each other,
+and the counts still add up after a partition. Two counts for one sponsor merge by taking the maximum.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from smeg.documents.presence_reports import DAY
 from smeg.documents.records import CertifiedNode
 
 MAX_COUNTS = 96
-"""In one tally. So it takes less than half of a record."""
+"""Counts in one tally, so that it takes less than half of a node record."""
 SPONSOR_GROUPS = 32
 """Sponsors are told apart by their keys modulo this number, so one invitation cannot fill a tally."""
 INVITE_PREFIX_BYTES = 6
@@ -62,7 +63,7 @@ def last_day(deadline: int) -> int:
 
 
 def account(certified: CertifiedNode) -> bytes:
-    """The key under which a node is counted: the beginning of its invitation's hash, and the group of its sponsor."""
+    """The key of a node's count: the prefix of its invitation's hash, and the group of its sponsor."""
     invite = (certified.joined_with or b"")[:INVITE_PREFIX_BYTES]
     return invite + bytes([int.from_bytes(certified.sponsor[:1]) % SPONSOR_GROUPS])
 
@@ -72,12 +73,12 @@ def uses_by_account(
 ) -> dict[bytes, int]:
     """The number of nodes that were admitted before a time. Each tally, with the credentials that came after it, gives
     a lower bound."""
-    first: dict[tuple[bytes | None, NodeKey], CertifiedNode] = {}
+    first_admissions: dict[tuple[bytes | None, NodeKey], CertifiedNode] = {}
     for certified in sorted(credentials, key=lambda each: (each.admitted_at, each.credential)):
         if certified.joined_with is not None:
-            first.setdefault((certified.joined_with, certified.node), certified)
+            first_admissions.setdefault((certified.joined_with, certified.node), certified)
     times: defaultdict[bytes, list[int]] = defaultdict(list)
-    for certified in first.values():
+    for certified in first_admissions.values():
         times[account(certified)].append(certified.admitted_at)
     uses = {key: len(of_account) for key, of_account in times.items()}
     for tally in tallies:

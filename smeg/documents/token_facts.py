@@ -1,6 +1,7 @@
-"""The facts about a token that decide when its documents are dropped (`smeg/membership/retired_tokens.py`).
+"""Packs the summary of a join token that decides when the token's documents are garbage-collected.
 
-Members do not have the invitation of a token that nobody has used. So the token's tags and its end repeat these facts.
+Members do not store the invitation of an unused token, so the token's tags and its revocation repeat this summary.
+`smeg/membership/retired_tokens.py` evaluates it.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ def token_fields(token: TokenSummary | None) -> dict[str, object]:
 
 
 def read_token_summary(value: object) -> TokenSummary | None:
-    """None if they are missing or malformed: older releases accept such a document, and members must agree."""
+    """None if it is missing or malformed: older releases accept such a document, and members must agree."""
     try:
         return TokenSummary(*_PACKED.unpack(from_base64(value))) if isinstance(value, str) else None
     except (ValueError, struct.error):

@@ -1,9 +1,9 @@
-"""Tokens: an invitation as one line of text. It has all that a joining node needs, and shows if it was damaged.
+"""Writes and reads join tokens: an invitation as one checksummed line of text, with all that a joining node needs.
 
 A token is `smeg1.` and the base64 of `length (2 bytes) ‖ checksum (6 bytes) ‖ JSON`. The JSON holds the mesh's name,
 endpoints to dial with their CURVE keys, the certificates of the admin and of the invite, and the seed of the invite's
-key. So a token is a secret. `docs/internals/formats.md` has test vectors. The peer that lets the node in checks
-whether the token has expired or was used up.
+key. So a token is a secret. `docs/internals/formats.md` has test vectors. The peer that admits the node checks whether
+the token has expired or was used up.
 """
 
 from __future__ import annotations
@@ -30,7 +30,6 @@ CHECKSUM_BYTES = 6
 MAX_TOKEN_CHARACTERS = 16384
 MAX_CONTACTS = 8
 MAX_BOOTSTRAP_ENDPOINTS = 4
-"""Entries of `Token.via`."""
 MESH_NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z")
 """A mesh's name is a DNS label."""
 
@@ -45,7 +44,7 @@ class Contact:
     endpoints: tuple[Endpoint, ...]
     """The endpoints that the member publishes."""
     found: Endpoint | None = None
-    """The endpoint at which its short code was answered, if somebody typed one."""
+    """The endpoint that a user typed in a short invitation code, if the member responded there."""
 
     @property
     def dial_endpoints(self) -> tuple[Endpoint, ...]:
@@ -55,7 +54,7 @@ class Contact:
 
 @dataclass(frozen=True, slots=True)
 class Token:
-    """An invitation that was read, and is consistent in itself."""
+    """A parsed, internally consistent token. Its signatures are not yet verified."""
 
     name: str
     admin: AdminCertificate
@@ -63,7 +62,7 @@ class Token:
     seed: Secret = field(repr=False)
     contacts: tuple[Contact, ...]
     via: tuple[Endpoint, ...] = ()
-    """Places at which any peer that answers will do."""
+    """Bootstrap endpoints, at which any peer of the mesh is accepted, whatever its key."""
 
     @property
     def mesh(self) -> str:
@@ -84,7 +83,7 @@ def write_token(
     contacts: tuple[Contact, ...],
     via: tuple[Endpoint, ...] = (),
 ) -> Secret:
-    """Make the text of a token, as bytes in a `Secret`."""
+    """Build the text of a token, as bytes in a `Secret`."""
     content = orjson.dumps(
         {
             "name": name,
@@ -92,7 +91,7 @@ def write_token(
                 {"curve": base64(contact.curve), "endpoints": [str(endpoint) for endpoint in contact.endpoints]}
                 for contact in contacts
             ],
-            **({"via": [str(place) for place in via]} if via else {}),
+            **({"via": [str(endpoint) for endpoint in via]} if via else {}),
             "admin": base64(admin.raw),
             "invite": base64(invite.raw),
             "seed": base64(seed.reveal()),
@@ -172,24 +171,24 @@ def _content(text: str) -> bytes:
         raise LocalError(
             "token-damaged", f"this is too long to be a token ({len(text)} characters)", "copy only that one line"
         )
-    coded = text[len(HEAD) :]
-    if foreign := re.search(r"[^A-Za-z0-9_-]", coded):
+    encoded = text[len(HEAD) :]
+    if foreign := re.search(r"[^A-Za-z0-9_-]", encoded):
         message = f"this token contains {foreign[0]!r}, which cannot be in a token"
         raise LocalError("token-damaged", message, "copy it again, exactly")
     # The token is first decoded leniently, because it may have been cut anywhere, even inside a base64 group.
-    decoded = _decode_leniently(coded)
+    decoded = _decode_leniently(encoded)
     expected = token_length(text)
     if expected is None or len(text) < expected:
         lengths = f": {len(text)} of {expected} characters" if expected is not None else ""
         raise LocalError("token-cut", f"this token is cut short{lengths}", "copy all of it")
     checksum = decoded[OVERHEAD - CHECKSUM_BYTES : OVERHEAD]
     content = decoded[OVERHEAD:]
-    if len(text) > expected or base64(decoded) != coded or _checksum(content) != checksum:
+    if len(text) > expected or base64(decoded) != encoded or _checksum(content) != checksum:
         raise LocalError("token-altered", "this token is damaged: its checksum is wrong", "copy it again, exactly")
     return content
 
 
-def _decode_leniently(coded: str) -> bytes:
+def _decode_leniently(encoded: str) -> bytes:
     # A single character of a base64 group has less than one byte.
-    usable = coded[:-1] if len(coded) % 4 == 1 else coded
+    usable = encoded[:-1] if len(encoded) % 4 == 1 else encoded
     return urlsafe_b64decode(usable + "=" * (-len(usable) % 4))

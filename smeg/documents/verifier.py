@@ -1,4 +1,4 @@
-"""Parsing documents and checking their signatures, with a cache by the hash of the exact bytes.
+"""Parses documents and verifies their signatures, with bounded FIFO caches keyed by the document hash.
 
 In a daemon the cache is small, and serves documents that arrive from several neighbours. In a simulation all nodes
 share one large cache, so each document is parsed and verified once.
@@ -16,7 +16,7 @@ from smeg.documents.signing import Document, Fields, Kind, document_hash, parse
 from smeg.errors import RemoteError
 
 Statement = Certificate | Record | Leave | AdminDocument | Annex
-"""The contents of a document, in the class for its kind."""
+"""A parsed document of any kind."""
 
 
 class Verifier:
@@ -38,7 +38,7 @@ class Verifier:
         if statement is None:
             statement = self._parsed[digest] = _parse_statement(*parse(raw))
             self._bytes += _size_of(statement)
-            # The bytes are limited, too. Nothing is verified yet, and anybody may have sent these documents.
+            # Bound the bytes too, because these documents are unverified and may come from anybody.
             while self._bytes > self._bound_bytes or len(self._parsed) > self._bound:
                 _, oldest = self._parsed.popitem(last=False)
                 self._bytes -= _size_of(oldest)

@@ -1,7 +1,7 @@
-"""The field `causal_context` of a setting's documents: the changes that the signer knew, and the change that a copy
-repeats.
+"""Serialises the causal context of a setting's version (`lineage` in the JSON): its version vector and its origin.
 
-Release 3 neither writes nor reads this field. `smeg.model.settings.merged_state` decides by it which version counts.
+A version is either a *change* made by an admin, or a *copy*, which a daemon re-signs under a higher number for release
+3. Release 3 neither writes nor reads the context. `smeg.model.settings.merged_state` uses it to pick the winner.
 """
 
 from __future__ import annotations
@@ -17,21 +17,22 @@ from smeg.documents.signing import Fields, Kind, encode
 from smeg.errors import RemoteError
 
 MAX_LISTED = 64
-"""Entries in each list of a lineage."""
+"""Entries in each list of a context."""
 ChangeId = tuple[bytes, int]
 """The hash of an admin's certificate, and the number of a version that was signed under it."""
 VersionVector = Mapping[bytes, int]
-"""By the hash of an admin's certificate: the highest number that was seen. It stands for the lower ones, too."""
+"""By the hash of an admin's certificate: the highest version number seen from that admin."""
 
 
 class SettingChange(Struct, frozen=True):
-    """A change that a person has made to a setting."""
+    """A change that an admin has made to a setting."""
 
     by: bytes
     number: int
     at: int
     """When it was signed, in seconds since 1970; 0 if that is not known."""
     seen: VersionVector
+    """The changes that this one supersedes."""
     hash: bytes
     """The first 8 bytes of the hash of its first document."""
     is_legacy: bool = False
@@ -47,11 +48,11 @@ class SettingChange(Struct, frozen=True):
 class CausalContext(Struct, frozen=True):
     seen: VersionVector = field(default_factory=dict)
     is_copy: bool = False
-    """Whether it only repeats what counts anyway, for release 3."""
+    """Whether the version only repeats the current winner, for release 3."""
     original: SettingChange | None = None
-    """None in a copy that stands for no setting, or for the merged tags of several changes."""
+    """The change that a copy repeats. None if the copy has an empty value, or the merged tags of several changes."""
     disputed: int = 0
-    """The highest number that one admin has signed without knowing of another's change."""
+    """The highest version number that was signed concurrently with another admin's change."""
     in_future: Mapping[ChangeId, bool] = field(default_factory=dict)
     """For changes whose times an admin has checked: whether they were dated in the future."""
 
@@ -86,9 +87,8 @@ def _seen_as_json(seen: VersionVector) -> list[dict[str, Any]]:
 
 
 def read_causal_context(content: object, version: int) -> CausalContext | None:
-    """The lineage of the version with this number. None if there is none that can be read: release 3 accepts the
-    document anyway, and members must agree. A lineage names only lower numbers, so no two versions have seen each
-    other."""
+    """Parse the context of the version with this number. None if it is missing or malformed: release 3 accepts the
+    document anyway, and members must agree. A vector may hold only lower numbers, so causality has no cycles."""
     if content is None:
         return None
     try:

@@ -1,13 +1,13 @@
-"""Membership of a mesh: its signed documents, the members that follow from them, and the gossip that spreads them.
+"""Replicates the signed documents of a mesh by gossip, and derives the members from them.
 
-An eviction arrives from a neighbour:
+When an eviction arrives from a neighbour:
 
-1. `core.py` hands it to `document_store.py`, which checks the signature, and that the signer's certificates lead to the
-   mesh's root key (`chain.py`). `replica.py` stores it.
-2. `roster.py` gives the evicted node the verdict `removed`, and `removals.py` finds the nodes that go with it.
-3. `rumours.py` passes the eviction on to the other neighbours, and the other actors get `MembersChanged`.
-4. A member that was off misses the rumour. When it is back, its digest differs from its neighbours', and `repair.py`
+1. `core.py` hands it to `document_store.py`, which verifies the signature and the signer's certificate chain
+   (`chain.py`). `replica.py`, the CRDT, merges it.
+2. `roster.py` marks the evicted node as removed, and `removals.py` finds the nodes whose admission depended on it.
+3. `rumours.py` forwards the eviction to the other neighbours, and `snapshots.py` notifies this node's other actors.
+4. A member that was offline misses the gossip. Anti-entropy (`repair.py`) later finds that its digest differs, and
    fetches the eviction.
 
-`docs/internals/protocol.md` has the rules as users see them.
+`docs/internals/protocol.md` specifies the protocol.
 """

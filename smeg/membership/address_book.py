@@ -1,7 +1,8 @@
-"""The switchboard of the Gossip actor: which member of which mesh is behind a connection, and how to reach a member.
+"""Maps the CURVE keys of gossip connections to members, and members to the endpoints at which they can be dialled.
 
-A connection proves one CURVE key and serves all meshes. A member of mesh A is a stranger in mesh B. A stranger may only
-ask to join, and answer if this node has dialled it. What a message claims about its sender is ignored.
+A connection authenticates one CURVE (ZeroMQ transport) key and serves all meshes, so membership is checked per mesh. A
+non-member (a *stranger* in message types) may only ask to join, or respond after this node has dialled it. The sender
+of a message is determined by the connection's key alone.
 """
 
 from __future__ import annotations
@@ -23,8 +24,7 @@ from smeg.messages import Channel
 from smeg.model.membership.members import Members
 
 FROM_THE_DIALLED = frozenset({Channel.WELCOME, Channel.MEMBERSHIP})
-"""The channels on which a stranger may answer if this node has dialled it. To a joining node, all members are
-strangers."""
+"""The channels on which a non-member may respond if this node has dialled it. A joining node knows no members yet."""
 _CHANNELS = {channel.value: channel for channel in Channel}
 
 
@@ -43,7 +43,7 @@ class MemberCurveKeys(Container[bytes]):
         self._members = members
 
     def __contains__(self, curve: object) -> bool:
-        # A generator would take three times as long, and this is asked for each message.
+        # A generator would take three times as long, and this runs for each message.
         for members in self._members.values():  # noqa: SIM110
             if curve in members.curves:
                 return True
@@ -55,15 +55,16 @@ class AddressBook:
         self._members: dict[str, Members] = {}
         self._dialled: dict[tuple[str, bytes], tuple[Endpoint, ...]] = {}
         self._untrusted: set[tuple[str, bytes]] = set()
-        """The dialled keys that have yet to show that they belong to the mesh."""
+        """The dialled keys that have not yet proven their membership."""
         self._code_endpoints: dict[str, Mapping[bytes, Endpoint]] = {}
-        """By mesh and CURVE key: the endpoint at which a short code of the member was answered."""
+        """By mesh and CURVE key: the endpoint that a user typed in a short invitation code, and at which the member
+        replied."""
         self._reflectors: dict[str, set[bytes]] = {}
-        """By mesh: the keys to which greetings were sent while no members were known."""
+        """By mesh, while no members are known: the keys that were asked to mirror a duplicate-identity challenge."""
         self.curves = MemberCurveKeys(self._members)
-        """Always shows the current members."""
+        """A live view."""
         self.is_near: Callable[[str], bool] = lambda host: False
-        """Whether an address is in a network of this host."""
+        """Whether an address is in a directly connected subnet. The owner of the address book sets this."""
 
     def members_changed(self, message: m.MembersChanged) -> None:
         self._members[message.mesh] = message.with_hidden
@@ -77,7 +78,7 @@ class AddressBook:
         self._untrusted &= self._dialled.keys()
 
     def dialled(self, message: m.Dial) -> None:
-        """Note that this node dials the owner of a key. From now on the owner may answer as a stranger."""
+        """Record an outbound dial. From now on the key's owner may respond even if it is not a member."""
         key = message.mesh, message.curve
         if message.is_trusted:
             self._untrusted.discard(key)
@@ -86,7 +87,8 @@ class AddressBook:
         self._dialled[key] = message.endpoints
 
     def greeted(self, message: m.SendToKeyHolders) -> None:
-        """A daemon that has given way to its twin knows no members, but has to hear the answers to its calls."""
+        """Record the receiver of a duplicate-identity challenge. A daemon that has paused because of a duplicate knows
+        no members, but must still accept the responses."""
         if message.mesh not in self._members:
             self._reflectors.setdefault(message.mesh, set()).add(message.curve)
 
@@ -118,7 +120,8 @@ class AddressBook:
         return [(mesh, holder) for mesh, holder in holders if holder is not None]
 
     def may_dial(self, curve: bytes) -> bool:
-        """False if the holder of this key is known in all of its meshes, and may be a peer in none of them."""
+        """False if the key belongs to a member in all of its meshes, and no certificate allows that member to be a
+        peer."""
         holders = [self.holders(mesh, [curve]).get(curve) for mesh in self.meshes_of(curve)]
         return not holders or any(holder is None or holder.may_be_peer for holder in holders)
 
@@ -128,7 +131,7 @@ class AddressBook:
         return roles == {Role.CLIENT} if roles else None
 
     def is_undiallable(self, node: NodeKey) -> bool:
-        """Whether a node has to make all its connections itself."""
+        """Whether a node accepts no inbound connections in any mesh."""
         known = (members[node] for members in self._members.values() if node in members)
         return all(member.role is Role.CLIENT or member.is_undiallable_peer for member in known)
 
@@ -137,7 +140,7 @@ class AddressBook:
         return members is not None and members.rings.is_peer(node)
 
     def is_metered(self, node: NodeKey) -> bool:
-        """Whether a node pays for each byte."""
+        """Whether a node is on a metered link."""
         return any(node in members.metered for members in self._members.values())
 
     def endpoints_of(self, curve: bytes) -> tuple[Endpoint, ...]:
@@ -177,14 +180,13 @@ class AddressBook:
             raise RemoteError("unknown-member", "the message is for a node that is no longer a member")
         if not member.may_be_peer and member.role is Role.CLIENT:
             return ConnectionTarget(member.certified.curve, ())
-        # A token or another host may know other endpoints. The member may have moved since it signed its record.
+        # Also try the endpoints from tokens and other hosts: the member may have moved since it signed its record.
         dialled = self._dialled.get((mesh, member.certified.curve), ())
         endpoints = self._gossip_endpoints(mesh, member)
         if dialled:
             endpoints = tuple(dict.fromkeys((*endpoints, *dialled)))
         if member.role is Role.CLIENT:
-            # Only hosts in the same network can dial a client. NAT or a firewall at the edge of that network keeps
-            # others out.
+            # A client is behind NAT or a firewall, so only hosts in its own subnet can dial it.
             endpoints = tuple(each for each in endpoints if self.is_near(each.host))
         return ConnectionTarget(member.certified.curve, endpoints)
 
@@ -195,8 +197,8 @@ class AddressBook:
         return self.member(message.mesh, message.to)
 
     def receive(self, curve: bytes, mesh: str, channel_id: bytes, payload: bytes) -> m.Received:
-        """Make a message of what came over a connection that has proven the key `curve`. Raises `RemoteError` if it may
-        not pass."""
+        """Authorise a payload from the connection with the key `curve`, and wrap it. Raises `RemoteError` if it is
+        refused."""
         sender, channel = self.holder(mesh, curve), _CHANNELS.get(channel_id)
         if sender is None and not MESH_ID.match(mesh):
             raise RemoteError("malformed", "the gossip message names no mesh")
@@ -207,7 +209,7 @@ class AddressBook:
         return m.Received(mesh, channel, sender, curve, payload)
 
     def _may_stranger_send(self, curve: bytes, mesh: str, channel: Channel) -> bool:
-        may_answer = channel in FROM_THE_DIALLED and (mesh, curve) in self._dialled
-        may_answer &= channel is Channel.WELCOME or (mesh, curve) not in self._untrusted
-        may_answer |= channel is Channel.TWINS and curve in self._reflectors.get(mesh, ())
-        return may_answer or channel is Channel.JOIN
+        if channel in FROM_THE_DIALLED:
+            is_trusted = (mesh, curve) not in self._untrusted
+            return (mesh, curve) in self._dialled and (is_trusted or channel is Channel.WELCOME)
+        return channel is Channel.JOIN or (channel is Channel.TWINS and curve in self._reflectors.get(mesh, ()))

@@ -1,8 +1,8 @@
-"""The admins of a mesh, and which of their documents count. The `AdminChange`s in a replica decide this.
+"""Determines the current admins, and which documents of removed admins stay valid, from the replica's `AdminChange`s.
 
-A removal by the root key always counts. A removal by an admin counts, unless that admin was removed itself, by a valid
-removal that does not list the document as still valid. If admins remove each other, the one that has been an admin for
-longer stays. So the answer depends on the documents alone, and not on their order.
+A removal by the root key is always valid. A removal by an admin is valid, unless that admin was itself validly removed
+and the document was not listed as still valid. If admins remove each other, the more senior one stays. The result
+depends only on the set of documents, not on their arrival order.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from smeg.membership.replica import Replica
 
 
 class AdminRemoval(Struct, frozen=True):
-    """All parts of the `AdminChange` that removes an admin. `change` is the first of them."""
+    """The removal of an admin, reassembled from its `AdminChange` documents. `change` is the first of them."""
 
     change: AdminChange
     about: bytes
@@ -49,7 +49,8 @@ class Admins:
         self._removals: list[AdminRemoval] = []
 
     def is_in_force(self, admin: bytes, signed: bytes) -> bool:
-        """Whether a document that was signed under an admin certificate counts. Both arguments are hashes."""
+        """Whether the document with the hash `signed`, signed under the admin certificate with the hash `admin`, is
+        valid."""
         certificate = self._chain.issuer(admin)
         if not isinstance(certificate, AdminCertificate):
             return True
@@ -105,7 +106,7 @@ def _seniority(admin: AdminCertificate) -> tuple[bool, int, int, bytes]:
 
 
 def _resolve(removals: list[AdminRemoval]) -> list[AdminRemoval]:
-    """The removals that count. `removals` is sorted by the seniority of their signers."""
+    """The valid removals. `removals` is sorted by the seniority of their signers."""
     valid: list[AdminRemoval] = []
     while removals:
         unchallenged = [removal for removal in removals if not any(_contests(other, removal) for other in removals)]
@@ -120,5 +121,5 @@ def _resolve(removals: list[AdminRemoval]) -> list[AdminRemoval]:
 
 
 def _contests(one: AdminRemoval, other: AdminRemoval) -> bool:
-    """Whether `other` is void if `one` counts. No removal voids itself or one by the root key."""
+    """Whether `one`, if valid, voids `other`. No removal voids itself or a removal by the root key."""
     return one is not other and other.by.key != other.by.root and one.voids(other.by, other.change.hash)

@@ -1,10 +1,10 @@
-"""Admission: a node with a token asks a peer to let it join, and the peer countersigns its certificate or refuses.
+"""Handles join requests: a peer validates the joining node's token, then countersigns its certificate or refuses.
 
-`countersign` has the checks in order, and each refusal has its own code. The joining node (`smeg/local/joining.py`)
-then publishes its first record, and becomes a member like any other node whose documents arrive.
+`countersign` runs the checks in order, and each refusal has its own error code. The joining node
+(`smeg/local/joining.py`) then publishes its first node record, which makes it a member.
 
-Any peer that still sees a use left may admit a node, so no particular node has to be up. A peer counts its own
-countersignatures immediately, so it never gives away one use twice.
+Any peer that sees a use of the token left may admit a node, so there is no single point of failure. A peer counts its
+own countersignatures immediately, so it never spends one use twice.
 """
 
 from __future__ import annotations
@@ -39,8 +39,8 @@ _GET_NEW_TOKEN = "run `smeg-cli invite` on an admin's machine to get a new one"
 
 
 class MembershipEnded(RemoteError):
-    """An earlier membership of the node ended under this serial number or a later one. `remove` is the document that
-    ended it."""
+    """The node has left or was evicted, and its certificate's serial number is too low to rejoin. `remove` is that
+    leave or eviction."""
 
     def __init__(self, remove: Remove, code: str, message: str, hint: str) -> None:
         super().__init__(code, message, hint)
@@ -62,7 +62,7 @@ class Admission:
         self.clock_error = 0
         """Seconds by which this host's clock is ahead of those of most members."""
         self.credential: bytes | None = None
-        """The hash of this node's own credential, once it is a member."""
+        """The hash of the document that admitted this node (its *credential*), once it is a member."""
         self.tokens_since = 0
         """Older tokens are refused, because this node has lost their cancellations. In seconds since 1970."""
 
@@ -73,7 +73,7 @@ class Admission:
         return self.welcome(self.admit(request, curve))
 
     def admit(self, request: list[bytes], curve: bytes) -> CertifiedNode:
-        """Answer the items of a `JOIN_REQUEST` message: certificates, and the proof of the WireGuard key. Raises
+        """Handle a `JOIN_REQUEST`: certificates, then the proof of possession of the WireGuard key. Raises
         `RemoteError`."""
         if len(request) < 2:
             raise RemoteError("malformed", "the request to join has no certificates or no proof")
@@ -82,7 +82,7 @@ class Admission:
     def welcome(self, certified: CertifiedNode) -> Iterator[bytes]:
         """The payloads for a node that was admitted: its certificates, and before them
 
-        - the rules of the mesh, so that the node enforces them from its first tunnel on;
+        - the access rules (ACL), so that the node enforces them from its first tunnel on;
         - its documents from an earlier membership, because its counter has to continue above theirs.
         """
         rules: dict[bytes, None] = {}
@@ -94,10 +94,10 @@ class Admission:
         return chunks(PayloadKind.ADMITTED, [*rules, *(each.raw for each in earlier), *certificates])
 
     def show_credential(self, request: list[bytes], curve: bytes) -> Iterator[bytes]:
-        """Answer the items of a `CREDENTIAL_REQUEST`. Raises `RemoteError`.
+        """Respond to a `CREDENTIAL_REQUEST` with this node's certificate chain. Raises `RemoteError`.
 
-        The certificates name other members, so only the holder of a token gets them. That token may have ended: its
-        holder needs them to believe the refusal.
+        The certificates name other members, so only the holder of a token gets them. The token may be expired or
+        revoked: its holder needs the chain to authenticate the refusal.
         """
         *documents, proof = expect(request, None, None, None)
         admin, invite = map(self._verifier.read, documents)
@@ -131,14 +131,16 @@ class Admission:
         if admitted_before is not None:
             return admitted_before
         self._check_token(certificate, invite)
-        signed = new_countersignature(certificate.document, own.credential, self._date(invite, own), self._identity)
+        signed = new_countersignature(
+            certificate.document, own.credential, self._timestamp(invite, own), self._identity
+        )
         countersignature = self._verifier.read(signed.raw)
         assert isinstance(countersignature, Countersignature)
         return self._chain.verify_credential(signed.hash, {**attached, signed.hash: countersignature})
 
-    def _date(self, invite: InviteCertificate, own: CertifiedNode) -> int:
-        """The time for a countersignature. That of an ephemeral member decides how it is counted, and when its first
-        record ends, so it must not depend on this host's clock alone."""
+    def _timestamp(self, invite: InviteCertificate, own: CertifiedNode) -> int:
+        """The timestamp for a countersignature. For an ephemeral member it drives garbage collection, so it is
+        corrected by the clock error."""
         if not invite.grant.ephemeral:
             return self._wall()
         return max(0, min(self._wall() - self.clock_error, invite.deadline, own.expires - 1))
@@ -196,8 +198,8 @@ class Admission:
             )
 
     def _other_users(self, node: NodeKey, invite: InviteCertificate) -> int:
-        """How many other nodes have used an invitation. A tally cannot say whether it has counted `node`, so it does
-        not keep out a node that is known as a user."""
+        """How many other nodes have used an invitation. Garbage-collected uses survive only as counts (tallies), which
+        may include `node` itself, so they are ignored for a known user."""
         invitation = invite.document.hash
         users = self._chain.users(invitation)
         if node in users or not invite.grant.ephemeral:
@@ -217,8 +219,8 @@ class Admission:
 
 
 def refusal_payloads(error: RemoteError) -> list[bytes]:
-    """The payloads for a node that was refused. From the document that ended an earlier membership, the node sees which
-    serial number its certificate needs."""
+    """The payloads for a node that was refused. The leave or eviction that ended an earlier membership tells the node
+    which serial number its certificate needs."""
     problem = error.problem
     ended = [pack(PayloadKind.ADMITTED, [error.remove.raw])] if isinstance(error, MembershipEnded) else []
     return [

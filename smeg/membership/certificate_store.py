@@ -1,9 +1,9 @@
-"""The verified certificates of one mesh: how they are stored, found and dropped. `chain.py` verifies them.
+"""Stores, looks up and drops the verified certificates of one mesh. `chain.py` verifies them.
 
 An *issuer* is an admin certificate or an invitation. A *credential* is the document that admits a node: the
 countersignature of a peer, or a node certificate that an admin has signed itself. The *ancestors* of a credential are
 the documents that are needed to verify it: its issuers, and the credential of its countersigner with all its ancestors.
-Documents are named by their hashes.
+Documents are identified by their hashes.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from smeg.documents.removes import AdminDocument, Remove
 from smeg.documents.verifier import Verifier
 
 KEEP_EXPIRED_INVITES = 12 * 3600
-"""Seconds for which an unused invitation is stored after its deadline, unless an admin has revoked it."""
+"""Seconds for which an unused invitation is kept after its deadline, unless an admin has revoked it."""
 
 
 class CertificateStore:
@@ -110,7 +110,7 @@ class CertificateStore:
         return [*self.ancestry([certified.invite or certified.admin]), *certified.raw_certificates]
 
     def with_issuers(self, statement: Record | Remove) -> list[bytes]:
-        """A statement and, if an admin has signed it, the certificate of that admin."""
+        """A node record, leave or admin document, preceded by the certificate of the admin that signed it, if any."""
         issuers = self.ancestry([statement.by]) if isinstance(statement, AdminDocument) else []
         return [*issuers, statement.raw]
 
@@ -228,7 +228,7 @@ class CertificateStore:
         )
 
     def drop_unused_invites(self, is_over: Callable[[InviteCertificate], bool]) -> list[bytes]:
-        """Drop the invitations that are over and that no credential names, and return their hashes."""
+        """Drop the invitations that match `is_over` and that no credential refers to, and return their hashes."""
         used = {certified.joined_with for certified in self.credentials.values()}
         dropped = [
             digest
@@ -242,7 +242,7 @@ class CertificateStore:
 
 
 def parents(certificate: Certificate) -> tuple[bytes, ...]:
-    """The hashes of the certificates that a certificate names."""
+    """The hashes of the certificates that a certificate refers to."""
     match certificate:
         case AdminCertificate():
             return ()

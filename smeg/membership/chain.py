@@ -1,8 +1,8 @@
-"""Verification of certificates: root key → admin → invitation → node, and the countersignature of a peer.
+"""Verifies certificate chains: root key → admin → invitation → node, plus the countersignature of a peer.
 
-A certificate is stored only together with all its ancestors. So every stored certificate leads back to the root key,
-and no other node has to be asked. `certificate_store.py` explains the terms, and has the methods that find
-certificates. Clocks, evictions and the number of uses of an invitation are not considered here: `roster.py` does that.
+A certificate is stored only together with all its ancestors. A *credential* is the document that admits a node: a
+countersignature, or a node certificate signed directly by an admin. Expiry, evictions and an invitation's use limit are
+checked in `roster.py`, and the lookups are in `certificate_store.py`.
 
 In all methods, `attached` has the certificates that came with a message, by hash.
 """
@@ -32,13 +32,12 @@ from smeg.membership.certificate_store import CertificateStore, parents
 from smeg.replacing import replace
 
 EXTRA_CREDENTIALS = 64
-"""At most twice as many credentials of an invitation are stored as it has uses, plus this many. In a partitioned mesh
-an invitation may be used too often, but nobody may flood the mesh with it. The first credentials by `_drop_order`
-stay. So all replicas store the same ones, in whatever order they arrived."""
+"""Per invitation, at most 2 * uses + this many credentials are stored: a partitioned mesh may overuse an invitation,
+but nobody may flood the mesh with one. The lowest by `_drop_order` stay, so all replicas keep the same set."""
 
 
 class MissingDocuments(RemoteError):
-    """Certificates that are needed to follow a chain are missing. The node that sent the rest can be asked for them."""
+    """The certificates with these hashes are needed to verify a chain. They can be requested from the sender."""
 
     def __init__(self, hashes: frozenset[bytes]) -> None:
         super().__init__("missing-documents", f"{len(hashes)} certificates are missing")
@@ -60,7 +59,8 @@ class Chain(CertificateStore):
         """Node certificates that the current call has verified. Each is stored only with its countersignature."""
         self._displaced: list[CertifiedNode] = []
         self.is_confirmed: Callable[[NodeKey], bool] = lambda _: False
-        """Whether an admin has confirmed a node. `EXTRA_CREDENTIALS` does not apply to confirmed nodes."""
+        """Whether an admin has confirmed a node's membership, which exempts it from the limit. `DocumentStore` sets
+        this."""
 
     def copy_from(self, other: Self) -> None:
         super().copy_from(other)
@@ -95,7 +95,8 @@ class Chain(CertificateStore):
         return self.credentials[credential]
 
     def _verify_with_ancestors(self, credential: bytes, attached: Mapping[bytes, Certificate]) -> None:
-        """Ancestors are verified first. Once one is missing, the rest is only searched for other missing ones."""
+        """Ancestors are verified first. Once one is missing, the walk only collects the hashes of other missing
+        ones."""
         missing: set[bytes] = set()
         unverifiable: set[bytes] = set()
 
@@ -239,8 +240,7 @@ def _max_credentials(invite: InviteCertificate) -> int:
 
 
 def _drop_order(certified: CertifiedNode) -> list[tuple[int, bytes]]:
-    """By serial number, but each credential comes after its ancestors. Otherwise it could take the room of one without
-    which it cannot be stored."""
+    """A sort key: by serial number, but each credential after its ancestors, so that it never displaces one of them."""
     invited = (each for each in certified.with_ancestors() if each.invite is not None)
     return sorted(((each.serial, each.credential) for each in invited), reverse=True)
 

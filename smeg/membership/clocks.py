@@ -1,7 +1,8 @@
-"""A check of this host's clock against those of other members, which send their time when they begin a repair.
+"""Estimates the offset of this host's wall clock from the median of the members' clocks.
 
-Certificates and tokens expire by the clock. If this host's clock is wrong, its user is warned. Only the times of
-settings are corrected (`setting_timers.py`).
+Members send their time when they begin an anti-entropy round. A large offset is reported to the user, because
+certificates and tokens expire by the uncorrected clock. Settings (`setting_timers.py`) and garbage collection
+(`gc_driver.py`) use the corrected time.
 """
 
 from __future__ import annotations
@@ -22,9 +23,9 @@ MAX_SAMPLES = 16
 """Members whose clocks are compared."""
 SAMPLE_LIFETIME_SECONDS = 3600.0
 IGNORED_ERROR = 3
-"""Seconds of a difference that rounding and a slow link can explain."""
+"""Offsets of up to this many seconds are attributed to rounding and link latency."""
 WAITING_MESSAGES_SECONDS = 10.0
-"""After a sleep, the messages that have waited in the sockets are read within this time."""
+"""After a suspend, the messages that were queued in the sockets are read within this time."""
 _BYTES = 8
 
 
@@ -44,11 +45,11 @@ class ClockError(Struct, frozen=True):
     of clocks has two medians."""
 
     likely: int = 0
-    """By the median that is nearer to this host's clock."""
+    """Against the median that is nearer to this host's clock."""
     upper: int = 0
-    """By the slower one."""
+    """Against the slower median."""
     is_checked: bool = False
-    """Whether other members have told their times, and leave no doubt that further ones could settle."""
+    """Whether the estimate is reliable: both medians agree, or no more samples can be expected."""
 
 
 class Clocks:
@@ -58,20 +59,21 @@ class Clocks:
         self._samples: dict[NodeKey, _Sample] = {}
         """By member, the oldest first."""
         self._wall_at_zero = 0.0
-        """The time on this host's clock when the monotonic clock was at 0."""
+        """The wall time at monotonic time 0. It changes when the wall clock is set."""
         self.problem: Problem | None = None
         """Set while this host's clock is wrong."""
         self._has_several_samples = False
         self._woke_at = -inf
 
     def host_woke(self, now: float) -> None:
-        """A time that was sent before a sleep and is read afterwards would make this clock seem ahead."""
+        """Discard the samples after a suspend. A timestamp sent before it and read after it would make this clock seem
+        ahead."""
         self._woke_at = now
         self._samples.clear()
         self.problem = None
 
     def compare(self, sender: NodeKey, items: list[bytes], wall: int, now: float) -> None:
-        """Compare this clock with the time that another member has sent. Raises `RemoteError`."""
+        """Add a sample from a member's `CLOCK` payload, and update `problem`. Raises `RemoteError`."""
         (encoded,) = expect(items, _BYTES)
         theirs = int.from_bytes(encoded, "big")
         if theirs > MAX_TIME:
@@ -92,8 +94,8 @@ class Clocks:
         """`others` is the number of other members."""
         if not self._samples or abs(wall - now - self._wall_at_zero) > TOLERATED_SKEW:
             return ClockError()
-        aheads = [0, *(each.ahead if abs(each.ahead) > IGNORED_ERROR else 0 for each in self._samples.values())]
-        low, high = median_low(aheads), median_high(aheads)
+        offsets = [0, *(each.ahead if abs(each.ahead) > IGNORED_ERROR else 0 for each in self._samples.values())]
+        low, high = median_low(offsets), median_high(offsets)
         is_checked = high - low <= TOLERATED_SKEW or len(self._samples) >= min(others, MAX_SAMPLES)
         return ClockError(max(low, min(high, 0)), high, is_checked)
 

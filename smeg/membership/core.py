@@ -1,25 +1,19 @@
-"""The Membership core: what happens from the arrival of a signed document until the other actors know its effects.
+"""The sans-I/O state machine of the Membership actor: accepts signed documents, gossips them and publishes the members.
 
 1. A document arrives by gossip (`Received`), or this node has signed and saved it (`Publish`).
-2. `document_store.py` verifies and stores it, and `roster.py` works out who is a member now.
-3. If the document is new, it goes to the Store actor (`DocumentsLearned`), and to the neighbours on the rings
-   (`rumours.py`). An eviction also goes directly to the evicted node.
-4. When the inbox is empty, `snapshots.py` sends the other actors a snapshot of all that has changed. After an
-   eviction, `MembersChanged` lacks the member: the WireGuard device actor then removes its tunnel, and the Gossip actor
-   treats it as a stranger. The other actors get `FactsChanged`, which contains that message. On the evicted node
-   itself, `own_verdict` makes the Mesh actor drop the mesh. During a burst of news, the snapshots come in
-   batches (`join_bursts.py`).
+2. `document_store.py` verifies and merges it, and `roster.py` recomputes the members.
+3. A new document goes to disk (`Learned`), and to the gossip neighbours (`rumours.py`). An eviction also goes directly
+   to the evicted node.
+4. When the inbox is empty, `snapshots.py` sends the changed state to the other actors (`MembersChanged`,
+   `FactsChanged`). During a burst of updates, snapshots are batched (`join_bursts.py`).
 
-A rumour can get lost, so replicas are also compared: at intervals (`repair_rounds.py`), and when heartbeats show that
-they differ (`DigestDiffers`). `repair.py` exchanges the differences, within `response_limits.py`. A node that is not
-known as a member may ask to join (`admission.py`) or introduce itself (`introductions.py`). A node that knows nobody
-yet gets all documents at once (`state_transfer.py`). One whose database has lost documents fails closed
-(`recovery.py`).
+Gossip can be lost, so replicas are also reconciled by anti-entropy, called a *repair* (`repair.py`): periodically
+(`repair_rounds.py`), and when heartbeats carry a different digest (`DigestDiffers`). A non-member may ask to join
+(`admission.py`) or present its certificates (`introductions.py`). A node with an empty replica gets a full state
+transfer (`state_transfer.py`). A node whose database has lost documents fails closed (`recovery.py`). `gc_driver.py`
+garbage-collects the documents of ephemeral members and expired tokens.
 
-The documents of ephemeral members that have ended are dropped: `garbage_collection.py` says which, and `gc_driver.py`
-when. The documents of expired tokens follow (`retired_tokens.py`).
-
-This core does not decide who is alive, and sends no document that it has not verified.
+Failure detection is not done here. No unverified document is ever sent.
 """
 
 from __future__ import annotations
@@ -63,14 +57,14 @@ from smeg.schedule import Schedule, Scheduled
 from smeg.wire import PayloadKind, expect, pack, unpack
 
 LOAD_BATCH = 512
-"""Documents from disk that are parsed together. During that, they take several times as much memory as afterwards."""
+"""Documents from disk that are parsed together. Parsing temporarily takes several times their final memory."""
 FLOOD_ANSWER_INTERVAL = 5.0
-"""Seconds between two answers to one member about a flooded invitation."""
+"""Seconds between two responses to one member about an invitation that was used far too often."""
 
 
 class Membership(Scheduled):
     """`identity` and `curve` are this node's secret keys, `wall` returns seconds since 1970, and `documents` were on
-    disk. Only this core may change `store`. `has_others`: whether the mesh is known to have had other members."""
+    disk. Only this object may change `store`. `has_others`: whether the mesh is known to have had other members."""
 
     def __init__(
         self,
@@ -104,7 +98,7 @@ class Membership(Scheduled):
         self._peer_rumours = Rumours(store)
         self._client_rumours = ClientRumours(store)
         self._has_own_documents_queued = False
-        """Whether the next batch for the clients has documents that this node has published."""
+        """Whether the next batch for the clients contains documents that this node has published."""
         self._bursts = BurstDetector()
         self._rounds = RepairRounds(own, store, random, repair_interval)
         self._offline: frozenset[NodeKey] = frozenset()
@@ -116,13 +110,13 @@ class Membership(Scheduled):
         self._snapshots = SnapshotPublisher(own, store, self._transfer, self._recovery, self._clocks, wall)
 
     def begin(self, now: float) -> list[Message]:
-        """Load the documents from disk. They are verified again, but not passed on."""
+        """Load the documents from disk. They are verified again, but not gossiped."""
         waiting: list[bytes] = []
         while self._from_disk:
             batch = self._from_disk[:LOAD_BATCH]
             del self._from_disk[:LOAD_BATCH]
             waiting = self.store.accept_documents([*waiting, *batch], self._wall()).waiting
-        # A member with an expired certificate stays if others have seen it. Only now are all their records known.
+        # Expiry depends on the presence reports in all node records, so it is evaluated after loading.
         self.store.roster.expire(self._wall())
         if self._has_others and all(node == self._own for node in self.store.replica.records):
             self._transfer.expect()
@@ -171,19 +165,22 @@ class Membership(Scheduled):
             out += self._react(dropped, None, schedule.now)
         if is_round_due:
             out += self._poll_wall_clock()
-            out += [] if self._transfer.initial_sync.is_awaited else self._gc_driver.poll(self._offline, schedule.now)
+            if not self._transfer.initial_sync.is_awaited:
+                out += self._gc_driver.poll(self._offline, schedule.now)
             members = self._snapshots.members
             out += self._rounds.begin_round(members, self._offline, self._wall(), schedule.now, self._snapshots.hidden)
         self._double_counters.act(self.store.replica.records, schedule)
         if certificates := self.store.chain.pop_new():
-            # These come from requests to join. `_react` sends all other documents to the Store actor.
+            # These come from requests to join. `_react` has all other documents saved.
             out.append(m.DocumentsLearned(self._mesh, tuple(certificates)))
         out += self._recovery.update()
         self._snapshots.has_ended = self._gc_driver.has_ended
-        # If heartbeats showed news that the clients have yet to get, all clients would begin repairs. But a command
-        # that waits until all members have this node's documents must not see the old digest.
+        # If heartbeats carried a digest that the clients have yet to reach, all clients would begin repairs. But a
+        # command that waits until all members have this node's documents must not see the old digest.
         self._snapshots.lagging_digest = None if self._has_own_documents_queued else self._client_rumours.lagging_digest
-        return out + self._snapshots.announce(schedule) if self._bursts.may_announce(schedule) else out
+        if self._bursts.try_announce(schedule):
+            out += self._snapshots.announce(schedule)
+        return out
 
     def problems(self) -> list[Problem]:
         return list(filter(None, (self._double_counters.problem, self._clocks.problem, self._recovery.problem)))
@@ -199,7 +196,7 @@ class Membership(Scheduled):
     # Documents arrive.
 
     def _publish(self, message: m.Publish, now: float) -> list[Message]:
-        self._bursts.hurry()
+        self._bursts.expedite()
         if message.answer is not None:
             self._snapshots.replies.append(message.answer)
         if message.number:
@@ -233,19 +230,19 @@ class Membership(Scheduled):
         if message.sender is None:
             raise RemoteError("not-a-member", "the node that asks for a repair is not a member")
         if kind is PayloadKind.CLOCK:
-            # On an overloaded node, the time may have waited for a minute to be read.
+            # On an overloaded node, the timestamp may have been queued for a minute.
             if not self._is_overloaded:
                 self._clocks.compare(message.sender, items, self._wall(), now)
             return []
         return self._answer_repair(message.sender, kind, items, now)
 
     def _receive_documents(self, items: list[bytes], sender: NodeKey | None, now: float) -> list[Message]:
-        """Any sender will do: documents are signed, and a joining node does not know the members yet."""
+        """The sender need not be a member: documents are signed, and a joining node does not know the members yet."""
         changes = self.store.accept_documents(items, self._wall(), now)
         out = self._react(changes, sender, now) + self._spread(changes, sender, now)
         if changes.flooded and sender is not None and self._flood_answers.take(sender, now):
-            # Repairs do not find credentials that no record names. If those have filled the room here, the sender needs
-            # them to come to the same choice.
+            # Repairs skip admission certificates that no node record refers to. If such certificates have exhausted the
+            # invitation's quota here, the sender needs them to keep the same set.
             credentials = partial(self.store.repair.credentials_of, min(changes.flooded))
             out += self._send(sender, self._limits_for(sender).answer(sender, credentials, now))
         return out + self._announce_first_members(now)
@@ -253,10 +250,11 @@ class Membership(Scheduled):
     def _receive_state(
         self, message: m.Received, part: PartHeader | None, items: list[bytes], now: float
     ) -> list[Message]:
-        """These documents are not passed on, because the neighbours have them already."""
+        """Accept a part of a state transfer. Its documents are not gossiped, because the neighbours already have
+        them."""
         state, sender = self._transfer, message.curve
-        self._bursts.hurry()
-        # The members so far are certain, and the next ones will be held back.
+        self._bursts.expedite()
+        # Announce the members received so far: later ones are held back until their removals have arrived.
         out = (
             self._snapshots.announce(Schedule(now))
             if state.may_contain_former_members(part) and not state.may_lack_removals
@@ -272,13 +270,10 @@ class Membership(Scheduled):
         return out + self._announce_first_members(now)
 
     def _announce_first_members(self, now: float) -> list[Message]:
-        """If a node that was alone waited until thousands of documents are read, it would ask for all of them again in
-        the meantime."""
-        return (
-            self._snapshots.announce(Schedule(now))
-            if len(self._snapshots.members) < 2 <= len(self._snapshots.certain_members())
-            else []
-        )
+        """Announce the first other member at once. Until then this node considers itself alone, and would request the
+        full state again while it verifies thousands of documents."""
+        is_no_longer_alone = len(self._snapshots.members) < 2 <= len(self._snapshots.certain_members())
+        return self._snapshots.announce(Schedule(now)) if is_no_longer_alone else []
 
     def _react(self, changes: StoreChanges, sender: NodeKey | None, now: float) -> list[Message]:
         """Raise alarms, request missing certificates, notify evicted nodes, and have the new documents saved."""
@@ -287,23 +282,24 @@ class Membership(Scheduled):
             self._double_counters.add(alarm, now)
         if changes.incomplete and sender is not None:
             out += self._send(sender, [self.store.repair.need(sorted(changes.incomplete))])
-        statements = [statement for of_node in changes.changed.values() for statement in of_node]
-        for statement in statements:
+        accepted = [statement for of_node in changes.changed.values() for statement in of_node]
+        for statement in accepted:
             if isinstance(statement, NodeEviction) and statement.node != self._own:
                 out += notice_of_eviction(self.store, statement)
-        documents = (*changes.certificates, *(each.raw for each in (*statements, *changes.annexes)))
+        documents = (*changes.certificates, *(each.raw for each in (*accepted, *changes.annexes)))
         if documents or changes.obsolete:
             out.append(m.DocumentsLearned(self._mesh, documents, tuple(changes.obsolete)))
         return out
 
     def _spread(self, changes: StoreChanges, sender: NodeKey | None, now: float, is_own: bool = False) -> list[Message]:
-        """Pass new documents on to the neighbours: immediately, unless the last rumour was sent a moment ago."""
+        """Gossip new documents to the neighbours: immediately, unless the last batch was sent a moment ago."""
         if not changes.changed and not changes.annexes:
             return []
         self._rounds.changed_at = now
         if goes_to_peers(changes, self._own, sender, self._snapshots.members.rings):
             self._peer_rumours.add(changes, sender, now)
-        self._client_rumours.add(changes, sender, now, 0.0 if is_own else self._bursts.add(changes, now))
+        pause = 0.0 if is_own else self._bursts.add(changes, now)
+        self._client_rumours.add(changes, sender, now, pause)
         self._has_own_documents_queued |= is_own
         return self._send_rumours(Schedule(now))
 
@@ -320,7 +316,7 @@ class Membership(Scheduled):
     # Repairs.
 
     def _limits_for(self, member: NodeKey) -> ResponseLimits:
-        """Thousands of clients must not keep the peers from their repairs."""
+        """Peers have their own limits, so that thousands of clients cannot starve them."""
         return self._peer_limits if self._snapshots.members.rings.is_peer(member) else self._client_limits
 
     def _count_refusal(self) -> None:
@@ -332,7 +328,7 @@ class Membership(Scheduled):
         awaits_batch = not is_peer and self._client_rumours.lagging_digest is not None
         if awaits_batch or not self._limits_for(member).try_begin_repair(member, now):
             return []
-        # The member may not believe the horizon, because its clock is behind.
+        # Send the time, too: a member whose clock is behind ignores the garbage collection horizon.
         time = [time_payload(self._wall())] if self.store.gc.horizon.before else []
         return self._send(member, [*time, self.store.repair.opening()])
 
@@ -357,7 +353,7 @@ class Membership(Scheduled):
         self._admission.clock_error = self._wall() - self._gc_driver.likely_time(now)
         try:
             if self._transfer.initial_sync.is_awaited:
-                # It may not know yet that the token is cancelled or used up.
+                # This node may not know yet that the token is cancelled or used up.
                 raise RemoteError("no-authority", "the node that was asked is still catching up", "try again soon")
             self._admission.tokens_since = self._recovery.admits_tokens_since()
             answer = self._admission.answer(kind, items, curve)
@@ -377,7 +373,7 @@ class Membership(Scheduled):
         changes = self.store.accept_documents(documents, self._wall(), now)
         if changes.changed:
             # A newcomer expects that the member which has admitted it knows it at once.
-            self._bursts.hurry()
+            self._bursts.expedite()
         out = self._react(changes, sender, now) + self._spread(changes, sender, now)
         records = current_records(self.store, documents)
         answer = proof_of_removal(self.store, records, curve, self._wall())
@@ -386,7 +382,7 @@ class Membership(Scheduled):
         member, replica = introduced_member(self.store, records, curve), self.store.replica
         if member is not None and digest == EMPTY:
             state = limits.answer(curve, lambda: self._transfer.payloads_for(member), now)
-            # Making the list reads all annexes, so the limit for repairs applies to it, too.
+            # Building the list of taken host numbers reads all annexes, so the limit for repairs applies to it, too.
             if not state and limits.try_begin_repair(curve, now):
                 state = self._transfer.taken_numbers(member)
             answer += state

@@ -1,8 +1,8 @@
-"""The names of devices without a daemon in one mesh, and the devices that they lead to.
+"""Resolves names to devices (plain WireGuard clients without a daemon, each attached to a peer) within one mesh.
 
-The name that a peer gave a device leads to every device with that name in the mesh. If a member has the name, it leads
-to the member: no peer can take a member's name away by vouching for a device. Followed by the name of its peer, it
-leads to that one device. That is its first peer, also while its spare serves it.
+NAME matches every device with that name. A member with the same name takes precedence, so no peer can hijack a member's
+name by adding a device. NAME.PEER matches one device. PEER is always the device's primary peer, even while its backup
+peer serves it.
 """
 
 from __future__ import annotations
@@ -18,11 +18,11 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import Named, Naming, ambiguous, named_members, names_of
 
 Devices = Mapping[IPv6Address, tuple[NodeKey, StaticClient]]
-"""Devices by address, each with the key of its peer."""
+"""Devices by address, each with the key of the peer that serves it."""
 
 
 def named_devices(devices: Devices, members: Members) -> Iterator[Named[IPv6Address]]:
-    """Each device is called NAME, NAME.PEER, and by its address. `devices` are those that `members` vouch for."""
+    """Each device is called NAME, NAME.PEER, and by its address. The peers of all `devices` must be in `members`."""
     for address, (serving, client) in devices.items():
         peer = members[client.first_peer or serving]
         of_peer = *names_of(peer), node_id(peer.key), node_id(peer.key)[:SHORT_ID_LENGTH]
@@ -35,7 +35,7 @@ def describe_device(devices: Devices, members: Members, address: IPv6Address) ->
 
 
 def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | None:
-    """The address of the device to which a text leads. As in the DNS, it leads to none if it may mean a member. Raises
+    """The address of the device that a text names. As in DNS, None if the text may also name a member. Raises
     `LocalError` (`ambiguous-node`)."""
     everything: list[Named[NodeKey | IPv6Address]] = [*named_members(members), *named_devices(devices, members)]
     meanings = Naming(everything).meanings(text)

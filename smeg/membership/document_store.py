@@ -1,16 +1,14 @@
-"""The ledger: all signed documents of a mesh that this node has accepted, and the checks that they have to pass.
+"""Validates the signed documents of a mesh, and holds the accepted ones in memory.
 
-The ledger handles the documents of one message together, whether they come from this node, from the disk or by gossip:
+The documents of one message are handled as a batch, whether they come from this node, from disk or by gossip:
 
-1. Each document is parsed, and has to name this mesh (`smeg/documents/verifier.py`).
-2. Its signature is checked, and the signer's certificates have to lead to the mesh's root key. `chain.py` verifies and
-   stores certificates.
-3. It replaces an older document of its kind about the same node, or is ignored if a newer one is known. `replica.py`
-   stores records, leaves, annexes and the documents of admins.
-4. `roster.py` works out the members again.
+1. Each document is parsed, and must name this mesh (`smeg/documents/verifier.py`).
+2. Its signature is verified, and so is the signer's certificate chain up to the mesh's root key (`chain.py`). A node's
+   *credential* is the certificate or countersignature that admitted it.
+3. It is merged into the CRDT (`replica.py`): node records, annexes, and `Remove`s (leaves and all admin documents).
+4. `roster.py` recomputes the members.
 
-A document that fails a check is counted by its error code and dropped. The rest of its message still counts. A ledger
-sends nothing, and does not know which members are alive.
+A document that fails a check is counted by its error code and dropped; the rest of the batch is still processed.
 """
 
 from __future__ import annotations
@@ -49,15 +47,15 @@ from smeg.problems.members import DOUBLE_COUNTER
 from smeg.rate_limits import TokenBuckets
 
 RECORDS_RATE = 2.0
-"""Records a second that are accepted from one author. An honest author writes at most one."""
+"""Records per second that are accepted from one author. An honest author writes at most one."""
 RECORDS_BURST = 10.0
 ANNEXES_RATE = 64.0
-"""Annexes a second that are accepted from one author."""
+"""Annexes per second that are accepted from one author."""
 ANNEXES_BURST = 1024.0
 """A node that lacks all annexes of one author can accept them all at once."""
 ANNEX_BYTES_RATE = 32 * 1024.0
-"""Bytes of annexes a second from one author. A connection carries eight times as much, because each node passes them
-on to several others."""
+"""Annex bytes per second from one author. A connection allows eight times as much, because each node forwards them to
+several others."""
 ANNEX_BYTES_BURST = ANNEXES_BURST * MAX_DOCUMENT
 MAX_AUTHORS = 1024
 """Authors whose rates are tracked."""
@@ -98,7 +96,7 @@ class DocumentStore:
         self._annex_byte_rates = TokenBuckets(ANNEX_BYTES_RATE, ANNEX_BYTES_BURST, None, MAX_AUTHORS)
 
     def fork(self) -> DocumentStore:
-        """Make an independent ledger with the same documents. The two share all memory that neither changes, so
+        """Create an independent store with the same documents. The two share all memory that neither changes, so
         thousands of simulated nodes fit into one process."""
         forked = DocumentStore(self.mesh, self.verifier)
         forked.replica.copy_from(self.replica)
@@ -118,15 +116,15 @@ class DocumentStore:
     def accept_documents(self, documents: Iterable[bytes], wall: int, received_at: float | None = None) -> StoreChanges:
         """Accept the documents that pass all checks, and update the members. `wall` is in seconds since 1970.
 
-        Documents from other nodes have `received_at`, in monotonic seconds, and the rate of each author is limited. A
-        later repair brings the documents that came too fast.
+        Documents from other nodes have `received_at`, in monotonic seconds, and the rate of each author is limited.
+        Anti-entropy later fetches the documents that were over the limit.
         """
         batch = self._parse(documents, received_at)
         self._accept_certificates(batch)
-        # The newest record or annex comes first, so that older ones are neither verified nor passed on.
+        # The newest record or annex comes first, so that older ones are neither verified nor forwarded.
         for record in sorted(batch.records, key=lambda record: record.counter, reverse=True):
             self._try_statement(self._accept_record, record, batch)
-        # Removes come after the records, because a leave counts only for a known node.
+        # Removes come after the records, because a leave is accepted only for a known node.
         for remove in batch.removes:
             self._try_statement(self._accept_remove, remove, batch)
         for annex in sorted(batch.annexes, key=lambda annex: annex.counter, reverse=True):
@@ -148,7 +146,7 @@ class DocumentStore:
         return changes
 
     def collect_garbage(self, own: NodeKey, wall: int) -> StoreChanges:
-        """Drop the documents that lie behind the horizon (`garbage_collection.py`), except those of the node `own`."""
+        """Drop the documents of ephemeral members whose leases ended before the GC horizon, except those of `own`."""
         changes = StoreChanges(changed={node: [] for node in self.gc.ended() if node != own})
         for node in changes.changed:
             self.replica.drop_node(node)
@@ -159,7 +157,7 @@ class DocumentStore:
         return changes
 
     def drop_retired_tokens(self, wall: int) -> StoreChanges:
-        """Drop the invitations, tags and ends of retired tokens (`retired_tokens.py`)."""
+        """Drop the invitations, tags and revocations of expired, unused tokens (`retired_tokens.py`)."""
         documents = self.replica.admin_documents.values()
         changes = StoreChanges(changed={each.node: [] for each in documents if self._is_dropped(each.token)})
         for key in changes.changed:
@@ -243,7 +241,7 @@ class DocumentStore:
         dropped = []
         for certified in self.chain.pop_displaced():
             if certified.credential in self.chain:
-                # Room was made for it again by a later document of the same message.
+                # A later document of the same batch has stored it again.
                 continue
             changes.obsolete += [certified.credential, certified.certificate]
             record = self.replica.records.get(certified.node)
@@ -274,7 +272,7 @@ class DocumentStore:
             raise RemoteError("ended", "the record is of an ephemeral member, and has ended long ago")
         outcome = self.replica.add_record(record)
         if limited_at is not None:
-            # The author is charged only now. Otherwise others could use up its allowance with forged records.
+            # The author is charged only now. Otherwise others could drain its token bucket with forged records.
             self._record_rates.take(record.node, limited_at)
         if outcome.is_conflict:
             message = f"{record.name} published two records with counter {record.counter}"
@@ -350,7 +348,7 @@ class DocumentStore:
             return
         self._note_replacement(previous, remove, batch.changes)
         if isinstance(remove, AdminChange):
-            # Documents of a removed admin may be void now. The documents that they had replaced then count again.
+            # Documents of a removed admin may be void now. The documents that they had replaced then apply again.
             for key in self.replica.reselect(self._is_in_force):
                 batch.changes.changed.setdefault(key, [])
         subject = remove.subject if isinstance(remove, AdminDocument) else remove.node

@@ -1,4 +1,7 @@
-"""The alarm about nodes that have signed two different documents with one counter, as two daemons with one key do."""
+"""Raises an alarm when a node signs two different documents with the same sequence number (`counter`).
+
+The usual cause is a duplicate identity: two daemons with the same key.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +15,9 @@ from smeg.errors import Problem
 from smeg.schedule import Schedule
 
 ALARM_LASTS = 600.0
-"""Seconds from a node's last double counter until the alarm is over."""
+"""Seconds from a node's last reused counter until the alarm clears."""
 COUNTER_SKIP = 1000
-"""Counters that a daemon skips when its twin has stopped. The twin may have used some after its last report."""
+"""Counters that a daemon skips once its duplicate has stopped, which may have used some since its last report."""
 
 
 class DoubleCounter(Struct, frozen=True):
@@ -26,7 +29,7 @@ class DoubleCounter(Struct, frozen=True):
 class DoubleCounterAlarm:
     def __init__(self) -> None:
         self._latest: dict[NodeKey, tuple[DoubleCounter, float]] = {}
-        """The latest double counter of each node, and when it was seen."""
+        """By node: the latest reuse, and when it was seen."""
 
     @property
     def problem(self) -> Problem | None:
@@ -36,7 +39,8 @@ class DoubleCounterAlarm:
         self._latest[found.node] = found, now
 
     def act(self, records: Mapping[NodeKey, Record], schedule: Schedule) -> None:
+        """Clear the alarms that have timed out, or whose node has skipped ahead by `COUNTER_SKIP`."""
         for node, (found, seen_at) in list(self._latest.items()):
-            has_twin_stopped = node in records and records[node].counter >= found.counter + COUNTER_SKIP // 2
-            if has_twin_stopped or schedule.is_due(seen_at + ALARM_LASTS):
+            has_duplicate_stopped = node in records and records[node].counter >= found.counter + COUNTER_SKIP // 2
+            if has_duplicate_stopped or schedule.is_due(seen_at + ALARM_LASTS):
                 del self._latest[node]

@@ -11,7 +11,6 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Named, Naming
 
 MAX_REMEMBERED = 256
-"""Former members that are remembered."""
 _HIDDEN = "is ephemeral and does not answer, so it is hidden in"
 _REASONS: Mapping[str, str] = {
     "leave": "has left",
@@ -26,11 +25,11 @@ class FormerMembers:
 
     def __init__(self) -> None:
         self._former: dict[NodeKey, tuple[str, str]] = {}
-        """The name of each, and what became of it; the latest is last."""
+        """By node, oldest first: its name, and the reason as a phrase for the error message."""
 
     def remember(self, before: Members, gone: Iterable[tuple[NodeKey, str]]) -> None:
-        """Remember the members that are gone. `before` has their names. `gone` has the reasons, as in
-        `MembersChanged`."""
+        """Record departures. `gone` has (node, reason) pairs as in `MembersChanged`, and `before` supplies the
+        names."""
         for node, why in gone:
             member = before.get(node)
             if member is not None:
@@ -48,11 +47,11 @@ class FormerMembers:
     def explain(self, text: str, mesh: str) -> LocalError | None:
         """The error for a command that names a former member; None if there is no such member. `mesh` is the name of
         the mesh."""
-        named = (Named(node, node_id(node), (name,)) for node, (name, _) in self._former.items())
-        found = Naming(named, MIN_ID_PREFIX).meanings(text)
+        candidates = (Named(node, node_id(node), (name,)) for node, (name, _) in self._former.items())
+        found = Naming(candidates, MIN_ID_PREFIX).meanings(text)
         if not found:
             return None
         name, reason = self._former[found[-1]]
-        hint = "it can join again with a new token: `smeg-cli invite`"
-        hint = "it is back as soon as it answers" if reason == _HIDDEN else hint
+        rejoin_hint = "it can join again with a new token: `smeg-cli invite`"
+        hint = "it is back as soon as it answers" if reason == _HIDDEN else rejoin_hint
         return LocalError("unknown-node", f"{name} {reason} {mesh}", hint)

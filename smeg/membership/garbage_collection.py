@@ -1,15 +1,15 @@
-"""The past of a mesh: which documents of ephemeral members are dropped, and how their uses of tokens are still counted.
+"""Decides which documents of ephemeral members are garbage-collected, while keeping their token uses counted.
 
-The record of an ephemeral member has an end, which the member renews. Now and then a peer signs a tally of the uses
-before some time, about half a day ago (`gc_driver.py`). The latest tally is the *horizon*: each node drops the members
-that ended before it, and refuses their records. Since the horizon is a part of the replica, all nodes drop the same
-documents at the same moment, whatever their clocks show. A clock only decides whether a tally lies in the future. Such
-a tally does not count, so no peer can have a member dropped that keeps renewing its record.
+The node record of an ephemeral member has a lease (`ends`), which the member renews. Periodically a peer signs a
+*tally*: the number of uses of each token before a time about half a day ago (`gc_driver.py`). The latest tally is the
+GC *horizon*: each node drops the members whose leases ended before it, and refuses their records. The horizon is
+replicated, so all nodes drop the same documents, whatever their clocks show. The local clock only serves to ignore
+tallies dated in the future, so no peer can get a member dropped that keeps renewing its lease.
 
-Never dropped are the documents of admins, the records of evicted nodes, and the certificates that other records need.
-A node that comes back with a new record is judged by these as if it had never been dropped.
+Admin documents, the records of evicted nodes, and the certificates that other records need are never dropped. A node
+that returns with a new record is validated against these as if it had never been dropped.
 
-Tallies decide whether a peer admits another node, but no verdict: a false count must not put members into quarantine.
+Tallies limit new admissions, but never affect existing members: a false count must not put members into quarantine.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ class GarbageCollector:
         self.published: Map[NodeKey, Tally] = Map()
         """The tallies in all records."""
         self.believed: dict[NodeKey, Tally] = {}
-        """The tallies that count."""
+        """The tallies that are trusted: signed by a peer, and not dated in the future."""
         self.horizon = NO_TALLY
         self._own_count = NO_TALLY
         """The uses that this node knew when it last dropped documents. The signer of the horizon may have missed
@@ -63,7 +63,7 @@ class GarbageCollector:
         self._own_count = other._own_count
 
     def update(self, nodes: Iterable[NodeKey]) -> None:
-        """The records of these nodes may have changed."""
+        """Reread the tallies in the records of these nodes."""
         for node in nodes:
             record = self._replica.records.get(node)
             tally = read_tally(record.tally) if record is not None else None
@@ -87,13 +87,15 @@ class GarbageCollector:
             self._own_count = self.count(horizon.before)
         return True
 
-    def clocks_agree_on(self, time: int) -> None:
-        """If the clocks were set back, a count that reaches into the future would miss the next uses."""
+    def rewind_to(self, time: int) -> None:
+        """Recount up to `time` if the clocks were set back: a count that reaches into the future would miss the next
+        uses."""
         if self._own_count.before > time:
             self._own_count = self.count(time)
 
     def _may_sign(self, node: NodeKey, time: int) -> bool:
-        """The tally of a peer outlasts its membership, unless an admin has ended that for distrust."""
+        """Whether a node's tally is trusted. It outlasts the peer's membership, unless the peer was evicted, orphaned
+        or quarantined."""
         certified, roster = self._roster.certified(node), self._roster
         if certified is None or certified.role is not Role.PEER or roster.removals.is_orphaned(certified):
             return False
@@ -106,13 +108,14 @@ class GarbageCollector:
     # Documents that are dropped.
 
     def has_ended(self, record: Record, horizon: Tally | None = None) -> bool:
-        """Whether a record lies behind the horizon, or behind another tally."""
+        """Whether a record can be dropped: its lease ended before the horizon, and its token use is counted."""
         horizon = horizon or self.horizon
         certified = self._chain.certified(record.credential) if 0 < record.ends < horizon.before else None
         return certified is not None and self._is_counted(certified, horizon)
 
     def _is_counted(self, certified: CertifiedNode, horizon: Tally) -> bool:
-        """Whether a tally makes a credential unnecessary as a use. A full tally may lack its invitation."""
+        """Whether a tally accounts for this admission, so that its certificates are not needed. A full tally may omit
+        the invitation."""
         if not certified.grant.ephemeral or certified.admitted_at + RECORD_TERM_SECONDS >= horizon.before:
             return False
         invite = self._invite(certified)
@@ -128,11 +131,12 @@ class GarbageCollector:
         return sorted(node for node, record in self._replica.records.items() if self.has_ended(record, horizon))
 
     def unneeded_credentials(self) -> list[CertifiedNode]:
-        """The counted credentials that no remaining one and no record depends on. Scans all credentials."""
-        named = {record.credential for record in self._replica.records.values()}
+        """The counted admissions on whose certificates no record and no remaining admission depends. Scans all of
+        them."""
+        referenced = {record.credential for record in self._replica.records.values()}
         credentials = self._chain.credentials
         unneeded = {
-            key for key, each in credentials.items() if key not in named and self._is_counted(each, self.horizon)
+            key for key, each in credentials.items() if key not in referenced and self._is_counted(each, self.horizon)
         }
         for certified in [each for key, each in credentials.items() if key not in unneeded]:
             parent = certified.parent
@@ -145,12 +149,12 @@ class GarbageCollector:
 
     @property
     def tallies(self) -> tuple[Tally, ...]:
-        """Together with the credentials, these give the uses of all invitations."""
+        """Together with the stored certificates, these give the uses of all invitations."""
         tallies = (self._own_count, *(self.believed[node] for node in sorted(self.believed)))
         return tuple(tally for tally in tallies if tally.before)
 
     def count(self, before: int) -> Tally:
-        """A tally of all that this node knows. Scans all credentials."""
+        """Build a tally of all uses before a time that this node knows. Scans all certificates."""
         credentials = [each for each in self._chain.credentials.values() if each.grant.ephemeral]
         days = {account(each): last_day(invite.deadline) for each in credentials if (invite := self._invite(each))}
         carried: dict[bytes, int] = {}
@@ -160,9 +164,9 @@ class GarbageCollector:
         uses = uses_by_account(credentials, self.tallies, before)
         counts = {key: Count(number, days.get(key, LAST_DAY)) for key, number in uses.items()}
 
-        def urgency(key: bytes) -> tuple[bool, int, bytes]:
-            """Most needed is a count whose credentials may be gone, and whose invitation still works."""
+        def priority(key: bytes) -> tuple[bool, int, bytes]:
+            """Highest for a count whose certificates may be gone, and whose invitation is still valid."""
             day = counts[key].last_day
             return key in carried and day >= before // DAY, day, key
 
-        return Tally(before, {key: counts[key] for key in sorted(counts, key=urgency)[-MAX_COUNTS:]})
+        return Tally(before, {key: counts[key] for key in sorted(counts, key=priority)[-MAX_COUNTS:]})

@@ -1,10 +1,11 @@
-"""This node's part in dropping the past (`garbage_collection.py`): it renews the end of its record, and as a peer it
-signs tallies.
+"""Drives garbage collection (`garbage_collection.py`): renews this node's lease and, on a peer, signs tallies.
 
-Both go by the clocks of most members, not by this host's alone (`clocks.py`). A tally needs this host's clock, the
-others' clocks and all living members to agree that its time is over. So a wrong clock can at worst delay the dropping.
+The lease (`Record.ends`) keeps an ephemeral member from being collected. A *tally* counts the token uses before some
+time, and the latest tally is the GC *horizon*. Both use the median of the members' clocks (`clocks.py`). A tally's time
+must be past by this host's clock, by the median and by the leases of all live members, so a wrong clock can only delay
+collection.
 
-All peers check at a random moment whether a tally is due, and the first two sign it. Times called `now` or `…_at` are
+Each peer checks at a random moment whether a tally is due, and the first two sign it. Times called `now` or `…_at` are
 monotonic seconds, and all others are seconds since 1970.
 """
 
@@ -25,18 +26,19 @@ from smeg.membership.document_store import DocumentStore
 from smeg.membership.store_changes import StoreChanges
 
 STEP_SECONDS = 6 * 3600
-"""Between two renewals of a record, and between two horizons."""
+"""The interval between lease renewals, and between horizons."""
 KEPT_SECONDS = 12 * 3600
-"""From the end of a record until it may be dropped. A node whose clock is behind by less still believes the tally."""
+"""From the end of a lease until the record may be dropped. A node whose clock lags by less still trusts the tally."""
 SIGNERS = 2
-"""So the counts outlast the loss of one record."""
+"""Peers that sign the same tally, so that the counts survive the loss of one record."""
 MIN_DELAY_SECONDS = 60.0
 MAX_DELAY_SECONDS = 600.0
-"""Until a peer checks whether a tally is due. In a larger mesh it waits longer, so that only a few sign at once."""
+"""Bounds of the jitter before a peer checks whether a tally is due. It grows with the mesh, so that few sign at
+once."""
 ALONE_SECONDS = 120.0
-"""How long a renewal waits for the clocks of other members, if none of them is up."""
+"""How long a renewal waits for clock samples if no other member is up."""
 UNCHECKED_SECONDS = 600.0
-"""The same, if some are up."""
+"""How long a renewal waits for clock samples if other members are up."""
 
 
 class GcDriver:
@@ -51,13 +53,10 @@ class GcDriver:
         self._random = random
         self._renewal_due_at: float | None = None
         self._check_at: float | None = None
-        self._checked: tuple[int, Mapping[NodeKey, Tally]] | None = None
-        """The inputs of the last check for a tally."""
-        self._followed: tuple[Mapping[NodeKey, Tally], bool] | None = None
-        """The inputs of the last choice of the horizon."""
-        self._retired: tuple[Mapping[NodeKey, AdminDocument], bool] | None = None
-        """The inputs of the last search for documents of retired tokens."""
-        self._has_given_up = False
+        self._last_tally_inputs: tuple[int, Mapping[NodeKey, Tally]] | None = None
+        self._last_horizon_inputs: tuple[Mapping[NodeKey, Tally], bool] | None = None
+        self._last_retirement_inputs: tuple[Mapping[NodeKey, AdminDocument], bool] | None = None
+        self._must_rejoin = False
 
     def _error(self, now: float) -> ClockError:
         return self._clocks.error(self._wall(), now, len(self._store.roster.members) - 1)
@@ -67,46 +66,48 @@ class GcDriver:
 
     @property
     def has_ended(self) -> bool:
-        """Whether this node is ephemeral, and has been away for so long that it has to join again."""
+        """Whether this node is ephemeral, and has been offline for so long that it has to join again."""
         record = self._store.replica.records.get(self._own)
-        return self._has_given_up or (record is not None and self._gc.has_ended(record))
+        return self._must_rejoin or (record is not None and self._gc.has_ended(record))
 
     def follow_horizon(self, now: float, has_polled: bool) -> StoreChanges | None:
-        """Drop the documents that lie behind the horizon. None if the horizon is the same as before."""
+        """Update the horizon, and collect the documents before it. None if the horizon is unchanged."""
         store, gc = self._store, self._gc
         inputs = gc.published, store.roster.members.has_member_without_gc
-        if not (gc.published or gc.tallies) or (inputs == self._followed and not has_polled):
+        if not (gc.published or gc.tallies) or (inputs == self._last_horizon_inputs and not has_polled):
             return None
-        self._followed = inputs
+        self._last_horizon_inputs = inputs
         error = self._error(now)
         if error.is_checked and abs(error.upper - error.likely) <= KEPT_SECONDS:
-            gc.clocks_agree_on(self._wall() - error.likely)
+            gc.rewind_to(self._wall() - error.likely)
         if not gc.choose_horizon(self._wall() - error.upper):
             return None
         return store.collect_garbage(self._own, self._wall())
 
     def follow_retired_tokens(self) -> StoreChanges | None:
-        """Drop the documents of retired tokens. None if nothing has changed since the last call."""
+        """Drop the documents of expired tokens that their admin has retired. None if nothing has changed since the last
+        call."""
         roster = self._store.roster
         inputs = self._store.replica.admin_documents, roster.members.all_support_retiring
-        if not roster.removals.retired or inputs == self._retired:
+        if not roster.removals.retired or inputs == self._last_retirement_inputs:
             return None
-        self._retired = inputs
+        self._last_retirement_inputs = inputs
         return self._store.drop_retired_tokens(self._wall())
 
     def poll(self, offline: frozenset[NodeKey], now: float) -> list[Message]:
-        """Call this at intervals, once this node has all documents."""
+        """Return the new lease and tally for this node's record, if any. Call periodically, after the initial sync."""
         own = self._store.roster.members.get(self._own) or self._store.roster.quarantined.get(self._own)
         if own is None or self.has_ended:
             return []
-        ends = self._next_end(own, offline, now) if own.is_ephemeral else own.record.ends
-        tally = self._next_tally(own, offline, now)
+        ends = self._renew_lease(own, offline, now) if own.is_ephemeral else own.record.ends
+        tally = self._poll_tally(own, offline, now)
         is_same = ends == own.record.ends and tally is None
         return [] if is_same else [m.RecordUpkeep(self._store.mesh, ends, tally)]
 
-    # The end of this node's record.
+    # The lease.
 
-    def _next_end(self, own: Member, offline: frozenset[NodeKey], now: float) -> int:
+    def _renew_lease(self, own: Member, offline: frozenset[NodeKey], now: float) -> int:
+        """The lease end that the record should have. Sets `_must_rejoin` if renewing is pointless."""
         ends, wanted = own.record.ends, min(self.likely_time(now) + RECORD_TERM_SECONDS, MAX_TIME)
         if wanted < ends + STEP_SECONDS:
             self._renewal_due_at = None
@@ -118,8 +119,8 @@ class GcDriver:
             return wanted
         if waited < ALONE_SECONDS or not self._is_alone(own, offline):
             return ends
-        self._has_given_up = self._can_only_join_again(own)
-        return ends if self._has_given_up else wanted
+        self._must_rejoin = self._can_only_join_again(own)
+        return ends if self._must_rejoin else wanted
 
     def _is_alone(self, own: Member, offline: frozenset[NodeKey]) -> bool:
         members = self._store.roster.members
@@ -127,8 +128,8 @@ class GcDriver:
         return all(key in offline for key in partners if key != self._own)
 
     def _can_only_join_again(self, own: Member) -> bool:
-        """All peers that this node knew may be gone, while its token still leads to others. A clock that is beyond the
-        token's end may be wrong, and joining would fail anyway."""
+        """Whether the lease is long over but the token is still valid. All known peers may be gone, while the token
+        leads to new ones. A clock that is past the token's deadline may be wrong, and joining would fail anyway."""
         invite = self._store.chain.issuer(own.certified.joined_with or b"")
         knew_peers = any(key != self._own for key in self._store.roster.members.rings.peers)
         if not isinstance(invite, InviteCertificate) or not knew_peers or not own.record.ends:
@@ -137,8 +138,9 @@ class GcDriver:
 
     # Tallies.
 
-    def _next_tally(self, own: Member, offline: frozenset[NodeKey], now: float) -> bytes | None:
-        """The tally that this node's record should have. None if the record can stay as it is."""
+    def _poll_tally(self, own: Member, offline: frozenset[NodeKey], now: float) -> bytes | None:
+        """Run the tally check if it is due. Returns the new tally for this node's record: empty to remove it, None for
+        no change."""
         members, error = self._store.roster.members, self._error(now)
         if (
             own.role is not Role.PEER
@@ -149,15 +151,16 @@ class GcDriver:
             return None
         latest = _step_before(self._wall() - max(error.upper, 0) - KEPT_SECONDS)
         inputs = latest, self._gc.believed
-        if self._check_at is None and inputs != self._checked:
+        if self._check_at is None and inputs != self._last_tally_inputs:
             spread = min(MAX_DELAY_SECONDS, MIN_DELAY_SECONDS + len(members))
             self._check_at = now + MIN_DELAY_SECONDS + self._random.uniform(0, spread)
         if self._check_at is None or now < self._check_at:
             return None
         living = (member for key, member in members.table.items() if key not in offline and member.is_ephemeral)
         before = min([latest, *(_step_before(member.record.ends) for member in living if member.record.ends)])
-        # A member that holds the horizon back may soon turn out to be dead.
-        self._check_at, self._checked = None, inputs if before == latest else None
+        # Check again if a member's lease holds the horizon back: that member may soon be declared dead.
+        self._check_at = None
+        self._last_tally_inputs = inputs if before == latest else None
         return self._missing_tally(before, own)
 
     def _missing_tally(self, before: int, own: Member) -> bytes | None:

@@ -1,9 +1,8 @@
-"""The history of a mesh: the changes of its members, admins and settings, each with its time and its signer.
+"""Derives the audit log of a mesh: the changes of its members, admins and settings, each with its time and signer.
 
-It follows from the signed documents that every member keeps. For each node only the latest admission, change, eviction
-and leave are known, so the history cannot grow beyond the replica. Admins sign lists of the entries that they know
-(`smeg.local.admin.history_lists`). So nobody can leave out an entry unnoticed, and the documents alone prove the
-history.
+The log is computed from the replicated signed documents. Only each node's latest admission, change, eviction and leave
+are known, so the log is bounded by the replica. Admins sign lists of the entry ids that they know
+(`smeg.local.admin.history_lists`), so an omitted entry is detected, and the log can be verified offline.
 """
 
 from __future__ import annotations
@@ -61,9 +60,9 @@ class HistoryEntry(Struct, frozen=True):
     """The key that signed it."""
     detail: str = ""
     version: int = 0
-    """Of a setting. It orders the entries of one second."""
+    """The version number of a setting. It orders the entries of one second."""
     ephemeral: bool = False
-    """Whether it is dropped together with an ephemeral member, or with a retired token."""
+    """Whether the entry is garbage-collected along with an ephemeral member or an expired token."""
     name: str = ""
     """The name of `about`, if that is a device."""
 
@@ -153,16 +152,16 @@ def _setting_entries(store: DocumentStore) -> Iterator[HistoryEntry]:
 
 
 def _describe_grant(grant: Grant) -> str:
-    exit_right = ["exit"] if grant.exit else []
-    return ", ".join([grant.role.value, *exit_right, *(str(unmapped(each)) for each in grant.prefixes)])
+    exit_permission = ["exit"] if grant.exit else []
+    return ", ".join([grant.role.value, *exit_permission, *(str(unmapped(each)) for each in grant.prefixes)])
 
 
 def listed_ids(history: Iterable[HistoryEntry]) -> frozenset[bytes]:
     """The ids of the entries that an admin lists.
 
-    `CHANGED` is not listed: nobody can hide it, because the record of the node names the new certificate.
-    The entries of settings are not listed, because older releases would report them as missing. Nor are the entries of
-    ephemeral members and of tokens, which would be missing once they are dropped.
+    `CHANGED` is not listed: it cannot be hidden, because the node's record refers to the new certificate. The entries
+    of settings are not listed, because older releases would report them as missing. Nor are the entries of ephemeral
+    members and of tokens, which would be missing once they are dropped.
     """
     listed = set(HistoryEvent) - {HistoryEvent.CHANGED}
     return frozenset(entry.id for entry in history if entry.what in listed and not entry.ephemeral)
@@ -176,7 +175,7 @@ def _signed_lists(store: DocumentStore) -> list[HistoryList]:
 
 
 def _founder(store: DocumentStore, admin: AdminCertificate) -> str:
-    """The name of the node that created the mesh, if `admin` is the admin key that it made. Otherwise empty."""
+    """The name of the node that created the mesh, if `admin` is the admin key that it generated. Otherwise empty."""
     if admin.key == admin.root or NodeKey(admin.key) in store.replica.records:
         return ""
     nodes = ((record.name, store.roster.certified(node)) for node, record in store.replica.records.items())
@@ -194,7 +193,7 @@ def documents(store: DocumentStore) -> list[bytes]:
 
 
 def answer(store: DocumentStore, with_documents: bool) -> History:
-    """The answer to the command `history`."""
+    """The response to the `history` command."""
     found = history_as_json(store)
     if with_documents:
         found["documents"] = [base64(raw) for raw in documents(store)]
@@ -202,8 +201,8 @@ def answer(store: DocumentStore, with_documents: bool) -> History:
 
 
 def history_as_json(store: DocumentStore) -> History:
-    """The history as JSON values. `missing` counts the entries that admins have listed and that this ledger lacks.
-    `listed` is the time of the newest list, or 0."""
+    """The history as JSON values. `missing` counts the entries that admins have listed and that `store` lacks. `listed`
+    is the time of the newest list, or 0."""
     history = entries(store)
     lists = _signed_lists(store)
     missing = {entry for each in lists for entry in each.entries} - {entry.id for entry in history}

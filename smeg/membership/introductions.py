@@ -1,8 +1,8 @@
-"""Introductions: a node sends its certificates and its record (`INTRODUCTION`) to a member that may not know it.
+"""Builds and answers `INTRODUCTION`s, in which a node sends its certificates and node record to a member.
 
-A node does that after it has joined or restarted (`smeg/local/contacts.py`), and in some repair rounds. A member gets
-all documents of the mesh if its replica is empty, or if it was unknown and its replica differs. A node that is no
-longer a member gets the documents that have ended its membership, because it may not know them yet.
+A node introduces itself after a join or restart (`smeg/local/contacts.py`), and in some anti-entropy rounds, because
+the receiver may not know it. The response has all documents of the mesh if the sender's replica is empty, or if the
+sender was unknown and its replica differs. A former member instead gets the documents that ended its membership.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from smeg.membership.range_digest import DIGEST_BYTES
 from smeg.wire import MAX_PAYLOAD, PayloadKind, chunks, pack
 
 MAX_INTRODUCTION_ITEMS = 256
-"""The most items that are read of an introduction."""
+"""Further items of an introduction are ignored."""
 
 
 def introduction_payload(digest: bytes, certificates: list[bytes], own: Record) -> bytes:
@@ -58,7 +58,8 @@ def proof_of_removal(store: DocumentStore, records: Iterable[Record], curve: byt
 
 
 def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.SendNonMember]:
-    """Sends an eviction to the evicted node, over a connection that still exists. Rumours only go to members."""
+    """The message that sends an eviction to the evicted node over a still open connection. Gossip reaches only
+    members."""
     certified = store.roster.certified(eviction.node)
     if certified is None:
         return []
@@ -67,8 +68,8 @@ def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.S
 
 
 def proof_of_collection(store: DocumentStore) -> list[bytes]:
-    """The payloads that show an ephemeral member why it was dropped: a record with the horizon
-    (`garbage_collection.py`)."""
+    """The payloads that prove to an ephemeral member why it was garbage-collected: a peer's record with the GC
+    horizon."""
     signers = store.gc.signers(store.gc.horizon)[:1]
     records = [store.replica.records[node] for node in signers if node in store.replica.records]
     documents = (raw for each in records for raw in (*store.chain.ancestry([each.credential]), each.raw))

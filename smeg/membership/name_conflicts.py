@@ -1,10 +1,10 @@
-"""Name conflicts: of several members with the same name, the one that had it first keeps it.
+"""Resolves name conflicts: of several members with the same name (*namesakes*), the one that had it first keeps it.
 
-No clock decides this, since clocks may be wrong. The record of a node lists the members that had its name before it,
-and all nodes read the same records.
+Clocks are not used, since they may be wrong. Instead, each node lists in its signed record the members that had its
+name before it (`earlier_holders`), and all nodes read the same records.
 
-A node that has left, is forgotten or is hidden has no name, so a newcomer gets it at once. The last two may come back,
-like a dead member. So the newcomer lists them, too, and the name never leads to two machines.
+A node that has left, or was removed or hidden for being dead, has no name, so a newcomer gets the name at once. A dead
+node may return, so the newcomer lists it, too, and the name never resolves to two machines.
 """
 
 from __future__ import annotations
@@ -17,8 +17,8 @@ from smeg.model.membership.members import Members
 from smeg.schedule import Schedule
 
 CHECK_DELAYS = (1.0, 5.0)
-"""Seconds after which a node checks who else has its new name. The last check waits until a joining node knows all
-members. The node also checks as soon as it knows all members, so that its namesakes soon see that it is later."""
+"""Seconds after a name change at which a node looks for namesakes. The last check waits for the initial sync. The node
+also checks as soon as it knows all members, so that its namesakes soon learn that it came later."""
 
 
 def name_keepers(members: Mapping[NodeKey, Member], namesakes: Collection[NodeKey]) -> list[NodeKey]:
@@ -47,7 +47,7 @@ class NameConflictCheck:
         self._own = own
         self._name: str | None = None
         self._check_times: list[float] = []
-        self._known: frozenset[NodeKey] | None = None
+        self._known_at_naming: frozenset[NodeKey] | None = None
         """The nodes that existed when this node took its name. None until it knows them all. A node that joins later
         cannot have had the name before, although its first record does not list this node yet."""
         self._up_to_date_at = 0.0
@@ -66,16 +66,17 @@ class NameConflictCheck:
         is_catching_up: bool = False,
         absent: Callable[[], Mapping[NodeKey, Member]] = dict,
     ) -> tuple[NodeKey, ...] | None:
-        """The members to list in the record. None if it is not time to check. `absent` returns the nodes that are not
-        among `members`, but may come back."""
+        """Run a check if one is due, and return the earlier holders for this node's record; otherwise None. `absent`
+        returns the nodes that are not among `members`, but may return."""
         if self._name != name:
-            self._name, self._known = name, None
+            self._name, self._known_at_naming = name, None
             self._check_times = [schedule.now + delay for delay in CHECK_DELAYS]
         if not self._check_times or (is_catching_up and len(self._check_times) == 1):
             return None
         is_due = schedule.is_due(self._check_times[0])
-        if self._known is None and not is_catching_up and schedule.now >= self._up_to_date_at and self._own in members:
-            self._known = frozenset((*members.table, *absent()))
+        knows_all_members = not is_catching_up and schedule.now >= self._up_to_date_at and self._own in members
+        if self._known_at_naming is None and knows_all_members:
+            self._known_at_naming = frozenset((*members.table, *absent()))
         elif not is_due:
             return None
         if is_due:
@@ -89,7 +90,7 @@ class NameConflictCheck:
     def _is_earlier(self, member: Member) -> bool:
         """Whether a member had the name before this node. A member is later if it lists this node as earlier, has
         joined after this node took the name, or has joined through this node."""
-        if self._known is not None and member.key not in self._known:
+        if self._known_at_naming is not None and member.key not in self._known_at_naming:
             return False
         lists_this_node = self._own in member.record.earlier_holders
         joined_through_this_node = any(ancestor.node == self._own for ancestor in member.certified.with_ancestors())

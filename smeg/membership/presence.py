@@ -1,12 +1,12 @@
-"""Presence: which members stay although their certificates have expired.
+"""Decides from presence reports which members stay although their certificates have expired.
 
 While an admin's daemon is up, it renews the certificates of all members that are up, and a member whose certificate
 expires is out. Without an admin, every certificate expires within a year. Then the members vouch for each other: once a
 month, each member reports in its record which of the next few members, in the order of keys, it sees
 (`smeg/local/identity/presence_reports.py`). A member is out when another one has reported it missing for a year.
 
-A date counts only as far as two nodes agree on it: the node that was seen, and the member that saw it. So one wrong
-clock, or one malicious member, can neither keep nor remove another member. Days are counted from 1970, and `wall` and
+A sighting's date is the earlier of two claims: that of the reporter, and that of the node that was seen. So one wrong
+clock, or one malicious member, can neither keep nor remove another member. Days count from 1970, and `wall` and
 `expires` are in seconds since 1970.
 """
 
@@ -159,7 +159,7 @@ class Sightings:
             return False
         if min(wall // DAY, self._agreed_day) - self._last_day_up(node, expires) >= MAX_ABSENCE:
             return False
-        # An admin stays, because it can give itself a certificate when it is back.
+        # An admin stays, because it can renew its own certificate when it returns.
         return node in self._admins or not self.reporters_of_absence(node, expires, wall)
 
     def reporters_of_absence(self, node: NodeKey, expires: int, wall: int) -> list[NodeKey]:
@@ -177,7 +177,7 @@ class Sightings:
         """The last day on which a node was certainly up."""
         certified_on = expires // DAY - YEAR
         if any(self._could_have_renewed(admin, expires // DAY) for admin in self._admins):
-            # The admin has not seen the node, or does not want it. Other members cannot overrule that.
+            # The admin has not seen the node, or has declined to renew it. Other members cannot overrule that.
             return certified_on
         days = [each.day for each in self._sightings.get(node, ()) if each.reporter_up_since < reporters_up_before]
         return max([certified_on, *days])
@@ -207,7 +207,7 @@ def _reported_nodes(nodes: list[NodeKey], index: int, report: PresenceReport) ->
 
 def is_time_limited(certified: CertifiedNode, admin: AdminCertificate | InviteCertificate | None) -> bool:
     """Whether a membership ends with its certificate, because an admin has limited it to less than half of the usual
-    term and could have given more."""
+    term although the admin's own certificate allowed more."""
     # A serial number is the time of signing, or later if a clock was ahead.
     lifetime = certified.expires - certified.serial
     return isinstance(admin, AdminCertificate) and 0 < lifetime < TERM / 2 and certified.expires < admin.grant.expires

@@ -1,12 +1,12 @@
-"""A hash tree over the digests of keys. With it, two replicas find their differences at a cost that grows with the
-number of differences, and hardly with the number of keys.
+"""Implements a 16-ary Merkle trie over the digests of keys. With it, two replicas find their differences at a cost that
+grows with the number of differences, and only logarithmically with the number of keys.
 
-Keys are written in hexadecimal digits, and a range is named by the digits with which its keys begin. If a range has
-more than `LEAF` keys, its digest is the hash of the digests of its sixteen parts. Otherwise it is the hash of the keys
-and their digests. Digests are hashed and not added, so nobody can make changes that cancel out.
+A *range* is the set of keys with a common prefix, written as hexadecimal digits. If a range has more than `LEAF` keys,
+its digest is the hash of the digests of its sixteen subranges (`parts`). Otherwise it is the hash of the keys and their
+digests. Digests are hashed and not added, so an attacker cannot craft changes that cancel out.
 
-The tree is immutable. A changed tree shares all subtrees without a change, so thousands of simulated replicas need
-little more memory than one. The shape of the tree follows from its keys alone.
+The tree is immutable. A changed tree shares all unchanged subtrees, so thousands of simulated replicas need little more
+memory than one. The shape of the tree follows from its keys alone.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from typing import TypeVar
 from smeg.documents.keys import KEY_BYTES, NodeKey
 
 DIGEST_BYTES = 8
-"""With four bytes repairs would be smaller. But then anybody could find two records with equal digests, and replicas
-that hold one of them each would never notice."""
+"""Four bytes would make anti-entropy cheaper, but an attacker could then find two colliding documents, and two replicas
+that each hold one would never converge."""
 FAN_OUT = 16
 LEAF = 16
-"""Keys. A range of at most this many is listed, and not divided."""
+"""The maximum number of keys in a leaf."""
 MAX_DEPTH = 2 * KEY_BYTES
 """Hexadecimal digits of a whole key."""
 EMPTY = bytes(DIGEST_BYTES)
@@ -85,7 +85,7 @@ class RangeDigest:
             yield from subtree._all_entries()
 
     def _range(self, digits: str) -> RangeDigest:
-        """The subtree of a range. For a range within a leaf, a temporary one is made."""
+        """The subtree of a range. For a range within a leaf, a temporary leaf is built."""
         tree = self
         for digit in digits:
             if not tree._subtrees:

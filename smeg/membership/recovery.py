@@ -1,15 +1,15 @@
-"""Notices that the database has lost documents, and decides when they are back.
+"""Detects that the database has lost documents, fails closed, and decides when they have been recovered.
 
-The manifest (`smeg/model/storage/manifest.py`) lists the documents of admins that restrict something. A loss is over
-when both of these hold, or when the user accepts it:
+The manifest (`smeg/model/storage/manifest.py`), stored outside the database, lists the admin documents that restrict
+access. A loss ends when the user accepts it, or when both of these hold:
 
-1. Every document of the manifest is present, or a later one under its key. This needs nobody's word, so it also holds
-   against members that are out of date, or that have lost their databases and cannot say so, as releases 1 to 6.
-2. If the store has seen damage: this node has exactly the documents of an intact member (`Repair.is_matched_by`). That
+1. Every document of the manifest is present, or a later one under its key. This check is local, so members that are out
+   of date, or that cannot report their own loss (releases 1 to 6), cannot defeat it.
+2. If the database was damaged: this node's replica equals that of an intact member (`Repair.is_matched_by`). That
    covers what the manifest does not list, such as the uses of tokens.
 
-Until then the node admits nobody, and has no tunnel to a node whose eviction is missing. If the rules are missing, it
-denies all connections.
+Until then the node admits nobody, and has no tunnel to a node whose eviction is missing. If the access rules (ACL) are
+missing, it denies all connections.
 """
 
 from __future__ import annotations
@@ -44,8 +44,7 @@ _TOPICS_OF_SETTINGS = {
 
 
 class Recovery:
-    """`name` is that of the mesh, and `manifest` was on disk. The ledger has to have the documents from the disk before
-    any method is called."""
+    """`name` is the mesh's name, and `manifest` is from disk. `store` must be loaded before any method is called."""
 
     def __init__(self, store: DocumentStore, name: str, manifest: Manifest | None = None) -> None:
         self._store = store
@@ -53,14 +52,15 @@ class Recovery:
         self._manifest = manifest or Manifest()
         self._missing = self._manifest.entries or ()
         self._examined: Mapping[NodeKey, AdminDocument] | None = None
-        """The documents that `_manifest`, `_missing` and `loss` reflect."""
+        """The documents from which `_manifest`, `_missing` and `_loss` were last computed."""
         self._saved: Manifest | None = None
         self._may_save = False
         self._loss: Loss | None = None
 
     @property
     def loss(self) -> Loss | None:
-        self._examine()
+        """The current loss, recomputed lazily when the admin documents have changed."""
+        self._recompute()
         return self._loss
 
     @property
@@ -68,31 +68,34 @@ class Recovery:
         return self._loss.error(self._name).problem if self._loss is not None else None
 
     def admits_tokens_since(self) -> int:
-        """The time of the oldest token that may be accepted. Raises `RemoteError` if none may."""
+        """The earliest creation time of an acceptable token. Raises `RemoteError` during a loss."""
         if self.loss is not None:
             message = "the node that was asked has lost documents, so it cannot tell whether this token is valid"
             raise RemoteError("no-authority", message, "see `smeg-cli status` on that machine")
         return self._manifest.tokens_since
 
     def update(self) -> list[Message]:
-        """Follow the ledger, and have a changed manifest saved. The Store actor must have been sent its documents."""
-        self._examine()
+        """Recompute the manifest, and return `SaveManifest` if it has changed. The documents must have been sent to
+        disk first."""
+        self._recompute()
         if not self._may_save or self._manifest is self._saved:
             return []
         before, self._saved = self._saved, self._manifest
         return [m.SaveManifest(self._store.mesh, self._manifest)] if before != self._manifest else []
 
     def save_again(self) -> None:
-        """Have the manifest saved, changed or not. Before the first call, the mesh may have no folder yet."""
+        """Make the next `update` save the manifest. Nothing is saved before the first call: the mesh may have no folder
+        yet."""
         self._may_save, self._saved = True, None
 
-    def _examine(self) -> None:
+    def _recompute(self) -> None:
+        """Recompute the missing entries, the manifest and the loss if the admin documents have changed."""
         documents, manifest = self._store.replica.admin_documents, self._manifest
         if documents is self._examined:
             return
         self._examined = documents
         rules = merged_state_of(enforced_rules.SETTING, documents.values())
-        # A trial cannot stand in for lost rules, because nothing would be left when it ends.
+        # Rules on trial (commit-confirmed) cannot replace lost rules: nothing would be left after the rollback.
         lasting = rules.without_trials().setting
         are_rules_current = lasting is not None and lasting.version >= manifest.rules_version
         needed = (each for each in self._missing if each.topic is not Topic.RULES or not are_rules_current)
@@ -108,7 +111,7 @@ class Recovery:
             rules_version=max(manifest.rules_version, rules.highest_number),
             has_rules=has_rules,
         )
-        # A tag that was taken away counts again if only the document that gave it is left.
+        # A revoked tag applies again if only the document that granted it is left.
         has_stale_tags = Topic.TAGS in topics and any(each.topic is Topic.TAGS for each in present)
         if is_unknown:
             self._loss = Loss(None, denies=True)
@@ -127,25 +130,26 @@ class Recovery:
 
     def without_evicted(self, members: Members) -> Members:
         """The members without those whose evictions are missing."""
-        self._examine()
+        self._recompute()
         lost = ((NodeKey(each.key), each.serial) for each in self._missing if each.topic is Topic.EVICTIONS)
         evicted = [key for key, serial in lost if key in members and members[key].certified.serial <= serial]
         return members.change(dict.fromkeys(evicted)) if evicted else members
 
     def compare(self, kind: PayloadKind, items: list[bytes]) -> None:
-        """A member has sent this message of a repair."""
+        """Clear the damage flag if this anti-entropy message shows that an intact member has the same replica."""
         if self._manifest.was_damaged and self._store.repair.is_matched_by(kind, items):
             self._change(replace(self._manifest, was_damaged=False))
 
-    def accept_loss(self, ticket: int, wall: int) -> Message:
-        """Go on without the missing documents. The Store actor answers the request, once that is on disk."""
+    def accept_loss(self, request_id: int, wall: int) -> Message:
+        """Continue without the missing documents. The Store actor replies to the request once the manifest is on
+        disk."""
         loss = self.loss
         if loss is not None:
             try:
                 # With an earlier time, the tokens whose cancellations are lost would be accepted.
                 check_clock(wall)
             except LocalError as error:
-                return m.Reply(ticket, problem=error.problem)
+                return m.Reply(request_id, problem=error.problem)
             self._missing = ()
             since = max(wall, self._manifest.tokens_since)
             self._change(replace(self._manifest, was_damaged=False, tokens_since=since))
@@ -156,11 +160,11 @@ class Recovery:
             changed=loss is not None,
         )
         self._saved = self._manifest
-        return m.SaveManifest(self._store.mesh, self._manifest, m.Reply(ticket, answer))
+        return m.SaveManifest(self._store.mesh, self._manifest, m.Reply(request_id, answer))
 
     def _change(self, manifest: Manifest) -> None:
         self._manifest, self._examined = manifest, None
-        self._examine()
+        self._recompute()
 
 
 def _entries(documents: Mapping[NodeKey, AdminDocument]) -> Iterator[ManifestEntry]:
@@ -170,7 +174,8 @@ def _entries(documents: Mapping[NodeKey, AdminDocument]) -> Iterator[ManifestEnt
 
 
 def _topic(document: AdminDocument) -> Topic | None:
-    """None for the lists that the daemons of admins sign by themselves, and for forgotten members."""
+    """None for documents that restrict nothing: the lists that admins' daemons sign automatically, and removals of dead
+    members."""
     match document:
         case SettingPart():
             beginning, colon, _ = document.setting.partition(":")

@@ -1,8 +1,9 @@
-"""The effects of evictions, ended invitations and removed admins on other nodes than the evicted ones.
+"""Computes which nodes lose their membership indirectly, through an eviction, a revoked invitation or a removed admin.
 
-A node is *orphaned* if its admission is void, or if the peer that countersigned its certificate is orphaned.
-`_is_admission_void` has the four reasons. An admin lists in each eviction the nodes that stay
-(`smeg/local/admin/evicting.py`), so orphans are mostly nodes that the admin did not know.
+A node is *orphaned* if its admission is void (`_is_admission_void`), or if the peer that countersigned its certificate
+is orphaned. An admin lists in each eviction the nodes that stay (`smeg/local/admin/evicting.py`), so orphans are mostly
+nodes that the admin did not know. A token is *retired* once its admin has signed that it expired and has no users
+(`retired_tokens.py`).
 """
 
 from __future__ import annotations
@@ -32,8 +33,8 @@ class Removals:
         self._applied: Map[NodeKey, AdminDocument] = Map()
         """The documents of admins at the last `update`."""
         self._confirmed: frozenset[bytes] = frozenset()
-        """The first 8 bytes of the keys of all nodes that admins have confirmed."""
-        self._forgettings: Map[bytes, ForgottenRecords] = Map()
+        """The first 8 bytes of the keys of all nodes that an admin has confirmed as members."""
+        self._forgotten_records: Map[bytes, ForgottenRecords] = Map()
         """By the first 8 bytes of the hash of a record: a document that lists it."""
         self._closing: Map[bytes, Map[NodeKey, Revocation]] = Map()
         """By invitation and key: the revocations that orphan all users of the invitation that they do not list."""
@@ -45,13 +46,13 @@ class Removals:
         self._admin_changes = other._admin_changes
         self._applied = other._applied
         self._confirmed = other._confirmed
-        self._forgettings = other._forgettings
+        self._forgotten_records = other._forgotten_records
         self._closing = other._closing
         self.retired = other.retired
         self._orphan_cache = other._orphan_cache
 
     def update(self, changed: Iterable[NodeKey]) -> set[NodeKey]:
-        """The documents under these keys have changed in the replica. Returns the nodes whose verdicts may change."""
+        """Process changes of the replica under these keys. Returns the nodes whose membership may have changed."""
         keys = [key for key in changed if self._replica.admin_documents.get(key) is not self._applied.get(key)]
         affected = self._apply(keys) if keys else set()
         if self._admin_changes is not self._replica.admin_changes:
@@ -121,17 +122,17 @@ class Removals:
         """Returns the nodes whose records these documents list."""
         listed = {entry for each in (*old, *new) if isinstance(each, ForgottenRecords) for entry in each.records}
         if any(isinstance(each, ForgottenRecords) for each in old):
-            self._forgettings, new = Map(), list(self._applied.values())
+            self._forgotten_records, new = Map(), list(self._applied.values())
         added = {entry: each for each in new if isinstance(each, ForgottenRecords) for entry in each.records}
-        self._forgettings = self._forgettings.update(added)
+        self._forgotten_records = self._forgotten_records.update(added)
         return {node for node, record in self._replica.records.items() if record.hash[:PREFIX_BYTES] in listed}
 
     def forgetting(self, record: Record) -> ForgottenRecords | None:
-        """The document by which an admin has forgotten a node with this record. None if there is none."""
-        return self._forgettings.get(record.hash[:PREFIX_BYTES])
+        """The document by which an admin has removed ("forgotten") the dead node with this record, if any."""
+        return self._forgotten_records.get(record.hash[:PREFIX_BYTES])
 
     def is_orphaned(self, certified: CertifiedNode) -> bool:
-        """The answer is cached until an admin signs anything."""
+        """The result is cached until an admin signs anything."""
         if not self._replica.admin_documents:
             return False
         uncached: list[CertifiedNode] = []
@@ -147,14 +148,14 @@ class Removals:
         return orphaned
 
     def clear_cache(self) -> None:
-        """Credentials were dropped, and should take no more memory."""
+        """Free the cache after certificates were garbage-collected."""
         self._orphan_cache = Map()
 
     def _is_admission_void(self, certified: CertifiedNode) -> bool:
         """Whether one of these is true:
 
         1. The admin that signed the node's invitation or certificate was removed, and that document is void.
-        2. The node's invitation has ended, and the node is not listed as staying.
+        2. The node's invitation was revoked, and the node is not listed as staying.
         3. The peer that countersigned was evicted, and the node is not listed as staying.
         4. The node's token is retired.
         """
@@ -184,11 +185,12 @@ class Removals:
         return not expired or not self.is_confirmed(certified.node)
 
     def is_confirmed(self, node: NodeKey) -> bool:
-        """Whether an admin has listed a node as a member that it has seen. Such a node is never quarantined."""
+        """Whether an admin has listed a node as a known member. Such a node stays even if its invitation was
+        overused."""
         return node[:PREFIX_BYTES] in self._confirmed
 
     def is_invite_void(self, invite: bytes) -> bool:
-        """Whether an admin has ended an invitation, or has evicted a node that had used it. That node could otherwise
+        """Whether an admin has revoked an invitation, or has evicted a node that had used it. That node could otherwise
         come back under another identity."""
         documents = self._replica.admin_documents
         if not documents:

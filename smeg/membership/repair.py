@@ -1,18 +1,19 @@
-"""Repairs (anti-entropy): two replicas compare digests, find the ranges of keys that differ, and exchange documents.
+"""Implements anti-entropy with a Merkle tree. In a *repair*, two replicas compare digests of key ranges, narrow down
+the ranges that differ, and exchange the documents in them.
 
 1. `ROOT_DIGEST` opens a repair with the digest of the whole replica. If the receiver has the same, the repair is over.
-2. `RANGE_DIGESTS` has the digests of the sixteen parts of a large range that differs. The receiver does the same for
-   the parts that differ, until a range is small (`range_digest.py`).
+2. `RANGE_DIGESTS` has the digests of the sixteen subranges of a large range that differs. The receiver recurses into
+   the subranges that differ, until a range is small (`range_digest.py`).
 3. `KEY_DIGESTS` lists the nodes in a small range, each with a digest. The receiver sends its `DOCUMENTS` about the
    nodes that differ. It asks for the sender's by `GET_DOCUMENTS`, or by `GET_WITH_CERTIFICATES` if it lacks these, too.
-4. A node may have many annexes, of which only one differs. So the receiver of such a list names the annexes that it has
-   (`GET_OTHER_DOCUMENTS`), and gets the others. `GET_OTHER_ANNEXES` does the same in the other direction.
+4. A node may have many annexes, of which only one differs. So for a node with annexes, the receiver instead lists the
+   annexes that it has (`GET_OTHER_DOCUMENTS`), and gets the others. `GET_OTHER_ANNEXES` does the same in the other
+   direction.
 
-A node that has lost documents (`recovery.py`) never states the digest or the description of its whole replica: it opens
-with `EMPTY`, and answers with the sixteen parts. So whoever sends either of the two reports no loss.
+A node that has lost documents (`recovery.py`) never sends the digest or the description of the root range: it opens
+with `EMPTY`, and describes the sixteen subranges. Either message thus proves that its sender is intact.
 
-`Repair` computes each answer from the current replica, and keeps no state. So a repair that breaks off costs nothing.
-`repair_rounds.py` decides when to open one, and the Membership core accepts the documents that arrive.
+`Repair` keeps no session state, so an interrupted repair costs nothing. `repair_rounds.py` decides when to open one.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ MAX_RANGES = 16
 MAX_LISTED = 4 * LEAF
 """The most nodes in a listing, and in the range with which it is compared."""
 _KEY_PREFIX = 8
-"""Bytes at the beginning of a key that name its node."""
+"""Bytes of the key prefix that identifies a node in a listing."""
 _ENTRY = _KEY_PREFIX + DIGEST_BYTES
 """Bytes of a node in a listing."""
 _ANNEX_ID = 8
@@ -45,13 +46,13 @@ _ITEM_OVERHEAD = 2
 
 
 class Repair:
-    """The messages of repairs for one replica. All answers are lists of payloads, to be sent in this order."""
+    """Builds the repair messages for one replica. Each list of payloads must be sent in order."""
 
     def __init__(self, replica: Replica, chain: Chain) -> None:
         self._replica = replica
         self._chain = chain
         self.is_intact = True
-        """False while this node lacks documents that it has had."""
+        """False while this node has lost documents. `Recovery` sets this."""
 
     def opening(self) -> bytes:
         return pack(PayloadKind.ROOT_DIGEST, [self._replica.digest.of() if self.is_intact else EMPTY])
@@ -62,7 +63,7 @@ class Repair:
         return pack(kind, items) in whole
 
     def answer(self, kind: PayloadKind, items: list[bytes]) -> list[bytes]:
-        """The answer to a message of a repair. Raises `RemoteError`."""
+        """The response to a repair message. Raises `RemoteError`."""
         match kind:
             case PayloadKind.ROOT_DIGEST:
                 (digest,) = expect(items, DIGEST_BYTES)
@@ -100,49 +101,48 @@ class Repair:
     def full_state(
         self, first: Iterable[NodeKey], members: Collection[NodeKey], reserved: int = 0
     ) -> tuple[list[bytes], list[bytes]]:
-        """All documents of the mesh, for a node that knows nothing: the payloads with no records but those of
-        `members`, and the others. The members in `first` come first. Each payload has room for `reserved` bytes
-        more, and for one more item."""
+        """All documents, for a state transfer, as two lists of payloads: those without records of non-members, and the
+        rest. The members in `first` come first. Each payload leaves room for one more item and `reserved` bytes."""
         sent = set[bytes]()
-        ahead = [key for key in dict.fromkeys(first) if key in members]
-        behind = [key for key in self._replica if key in members and key not in ahead]
+        leading = [key for key in dict.fromkeys(first) if key in members]
+        remaining = [key for key in self._replica if key in members and key not in leading]
         former = [key for key in self._replica if key not in members and key in self._replica.records]
         documents = [document for _, document in sorted(self._replica.admin_documents.items())]
-        # A joining node must know the admins and their rules before it has tunnels to others.
+        # A joining node must know the admins and the access rules before it has tunnels to others.
         settings = [each for each in documents if isinstance(each, AdminChange | SettingPart)]
         confirmations = [each for each in documents if isinstance(each, Confirmation)]
         rest = [each for each in documents if not isinstance(each, AdminChange | SettingPart | Confirmation)]
         of_members = [
             *self._admin_bundles(settings, sent),
-            *self._record_bundles(ahead, sent),
+            *self._record_bundles(leading, sent),
             *self._admin_bundles(confirmations, sent),
-            *self._record_bundles(behind, sent),
+            *self._record_bundles(remaining, sent),
             # Nobody becomes a member by an annex, and one author may have many.
-            *self._annex_bundles((*ahead, *behind)),
+            *self._annex_bundles((*leading, *remaining)),
             *self._admin_bundles(rest, sent),
         ]
         others = [*self._record_bundles(former, sent), *self._annex_bundles(former)]
         limits = MAX_ITEMS - 1, MAX_PAYLOAD - reserved
-        return _payloads(PayloadKind.FULL_STATE, of_members, *limits), _payloads(
-            PayloadKind.FULL_STATE, others, *limits
-        )
+        member_payloads = _payloads(PayloadKind.FULL_STATE, of_members, *limits)
+        return member_payloads, _payloads(PayloadKind.FULL_STATE, others, *limits)
 
     def credentials_of(self, invite: bytes) -> list[bytes]:
-        """All credentials of an invitation, including those that no record names."""
+        """The certificates of all nodes admitted with an invitation, including those that no node record refers to."""
         credentials = sorted(key for key, certified in self._chain.credentials.items() if certified.invite == invite)
         return _payloads(PayloadKind.DOCUMENTS, (bundle for _, bundle in self._chain.bundles(credentials)))
 
     # Bundles are groups of documents that have to be in one payload. `sent` has the certificates in earlier bundles.
 
     def _admin_bundles(self, documents: Iterable[AdminDocument], sent: set[bytes]) -> Iterator[list[bytes]]:
-        """Admin changes come first, because they decide which of the other documents count."""
+        """Admin changes come first, because they decide which of the other documents are valid."""
         ordered = sorted(documents, key=lambda document: not isinstance(document, AdminChange))
         yield from (bundle for _, bundle in self._certificates([document.by for document in ordered], sent))
         yield from ([document.raw] for document in ordered)
 
     def _record_bundles(self, nodes: Iterable[NodeKey], sent: set[bytes]) -> Iterator[list[bytes]]:
         """Each record directly follows its certificates. If all certificates came first, a joining node would know no
-        members until it had verified thousands. A leave counts only for a known node, so it comes with the record."""
+        members until it had verified thousands. A leave is accepted only for a known node, so it comes with the
+        record."""
         records, leaves = self._replica.records, self._replica.leaves
         by_credential = {
             records[node].credential: [records[node].raw, *([leaves[node].raw] if node in leaves else [])]
@@ -177,15 +177,14 @@ class Repair:
         return [annex.hash[:_ANNEX_ID] for annex in self._replica.sorted_annexes(node)]
 
     def _compare_annexes(self, node: NodeKey, held: frozenset[bytes]) -> list[bytes]:
-        """The answer to a member that holds these annexes of a node: the documents that it lacks and, if it has annexes
-        that are unknown here, a request for them."""
+        """The response to a member that holds these annexes of a node: the documents that it lacks and, if it has
+        annexes that are unknown here, a request for them."""
         ids = self._annex_ids(node)
-        lack = [] if held.issubset(ids) else [pack(PayloadKind.GET_OTHER_ANNEXES, [node, b"".join(ids)])]
-        return [*_payloads(PayloadKind.DOCUMENTS, self._documents_of(node, held)), *lack]
+        request = [] if held.issubset(ids) else [pack(PayloadKind.GET_OTHER_ANNEXES, [node, b"".join(ids)])]
+        return [*_payloads(PayloadKind.DOCUMENTS, self._documents_of(node, held)), *request]
 
     def _describe_ranges(self, ranges: Iterable[str]) -> list[bytes]:
-        """The answer about ranges that differ: listings of the small ones, and the digests of the parts of the
-        others."""
+        """Describe ranges that differ: small ones by a listing, large ones by the digests of their subranges."""
         digest = self._replica.digest
         parts: list[list[bytes]] = []
         listings: list[list[bytes]] = []
@@ -245,7 +244,7 @@ class Repair:
         ]
 
     def _exchange(self, nodes: list[NodeKey]) -> list[bytes]:
-        """Send the statements about nodes that both sides know, and ask for what the other side has about them."""
+        """Send the records, leaves and evictions of nodes that both sides know, and request the other side's."""
         statements = ([statement.raw] for node in nodes for statement in self._replica.statements(node))
         with_annexes = [node for node in nodes if node in self._replica.annexes]
         without_annexes = [node for node in nodes if node not in self._replica.annexes]
@@ -304,7 +303,7 @@ def _read_annex_ids(items: list[bytes]) -> tuple[NodeKey, frozenset[bytes]]:
 
 
 def _digits(raw: bytes) -> str:
-    """The digits that name a range, as they came from the wire."""
+    """Validate the hexadecimal prefix of a range."""
     text = raw.decode("ascii", "replace")
     if len(text) >= MAX_DEPTH or text.strip("0123456789abcdef"):
         raise RemoteError("malformed", "the name of the range is not hexadecimal")

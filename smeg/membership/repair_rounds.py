@@ -1,7 +1,7 @@
-"""Repair rounds: when this node compares its replica with another member, and with which one.
+"""Schedules anti-entropy rounds, and chooses the member with which this node compares its replica.
 
-The partner is usually a neighbour on the rings, and sometimes an offline peer: one that is thought dead, or whose
-daemon is down. `repair.py` has the messages that follow.
+The partner is usually a gossip neighbour, and sometimes an offline peer: one that is considered dead, or whose daemon
+is down. `repair.py` implements the exchange (a *repair*).
 """
 
 from __future__ import annotations
@@ -20,17 +20,16 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.rings import NOBODY
 
 OFFLINE_SHARE = 0.25
-"""The largest share of rounds with an offline peer. These rounds join the parts of a partitioned mesh, and help members
-that have lost their databases."""
+"""The largest fraction of rounds with an offline peer. These heal partitions, and help members that lost their
+databases."""
 TRIES_PER_OFFLINE_PEER = 8
 """On average, at most this many members try each offline peer in an interval."""
 HIDDEN_SHARE = 0.125
-"""The share of rounds in which hidden peers are among the offline ones that may be chosen."""
+"""The fraction of rounds in which hidden peers (dead ephemeral ones) are candidates, too."""
 INTRODUCTION_SHARE = 0.25
-"""The share of rounds with an online partner in which this node also introduces itself."""
+"""The fraction of rounds with an online partner in which this node also sends its certificates and record."""
 METERED_FACTOR = 60
-"""The interval of a client that pays for each byte is this many times as long. Its heartbeats show whether its replica
-differs."""
+"""Multiplies the interval of a client on a metered link. Its heartbeats show whether its replica differs."""
 IDLE_FACTOR = 6
 """After this many intervals without a change, only one round in this many takes place. Heartbeats show whether replicas
 differ. A client is idle after its first round, because the rounds of all clients meet at a few peers."""
@@ -59,10 +58,11 @@ class RepairRounds:
     def begin_round(
         self, members: Members, offline: frozenset[NodeKey], wall: int, now: float, hidden: frozenset[NodeKey] = NOBODY
     ) -> list[Message]:
-        """The messages that open a repair."""
+        """Schedule the next round, and return the messages that open this one."""
         interval = self._interval
         if not self._store.repair.is_intact:
-            interval, self.changed_at, self._started_at = min(interval, RECOVERY_INTERVAL), now, now
+            interval = min(interval, RECOVERY_INTERVAL)
+            self.changed_at = self._started_at = now
         interval *= METERED_FACTOR if self._own in members.metered else 1
         self.due_at = now + interval * self._random.uniform(0.75, 1.25)
         partner = self._choose_partner(members, offline, hidden, now)
@@ -76,16 +76,17 @@ class RepairRounds:
         out: list[Message] = [m.SendMember(store.mesh, m.Channel.MEMBERSHIP, partner, each) for each in payloads]
         own = store.roster.members.get(self._own)
         is_routine = self._random.random() < INTRODUCTION_SHARE and not self._exchanges_heartbeats(members, partner)
-        if own is not None and (is_routine or partner in offline or 0 < own.record.ends < wall):
+        is_lease_over = own is not None and 0 < own.record.ends < wall
+        if own is not None and (is_routine or partner in offline or is_lease_over):
             # If the partner has lost its database, or has missed or dropped this node's record, it treats this node as
-            # a stranger and ignores the messages above.
+            # a non-member and ignores the messages above.
             certificates = store.chain.ancestry([own.record.credential])
             payload = introduction_payload(store.replica.digest.of(), certificates, own.record)
             out.append(m.SendMember(store.mesh, m.Channel.JOIN, partner, payload))
         return out
 
     def _exchanges_heartbeats(self, members: Members, partner: NodeKey) -> bool:
-        """A client and its peer do so every second. If either did not know the other, it would soon be offline."""
+        """True between an unmetered client and its peer. If either forgot the other, the heartbeats would reveal it."""
         are_peers = members.rings.is_peer(self._own) and members.rings.is_peer(partner)
         return not are_peers and self._own not in members.metered
 
@@ -94,15 +95,18 @@ class RepairRounds:
     ) -> NodeKey | None:
         """None if there is nobody, or if this round is skipped because the mesh is idle."""
         candidates = [key for key in members.rings.neighbours(self._own, offline) if key not in members.metered]
-        tried = offline if hidden and (not candidates or self._random.random() < HIDDEN_SHARE) else offline - hidden
-        offline_peers = [key for key in sorted(tried) if self._is_peer(key)]
+        offline_to_try = (
+            offline if hidden and (not candidates or self._random.random() < HIDDEN_SHARE) else offline - hidden
+        )
+        offline_peers = [key for key in sorted(offline_to_try) if self._is_peer(key)]
         share = min(OFFLINE_SHARE, TRIES_PER_OFFLINE_PEER * len(offline_peers) / max(1, len(members) - len(offline)))
-        if offline_peers and (not candidates or self._random.random() < share):
+        tries_offline = bool(offline_peers) and (not candidates or self._random.random() < share)
+        if tries_offline:
             candidates = offline_peers
         if self._own in members and not members.rings.is_peer(self._own):
-            is_idle = candidates is not offline_peers and now > self._started_at + self._interval / 2
+            is_idle = not tries_offline and now > self._started_at + self._interval / 2
         else:
-            is_idle = not tried and now > self.changed_at + IDLE_FACTOR * self._interval
+            is_idle = not offline_to_try and now > self.changed_at + IDLE_FACTOR * self._interval
         if not candidates or (is_idle and self._random.random() * IDLE_FACTOR >= 1):
             return None
         return self._random.choice(candidates)

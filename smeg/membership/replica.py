@@ -1,22 +1,22 @@
-"""The replica: a CRDT with the newest documents about each node. It verifies nothing: `document_store.py` has done
-that.
+"""Implements the membership CRDT: last-writer-wins maps with the newest signed documents about each node.
+`document_store.py` verifies the documents first.
 
 | Map | By node |
 |---|---|
-| `records`, the add set | the newest record. The counters of all records are the vector clock. |
+| `records`, the add set | the newest node record. The counters of all records form the vector clock. |
 | `leaves` and `admin_documents`, the remove set | the newest leave, and the newest eviction |
 | `annexes` | the newest annex with each label |
 
 Leaves and evictions are in separate maps, so nothing that an evicted node signs can replace its eviction. The other
 documents of admins are stored like evictions, each under a key that no node has (`smeg/documents/removes.py`). A
-*statement* is a record or a remove.
+`Remove` is a leave or an admin document, and a *statement* is a record or a `Remove`.
 
 Merging takes the newest document for each key, by the total `order` of its type. So merging is commutative, associative
 and idempotent: replicas that have received the same documents are equal, in whatever order they received them.
 
-That also holds for annexes, although only the `MAX_ANNEXES` newest of a node are stored, and none below the floor of
-its record: a floor that voids a stored annex also voids all older ones that were dropped for lack of room. It does not
-hold if a node lowers its floor, or joins again after its annexes were dropped. Then repairs make the replicas equal.
+Annexes converge too, although only a node's `MAX_ANNEXES` newest are stored, and none with a counter below its record's
+`floor`: a floor that voids a stored annex also voids all older ones that were dropped for lack of room. If a node
+lowers its floor, or rejoins after its annexes were dropped, replicas can differ until anti-entropy reconciles them.
 
 All maps are immutable, so copies of a replica share their memory.
 """
@@ -71,10 +71,10 @@ class Replica:
         """A subset of `admin_documents`."""
         self.annexes = AnnexTable()
         self.fallbacks: Map[NodeKey, AdminDocument] = Map()
-        """Documents that another admin has replaced, or whose admin was removed. They may count again after the next
-        admin change. They are not in the digest."""
+        """Documents that another admin has replaced, or whose admin was removed. They may become valid again after the
+        next admin change. They are not in the digest."""
         self._lasting_keys: Map[NodeKey, frozenset[NodeKey]] = Map()
-        """By evicted node: the keys of its `LastingEviction`s in `admin_documents`."""
+        """By evicted node: the derived keys under which `admin_documents` holds permanent copies of its evictions."""
         self._digest = RangeDigest()
         self._stale: set[NodeKey] = set()
         """Nodes with changes that are not in the digest yet. One message may bring many annexes of one node."""
@@ -144,7 +144,7 @@ class Replica:
         return (self.leaves if isinstance(remove, Leave) else self.admin_documents).get(remove.node)
 
     def drop_admin_document(self, key: NodeKey) -> None:
-        """Drop a document that has a `lasting_key`."""
+        """Drop a document that is stored under a derived key (`lasting_key`)."""
         document = self.admin_documents[key]
         self.admin_documents = self.admin_documents.delete(key)
         self._obsolete.append(document.hash)
@@ -166,15 +166,15 @@ class Replica:
             self._lasting_keys = self._lasting_keys.set(document.subject, keys | {document.node})
 
     def evictions(self, node: NodeKey) -> list[NodeEviction]:
-        """All evictions of a node that count. If a node uses the key of another type of document, that document evicts
-        it, as it does in older releases."""
+        """All evictions of a node. If a node's key equals the derived key of another type of admin document, that
+        document evicts the node, as it does in older releases."""
         keys = (node, *self._lasting_keys.get(node, ()))
         documents = (self.admin_documents[key] for key in keys if key in self.admin_documents)
         return [each if isinstance(each, NodeEviction) else read_as_eviction(each.document) for each in documents]
 
     def reselect(self, is_valid: Callable[[AdminDocument], bool]) -> list[NodeKey]:
-        """The admins have changed. Under each key, let the newest valid document count, and make the other one the
-        fallback. Returns the keys that this has changed."""
+        """After an admin change, select the newest valid document under each key, and keep the other as the fallback.
+        Returns the keys whose selection changed."""
         changed = []
         for key in {*self.admin_documents, *self.fallbacks}:
             candidates = [documents[key] for documents in (self.admin_documents, self.fallbacks) if key in documents]
@@ -241,7 +241,7 @@ class Replica:
 
     def pop_obsolete(self) -> list[bytes]:
         """The hashes of the documents that were dropped since the last call. Records and removes that a newer one has
-        replaced are not among them: the ledger reports those."""
+        replaced are not among them: `DocumentStore` reports those."""
         obsolete, self._obsolete = self._obsolete, []
         return obsolete
 
@@ -252,7 +252,7 @@ class Replica:
 
     @property
     def digest(self) -> RangeDigest:
-        """The hash tree over all documents. It is equal exactly if the replicas are, except for hash collisions."""
+        """The Merkle tree over all documents, updated lazily."""
         if self._stale:
             self._digest = self._digest.change({node: self._digest_of(node) for node in self._stale})
             self._stale.clear()

@@ -1,6 +1,6 @@
-"""Limits the repairs and the answers of a node: for each asker, and for a whole group of askers together.
+"""Rate-limits anti-entropy sessions (repairs) and response bytes with token buckets, per requester and per group.
 
-A peer with thousands of clients may differ from all of them at once. A refused asker tries again in its next round.
+A peer's replica may differ from those of thousands of clients at once. A refused requester retries in its next round.
 Times are monotonic seconds.
 """
 
@@ -11,23 +11,23 @@ from collections.abc import Callable
 from smeg.rate_limits import TokenBucket, TokenBuckets
 
 ANSWER_RATE = 64 * 1024.0
-"""Bytes a second that one node may get in answer to its repairs, or to its introductions."""
+"""Response bytes per second for one requester."""
 ANSWER_BURST = 32 * 1024 * 1024.0
 TOTAL_ANSWER_RATE = 8 * 1024 * 1024.0
-"""The same for a group together."""
+"""Response bytes per second for the whole group."""
 TOTAL_ANSWER_BURST = ANSWER_BURST
 REPAIR_RATE = 10.0
-"""Repairs a second that may begin with one member whose replica differs."""
+"""Repairs per second with one member."""
 REPAIR_BURST = 20.0
 TOTAL_REPAIR_RATE = 100.0
-"""The same for a group together."""
+"""Repairs per second with the whole group."""
 TOTAL_REPAIR_BURST = 200.0
 MAX_ASKERS = 16_384
-"""Nodes whose rates are tracked. A node is only tracked until its allowance is full again."""
+"""Requesters that are tracked, each only until its bucket is full again."""
 
 
 class ResponseLimits:
-    """For one group of askers. `on_refusal` is called whenever a limit refuses something."""
+    """The limits of one group of requesters, such as all clients. `on_refusal` is called whenever a limit is hit."""
 
     def __init__(self, on_refusal: Callable[[], None]) -> None:
         self._on_refusal = on_refusal
@@ -43,13 +43,14 @@ class ResponseLimits:
             self._on_refusal()
         return is_allowed
 
-    def answer(self, asker: bytes, make: Callable[[], list[bytes]], now: float) -> list[bytes]:
-        """The payloads from `make`, or no payloads if they exceed a limit. While the group has used up its total,
-        `make` is not even called. The total may be overdrawn, so that small answers cannot starve a large answer."""
+    def answer(self, requester: bytes, build: Callable[[], list[bytes]], now: float) -> list[bytes]:
+        """Charge for the payloads from `build` and return them, or return none if they exceed a limit. `build` is not
+        called while the group's bucket is empty. That bucket may go into debt, so small responses cannot starve a large
+        one."""
         if self._total_bytes.has(now):
-            payloads = make()
+            payloads = build()
             size = sum(map(len, payloads))
-            if not size or self._bytes.take(asker, now, size):
+            if not size or self._bytes.take(requester, now, size):
                 self._total_bytes.spend(now, size)
                 return payloads
         self._on_refusal()

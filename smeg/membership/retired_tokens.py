@@ -1,13 +1,12 @@
-"""The expired tokens that admins have retired, so that nothing else has to be kept about them.
+"""Decides which expired join tokens are *retired*, so that their documents can be garbage-collected.
 
-An admin signs in an `ExpiredTokens`: of my tokens that expired before this time, only the listed ones still have users
-(`smeg/local/admin/retiring_tokens.py`). All its other tokens with such a deadline are *retired*:
+An admin signs an `ExpiredTokens`: "of my tokens that expired before this time, only the listed ones still have users"
+(`smeg/local/admin/retiring_tokens.py`). Its other tokens with such a deadline are retired:
 
-- Peers admit nobody with a retired token, and a node that turns up with one is orphaned (`removals.py`).
-- Each node drops the token's invitation, its tags and its `InviteEnd`, and refuses them afterwards
-  (`document_store.py`).
+- Peers admit nobody with a retired token, and a node that presents one is not a member (`removals.py`).
+- Each node drops and then refuses the token's invitation, tags and revocation (`document_store.py`).
 
-No clock has a say in this, so all replicas drop the same documents, and a clock that goes back revives no token.
+No local clock is involved, so all replicas drop the same documents, and setting a clock back revives no token.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ class RetiredTokens:
         }
 
     def list_for(self, token: TokenSummary) -> ExpiredTokens | None:
-        """The document that decides about a token."""
+        """The `ExpiredTokens` that covers a token's issuer and deadline, if any."""
         return self._lists.get((token.issuer, token.period))
 
     def __contains__(self, token: TokenSummary | None) -> bool:

@@ -1,15 +1,14 @@
-"""The roster: which nodes are members of a mesh, and why the others are not.
+"""Derives from the replica which nodes are members of a mesh, and why the others are not.
 
-`Roster.verdict` has the rules, in order. The ledger calls `update` with the nodes whose documents have changed, and
-the Membership core announces `members` whenever `version` has grown. Three files answer questions for the verdict:
+`Roster.verdict` applies the rules in order. `DocumentStore` calls `update` with the nodes whose documents have changed,
+and `members` is published whenever `version` has grown. The verdict uses:
 
-- `removals.py`: whether a node is out because another node was evicted, an invitation has ended, or an admin was
-  removed;
-- `admins.py`: which documents of a removed admin still count;
+- `removals.py`: whether a node is out because of another node's eviction, a revoked invitation or a removed admin;
+- `admins.py`: which documents of a removed admin stay valid;
 - `presence.py`: whether a member stays although its certificate has expired.
 
-The verdict depends only on the documents and, for expiry, on the wall clock. So nodes with equal replicas agree. A mesh
-has thousands of members and most changes concern one, so only the affected nodes get a new verdict.
+The verdict depends only on the documents and, for expiry, on the wall clock, so nodes with equal replicas agree.
+Updates are incremental, because a mesh may have thousands of members and most changes concern one.
 """
 
 from __future__ import annotations
@@ -42,8 +41,9 @@ class Verdict(Enum):
     REMOVED = "removed"
     """The node has left, or was evicted."""
     ORPHANED = "orphaned"
-    """The node's admission is void: the peer that admitted it was evicted, or its invitation has ended or is
-    retired, or the admin that invited it was removed. The nodes that an orphan has admitted are orphans, too."""
+    """The node's admission is void: the peer that admitted it was evicted, its invitation was revoked or
+    garbage-collected, or the admin that invited it was removed. The nodes that an orphan has admitted are orphans,
+    too."""
     USURPING = "usurping"
     """The node claims a WireGuard or CURVE key without proof, and another node has proven that it holds this key."""
     QUARANTINED = "quarantined"
@@ -51,8 +51,7 @@ class Verdict(Enum):
     FORGOTTEN = "forgotten"
     """An admin has removed the node because it was dead, and the node has signed no record since."""
     ENDED = "ended"
-    """The node is ephemeral, and the others have dropped it (`garbage_collection.py`). Only the node itself comes to
-    this verdict."""
+    """The node is ephemeral, and the others have garbage-collected it. Only the node itself reaches this verdict."""
     EXPIRED = "expired"
     """The node's certificate has expired, and no other member has seen it for a year."""
 
@@ -121,7 +120,7 @@ class Roster:
         return Verdict.MEMBER
 
     def certified(self, node: NodeKey) -> CertifiedNode | None:
-        """The facts that the credential in the node's newest record proves."""
+        """The verified certificate data for the node's newest record."""
         record = self._replica.records.get(node)
         return None if record is None else self._chain.certified(record.credential)
 
@@ -155,7 +154,7 @@ class Roster:
     # Updates.
 
     def update(self, nodes: Iterable[NodeKey], wall: int) -> None:
-        """The documents about these nodes have changed. Update their verdicts, and those that depend on them."""
+        """Recompute the verdicts of nodes whose documents have changed, and the verdicts that depend on them."""
         affected = set(nodes)
         affected |= self.removals.update(affected)
         for node in list(affected):
@@ -203,7 +202,8 @@ class Roster:
     def _reindex_invite(self, node: NodeKey, before: CertifiedNode | None, after: CertifiedNode | None) -> set[NodeKey]:
         """Returns the users of an invitation that has become overdrawn, or no longer is.
 
-        Evicted and orphaned nodes give their use back. So if a peer admits made-up nodes, its eviction undoes the harm.
+        Evicted and orphaned nodes release their use. So if a malicious peer admits fake nodes, its eviction undoes the
+        harm.
         """
         was_out = node in self._evicted_or_orphaned
         is_out = after is not None and (bool(self._replica.evictions(node)) or self.removals.is_orphaned(after))

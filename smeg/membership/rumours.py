@@ -1,9 +1,9 @@
-"""Rumour mongering: a document that is new on this node goes to its neighbours, and a known document goes nowhere.
+"""Spreads documents by rumour mongering: a document that is new to this node is forwarded once to its neighbours.
 
-So each rumour ends by itself. `repair.py` finds the documents that a node has missed.
+Known documents are not forwarded, so each rumour dies out. Anti-entropy (`repair.py`) recovers missed ones.
 
-Peers get rumours at once, because they pass them on. A peer's clients get them in batches: the more clients there are,
-the longer the pause between two batches. After a quiet time, the first rumour reaches the clients at once, too.
+Peers get rumours at once, because they forward them. A peer's clients get them in batches, at an interval that grows
+with the number of clients. After an idle period, the first rumour reaches the clients at once, too.
 """
 
 from __future__ import annotations
@@ -28,13 +28,14 @@ PAUSE_PER_CLIENT = 0.001
 
 
 def goes_to_peers(changes: StoreChanges, own: NodeKey, sender: NodeKey | None, rings: Rings) -> bool:
-    """A client forwards only urgent news from one of its peers to the other, because peers tell each other. If they
-    cannot, the digests in the client's heartbeats differ and cause a repair."""
+    """Whether to forward updates to the neighbouring peers. A client forwards only urgent ones from peer to peer,
+    because peers gossip with each other. If they cannot, the digests in the client's heartbeats trigger
+    anti-entropy."""
     return rings.is_peer(own) or sender is None or not rings.is_peer(sender) or changes.are_urgent
 
 
 class Rumours:
-    """The documents that wait for one group of neighbours."""
+    """The send queue for one group of neighbours."""
 
     def __init__(self, store: DocumentStore) -> None:
         self._store = store
@@ -48,8 +49,8 @@ class Rumours:
         """When to call `send`; None while there is nothing to send."""
 
     def add(self, changes: StoreChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
-        """Queue the accepted documents. `sender` is None for this node and for strangers. The documents may wait until
-        `pause` seconds after the last rumour."""
+        """Queue the accepted documents. `sender` is None for this node and for non-members. The documents may wait
+        until `pause` seconds after the last rumour."""
         chain = self._store.chain
         for node, statements in changes.changed.items():
             if node in changes.newly_certified:
@@ -78,7 +79,7 @@ class Rumours:
 
 
 class ClientRumours(Rumours):
-    """The documents that wait for the clients of this peer."""
+    """The send queue for the clients of this peer."""
 
     def __init__(self, store: DocumentStore) -> None:
         super().__init__(store)
@@ -86,7 +87,7 @@ class ClientRumours(Rumours):
         """How many clients got the last rumour."""
         self._sent_digest: bytes | None = None
         self.lagging_digest: bytes | None = None
-        """While a batch waits: the digest of the clients that have got all earlier batches."""
+        """While a batch is queued: the replica digest of a client that has received all earlier batches."""
 
     def add(self, changes: StoreChanges, sender: NodeKey | None, now: float, pause: float = 0.0) -> None:
         pause = max(pause, PAUSE_PER_CLIENT * self._clients) if self._clients else 0.0

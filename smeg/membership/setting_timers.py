@@ -1,7 +1,8 @@
-"""Times the changes of settings on this host: when a trial is over, and whether a change is dated in the future.
+"""Evaluates the clock-dependent state of mesh-wide settings: trial timeouts, and timestamps that lie in the future.
 
-Both go by the clock that most members have. A trial also ends when it has been known here for as long as it was meant
-to last, so no wrong clock can prolong it.
+A *trial* is a commit-confirmed change, which is rolled back unless an admin confirms it in time. Both checks use the
+median of the members' clocks. A trial also times out once it has been known here for its full duration, so a wrong
+clock cannot prolong it.
 """
 
 from __future__ import annotations
@@ -20,10 +21,10 @@ from smeg.model.settings.setting_kinds import LAST_WRITER_WINS
 from smeg.schedule import Schedule
 
 
-class _Timed(Struct):
+class _ChangeTimes(Struct):
     at: int
     until: int
-    """The end of a trial; 0 for other changes. Both are in seconds since 1970."""
+    """When the change was signed, and the trial's deadline (0 if it is no trial), in seconds since 1970."""
     arrived: float
     """In monotonic seconds."""
     is_lapsed: bool = False
@@ -36,17 +37,18 @@ class SettingTimers:
         self._clocks = clocks
         self._wall = wall
         self._documents: Mapping[NodeKey, AdminDocument] | None = None
-        self._changes: dict[NamedChange, _Timed] = {}
+        self._changes: dict[NamedChange, _ChangeTimes] = {}
 
     def read(self, documents: Mapping[NodeKey, AdminDocument], members: int, schedule: Schedule) -> SettingsClock:
-        """The first call is for the documents from the disk. `members` is the size of the mesh."""
+        """Update the timers, and return their state. The first call must have the documents from disk. `members` is the
+        mesh's size."""
         wall = self._wall()
         error = self._clocks.error(wall, schedule.now, members - 1)
         if documents is not self._documents:
-            self._note(documents, wall, schedule.now)
+            self._track_changes(documents, wall, schedule.now)
         for each in self._changes.values():
             if each.until and not each.is_lapsed:
-                # In doubt the slower clock counts, so that a trial is not skipped.
+                # Use the slower median, so that a trial is not skipped.
                 by_clock = schedule.now + each.until - (wall - error.upper)
                 each.is_lapsed = schedule.is_due(min(by_clock, each.arrived + each.until - each.at))
         latest = wall - error.likely + TOLERATED_SKEW
@@ -57,12 +59,12 @@ class SettingTimers:
             error.likely,
         )
 
-    def _note(self, documents: Mapping[NodeKey, AdminDocument], wall: int, now: float) -> None:
+    def _track_changes(self, documents: Mapping[NodeKey, AdminDocument], wall: int, now: float) -> None:
         is_from_disk, known = self._documents is None, self._changes
         self._documents, self._changes = documents, {}
         for name in LAST_WRITER_WINS:
             for id_, version in merged_state_of(name, documents.values()).changes.items():
                 at, until = version.change.at, summary(version.setting).until
-                # By a clock that is behind, such a trial would begin again with each restart.
+                # With a clock that is behind, such a trial would otherwise restart with each daemon restart.
                 is_lapsed = is_from_disk and bool(until) and at > wall
-                self._changes[name, id_] = known.get((name, id_)) or _Timed(at, until, now, is_lapsed)
+                self._changes[name, id_] = known.get((name, id_)) or _ChangeTimes(at, until, now, is_lapsed)

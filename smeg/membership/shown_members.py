@@ -1,4 +1,7 @@
-"""The members that this node shows and makes tunnels to: all but those that it hides (`smeg/liveness/hiding.py`)."""
+"""Maintains the table of visible members: all except the dead ephemeral ones that this node hides.
+
+Hidden members (`smeg/liveness/hiding.py`) are not listed, and get no tunnel.
+"""
 
 from __future__ import annotations
 
@@ -17,15 +20,15 @@ class ShownMembers:
         self._hidden = NOBODY
 
     def update(self, everybody: Members, hidden: frozenset[NodeKey]) -> list[tuple[NodeKey, str]]:
-        """Bring `members` up to date. Returns those that were shown and are hidden now, each with that reason."""
+        """Bring `members` up to date. Returns (key, `HIDDEN`) for each newly hidden member."""
         before = self.members
-        moved = hidden ^ self._hidden if hidden is not self._hidden else NOBODY
+        toggled = hidden ^ self._hidden if hidden is not self._hidden else NOBODY
         if hidden:
-            keys = everybody.changed_since(self._everybody) | moved
+            keys = everybody.changed_since(self._everybody) | toggled
             changed = {key: None if key in hidden else everybody.get(key) for key in keys}
             self.members = before.change(changed, part_of=everybody)
         else:
             self.members = everybody
         self._everybody, self._hidden = everybody, hidden
         self.members.prepare()
-        return [(key, HIDDEN) for key in sorted(moved & hidden) if key in before and key in everybody]
+        return [(key, HIDDEN) for key in sorted(toggled & hidden) if key in before and key in everybody]

@@ -1,4 +1,5 @@
-"""The snapshots that the Membership core sends to the other actors of this node, each when it has changed."""
+"""Builds snapshots of a mesh's members, settings and replica digest for this node's other actors, whenever they
+change."""
 
 from __future__ import annotations
 
@@ -23,7 +24,8 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 CLOCK_CHECK_SECONDS = 5.0
-"""The wall clock jumps when it is set or the host has slept. So it is read this often while a fact depends on it."""
+"""The poll interval of the wall clock while an expiry is pending. The clock jumps when it is set, or after a
+suspend."""
 
 
 class SnapshotPublisher:
@@ -47,17 +49,17 @@ class SnapshotPublisher:
         self._setting_timers = SettingTimers(clocks, wall)
         self._shown = ShownMembers()
         self.hidden: frozenset[NodeKey] = frozenset()
-        """The ephemeral members that this node hides."""
+        """The ephemeral members that are hidden because they are dead."""
         self.has_ended = False
-        """Whether this node has the verdict `ended`."""
+        """Whether this node is ephemeral and the mesh has garbage-collected it."""
         self.lagging_digest: bytes | None = None
-        """An earlier digest that is announced instead of the digest of the replica."""
+        """If set, this earlier digest is announced instead of the replica's."""
         self.replies: list[m.Reply | m.Published] = []
-        """The answers to `Publish`. They are sent after the snapshots that show the published documents."""
+        """The replies to `Publish`. They are sent after the snapshots that contain the published documents."""
         self.members = Members()
-        """As last announced, together with the hidden ones."""
+        """As last announced, including the hidden members."""
         self._announced_basis: tuple[object, ...] | None = None
-        """The versions and states from which the last `MembersChanged` was made."""
+        """The inputs from which the last `MembersChanged` was built."""
         self._last = m.FactsChanged(
             store.mesh,
             MeshFacts.without_documents(store.mesh),
@@ -71,6 +73,7 @@ class SnapshotPublisher:
         return out
 
     def _announce_facts(self, schedule: Schedule) -> list[Message]:
+        """`MembersChanged` and `FactsChanged` (all state derived from the documents), each only if it has changed."""
         last, wall, annexes = self._last, self._wall(), self._store.replica.annexes
         settings = self._settings(schedule)
         authority = self._authority(settings)
@@ -113,7 +116,7 @@ class SnapshotPublisher:
         return self._store.chain.issuers is not issuers or self._store.replica.admin_documents is not documents
 
     def certain_members(self) -> Members:
-        """The members, without those whose removals may still be on their way, or are lost."""
+        """The members, except those whose eviction is lost or may still be in transit during the initial sync."""
         members, announced = self._recovery.without_evicted(self._store.roster.members), self.members
         if not self._transfer.may_lack_removals:
             return members
@@ -122,12 +125,12 @@ class SnapshotPublisher:
         return announced.change(changed) if changed else announced
 
     def _members_snapshot(self) -> m.MembersChanged:
-        roster, state = self._store.roster, self._transfer
+        roster, transfer = self._store.roster, self._transfer
         basis = (
             roster.version,
-            state.initial_sync,
-            state.may_lack_removals,
-            state.numbers is None,
+            transfer.initial_sync,
+            transfer.may_lack_removals,
+            transfer.numbers is None,
             self.hidden,
             self.has_ended,
         )
@@ -142,11 +145,11 @@ class SnapshotPublisher:
             self._shown.members,
             roster.quarantined,
             own_verdict=(Verdict.ENDED if self.has_ended else roster.verdict(self._own, self._wall())).value,
-            gone=() if state.may_lack_removals else (*hidden, *roster.departures(self.members, self._wall())),
+            gone=() if transfer.may_lack_removals else (*hidden, *roster.departures(self.members, self._wall())),
             expired=roster.expired,
             forgotten=roster.forgotten,
-            initial_sync=state.initial_sync,
-            taken_numbers=state.numbers,
+            initial_sync=transfer.initial_sync,
+            taken_numbers=transfer.numbers,
             unabridged=members if self.hidden else None,
         )
         self.members = members

@@ -1,11 +1,11 @@
-"""The first state: all documents of a mesh, for a node that has joined or has lost its database.
+"""Sends and receives the full state transfer: all documents of a mesh, for a node that has joined or lost its database.
 
-They fill many payloads, and a part of them can mislead: a node seems to be a member until its eviction arrives, and an
-IPv4 address seems to be free. So the sender puts the present members first, and says in each payload which part of the
-state it is (`PartHeader`). The receiver uses these members at once. It holds all others back until it has everything.
+The state fills many payloads, and a partial state is misleading: a node seems to be a member until its eviction
+arrives, and an IPv4 address seems to be free. So the sender puts the current members first, and numbers each payload
+(`PartHeader`). The receiver uses these members at once, and holds all others back until it has everything.
 
-Releases 1 to 3 do not number the parts, and send removals after all records. Of their state only the sender itself
-counts at once, and the others when the removals are over.
+Releases 1 to 3 do not number the parts, and send removals after all records. From their state only the sender itself is
+used at once, and the other members after the removals.
 """
 
 from __future__ import annotations
@@ -27,15 +27,15 @@ from smeg.schedule import Schedule
 from smeg.wire import MAX_PAYLOAD, PayloadKind, expect, pack
 
 INTERRUPTED_AFTER = 5.0
-"""Seconds without a payload."""
+"""Seconds without a payload after which the transfer counts as interrupted."""
 OVERDUE_AFTER = 10.0
-"""Seconds after the first interruption in which other members are asked."""
+"""Seconds after the first interruption during which other members are asked for the state."""
 _PART = struct.Struct(f">{DIGEST_BYTES}sHHH")
-_MOST_PARTS = 0xFFFF
-_MOST_EARLY = 16_384
-"""Documents that are kept because their part has overtaken the one with their certificates."""
-_MOST_NUMBERS = 25_000
-"""IPv4 numbers that fit into a payload."""
+_MAX_PARTS = 0xFFFF
+_MAX_OUT_OF_ORDER = 16_384
+"""Documents that are buffered because their part arrived before the one with their certificates."""
+_MAX_HOST_NUMBERS = 25_000
+"""Host numbers (the host parts of members' IPv4 addresses) that fit into a payload."""
 _FULL_PAYLOAD = MAX_PAYLOAD - 3 * MAX_DOCUMENT
 """In bytes. A smaller payload had room for another record with its certificates, so it is the last one."""
 
@@ -44,15 +44,15 @@ class PartHeader(Struct, frozen=True):
     """The first item of `STATE_PART`."""
 
     state: bytes
-    """The digest of the sender's replica. Parts of different states do not add up."""
+    """The digest of the sender's replica. Parts with different digests cannot be combined."""
     index: int
     of_members: int
-    """The number of parts at the beginning that have no records but those of members."""
+    """The number of leading parts whose records are all of current members."""
     total: int
     """The number of all parts; 0 if the sender still waits for documents itself."""
 
     def with_documents(self, payload: bytes) -> bytes:
-        """This part with the items of another payload."""
+        """A `STATE_PART` payload: this header, followed by the items of `payload`."""
         header = _PART.pack(self.state, self.index, self.of_members, self.total)
         return pack(PayloadKind.STATE_PART, [header]) + payload[1:]
 
@@ -80,7 +80,8 @@ class _Transfer(Struct):
 
 
 class StateTransfer:
-    """Sends the state of the node `own`, and follows the arrival of its own. Senders are named by their CURVE keys."""
+    """Serves state transfers, and tracks the progress of the one to the node `own`. Senders are identified by CURVE
+    key."""
 
     def __init__(self, own: NodeKey, store: DocumentStore) -> None:
         self._own = own
@@ -89,41 +90,42 @@ class StateTransfer:
         self.may_lack_removals = False
         """Whether the roster may have members whose removals are still to come."""
         self.numbers: frozenset[int] | None = None
-        """The IPv4 numbers that a sender has listed, until the state is complete."""
+        """The taken host numbers that a sender has listed; None once the state is complete."""
         self._transfers: dict[bytes, _Transfer] = {}
         self._interrupted_at: float | None = None
         self._overdue_at: float | None = None
 
     # Sending.
 
-    def payloads_for(self, asker: Member) -> list[bytes]:
+    def payloads_for(self, requester: Member) -> list[bytes]:
         """All documents of the mesh."""
         store = self._store
-        of_members, others = store.repair.full_state((self._own, asker.key), store.roster.members, _PART.size + 2)
+        of_members, others = store.repair.full_state((self._own, requester.key), store.roster.members, _PART.size + 2)
         payloads = [*of_members, *others]
-        if asker.record.protocol < Since.STATE_PARTS or len(payloads) > _MOST_PARTS:
+        if requester.record.protocol < Since.STATE_PARTS or len(payloads) > _MAX_PARTS:
             return payloads
         counts = 0 if self.may_lack_removals else len(of_members), 0 if self.initial_sync.is_awaited else len(payloads)
         state = store.replica.digest.of()
         parts = [PartHeader(state, index, *counts).with_documents(payload) for index, payload in enumerate(payloads)]
-        return [*self.taken_numbers(asker), *parts] if len(parts) > 1 else parts
+        return [*self.taken_numbers(requester), *parts] if len(parts) > 1 else parts
 
-    def taken_numbers(self, asker: Member) -> list[bytes]:
-        """With this list, the asker can choose its IPv4 number before the annexes arrive. If it has a number from
-        before it lost its database, it has to wait for that annex instead.
+    def taken_numbers(self, requester: Member) -> list[bytes]:
+        """The payload with the taken host numbers, so that the requester can choose its own before the annexes arrive.
+        Empty if the requester already had a number: it must wait for that annex.
 
-        A sender that is too busy to send the state sends only this list, so that the asker goes on waiting."""
-        if self.initial_sync is not InitialSync.COMPLETE or asker.record.protocol < Since.STATE_PARTS:
+        A sender that is too busy for the state sends only this list, so that the requester keeps waiting.
+        """
+        if self.initial_sync is not InitialSync.COMPLETE or requester.record.protocol < Since.STATE_PARTS:
             return []
         published = ipv4.published_numbers(self._store.replica.annexes)
-        if asker.key in published or len(published) > _MOST_NUMBERS:
+        if requester.key in published or len(published) > _MAX_HOST_NUMBERS:
             return []
         return [pack(PayloadKind.TAKEN_HOST_NUMBERS, [struct.pack(f">{len(published)}H", *sorted(published.values()))])]
 
     # Receiving.
 
     def expect(self) -> None:
-        """This node knows no other member yet."""
+        """Start waiting for a transfer, because this node knows no other member yet."""
         self.initial_sync = InitialSync.UNDER_WAY
 
     def completed(self) -> None:
@@ -144,11 +146,11 @@ class StateTransfer:
             self._note_progress(now)
 
     def may_contain_former_members(self, part: PartHeader | None) -> bool:
-        """Whether a part may have records of nodes that are not members. Those of earlier releases are None."""
+        """Whether a part may have records of nodes that are not members. `part` is None for releases 1 to 3."""
         return self.initial_sync.is_awaited and (part is None or part.index >= part.of_members)
 
     def pop_early(self, sender: bytes, part: PartHeader) -> list[bytes]:
-        """The documents of later parts that may have waited for this one."""
+        """Take the buffered documents of later parts, which may depend on this part."""
         transfer = self._transfers.get(sender)
         if transfer is None or part.index > max(transfer.received):
             return []
@@ -156,21 +158,21 @@ class StateTransfer:
         return early
 
     def add_part(self, sender: bytes, part: PartHeader, waiting: list[bytes], now: float) -> None:
-        """The ledger has taken a part, except for the documents in `waiting`."""
+        """Record a received part, and buffer those of its documents that are `waiting` for an earlier part."""
         if self.initial_sync is InitialSync.COMPLETE:
             return
-        transfer = self._continue(sender, part, now)
+        transfer = self._transfer_for(sender, part, now)
         transfer.received.add(part.index)
-        transfer.early += waiting[: _MOST_EARLY - len(transfer.early)]
+        transfer.early += waiting[: _MAX_OUT_OF_ORDER - len(transfer.early)]
         if len(transfer.received) == part.total:
             self.completed()
 
     def add_unnumbered(self, sender: bytes, size: int, has_annexes: bool, now: float) -> bool:
-        """The ledger has taken a payload of `size` bytes from an earlier release. Returns whether the sender has to be
-        asked something, because only its answer will show where the state ends."""
+        """Record a payload of `size` bytes from releases 1 to 3. Returns whether the caller must send the sender a
+        request, because only the response will mark the end of the state."""
         if self.initial_sync is InitialSync.COMPLETE:
             return False
-        transfer = self._continue(sender, None, now)
+        transfer = self._transfer_for(sender, None, now)
         transfer.received.add(len(transfer.received))
         if size < _FULL_PAYLOAD:
             self.completed()
@@ -180,12 +182,13 @@ class StateTransfer:
         return len(transfer.received) == 1
 
     def add_other_message(self, sender: bytes) -> None:
-        """A sender queues its whole state at once, so its next message comes after the end."""
+        """End an unnumbered transfer: a sender queues its whole state at once, so any other message comes after the
+        end."""
         transfer = self._transfers.get(sender)
         if transfer is not None and transfer.state is None:
             self.completed()
 
-    def _continue(self, sender: bytes, part: PartHeader | None, now: float) -> _Transfer:
+    def _transfer_for(self, sender: bytes, part: PartHeader | None, now: float) -> _Transfer:
         self.may_lack_removals |= self.may_contain_former_members(part)
         self._note_progress(now)
         state = part.state if part is not None else None
@@ -199,7 +202,8 @@ class StateTransfer:
             self._interrupted_at = now + INTERRUPTED_AFTER
 
     def act(self, schedule: Schedule) -> None:
-        """Notice that nothing comes. The time runs from when this node has a record, because only then it can ask."""
+        """Handle the timeouts. They start once this node has its own record, because only then can it request the
+        state."""
         if self.initial_sync is InitialSync.UNDER_WAY:
             if self._interrupted_at is None and self._own in self._store.replica.records:
                 self._note_progress(schedule.now)

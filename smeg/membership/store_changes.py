@@ -1,4 +1,5 @@
-"""The result of offering documents to a ledger, from which the Membership core works out what to save and to send."""
+"""Describes the effects of offering documents to a `DocumentStore`. The caller derives from them what to save and
+send."""
 
 from __future__ import annotations
 
@@ -12,30 +13,29 @@ from smeg.membership.double_counters import DoubleCounter
 
 
 class StoreChanges(Struct):
-    """The effects that the documents of one message had on a ledger."""
-
     changed: dict[NodeKey, list[Record | Remove]] = field(default_factory=dict)
-    """The accepted records and removes, by node. The list is empty if documents about the node were only dropped."""
+    """By node: the accepted node records, leaves and admin documents. The list is empty if documents were only
+    dropped."""
     annexes: list[Annex] = field(default_factory=list)
     """The accepted annexes, oldest first."""
     certificates: list[bytes] = field(default_factory=list)
     """The raw certificates that were stored since the last message, issuers first."""
     newly_certified: set[NodeKey] = field(default_factory=set)
-    """Nodes with a new credential, which the other members may not have yet."""
+    """Nodes with a new certificate, which the other members may not have yet."""
     obsolete: list[bytes] = field(default_factory=list)
     """Hashes of the documents that were replaced or dropped."""
     incomplete: set[NodeKey] = field(default_factory=set)
     """Nodes whose certificates are missing. The sender can be asked for them."""
     waiting: list[bytes] = field(default_factory=list)
-    """Raw documents that were refused with a `RETRYABLE` code."""
+    """Raw documents that were refused, but may be accepted once other documents have arrived."""
     flooded: set[bytes] = field(default_factory=set)
-    """The invitations that had no room for a credential."""
+    """Hashes of the invitations that were used so often that a further node certificate was refused."""
     alarms: list[DoubleCounter] = field(default_factory=list)
     has_ended: bool = False
-    """Whether a record was refused because it lies behind the horizon (`garbage_collection.py`)."""
+    """Whether the record of an already garbage-collected member was refused (`garbage_collection.py`)."""
 
     @property
     def are_urgent(self) -> bool:
-        """Whether an admin has decided something, such as an eviction or new rules."""
+        """Whether the changes include an admin's decision, such as an eviction or new access rules."""
         statements = (statement for of_node in self.changed.values() for statement in of_node)
         return any(isinstance(each, AdminDocument) and not isinstance(each, Confirmation) for each in statements)

@@ -1,8 +1,13 @@
-"""The values that messages carry: the members of a mesh, its rings, routes between meshes, the state of an interface.
+"""Defines the immutable values that actors exchange in messages, and the pure functions that derive them from
+documents.
 
-A node joins a mesh of thousands. The Membership actor calls `Members.change` (`membership/members.py`), and sends the
-result to the other actors. The new table shares all other entries with the old one, and is immutable. So all actors use
-the same object without a lock or a copy, and one that is still busy with the old table is not disturbed. Everything
-that follows from the members, such as who watches whom (`membership/rings.py`), is derived from that table, with equal
-results on every node.
+| Package | Values |
+|---|---|
+| `membership/` | the member table, the hash rings for gossip and monitoring, name resolution |
+| `addressing/`, `devices/` | the IPv4 addresses of members; devices without a daemon, such as phones |
+| `settings/` | what admins sign for a whole mesh, and how concurrent versions merge |
+| `routes/`, `tunnels/`, `host_setup/` | routes and shared subnets; WireGuard state; the host's desired state |
+| `storage/` | what is kept on disk |
+
+`mesh_facts.py` combines all that follows from one mesh's documents. Actors share these objects without locks or copies.
 """

@@ -1,8 +1,8 @@
-"""The facts that follow from a mesh's signed documents: its IPv4 addresses, devices, shared networks and settings.
+"""Derives and caches the state that follows from a mesh's signed documents: IPv4 addresses, devices and shared subnets.
 
-The Membership core publishes one `MeshFacts` after each change, and when something in it expires. All actors of a node
-share that object, so each fact is derived once, when the first actor asks for it. A fact depends only on the immutable
-fields. So any thread may ask, and two threads that ask at the same time get equal results. Nobody may change a result.
+The Membership actor publishes a new `MeshFacts` after each change or expiry. All actors of a node share that object,
+and each property is computed lazily, once. Properties depend only on the immutable fields, so concurrent threads get
+equal results. Results must not be mutated.
 """
 
 from __future__ import annotations
@@ -30,18 +30,18 @@ from smeg.replacing import replace
 
 
 class _LatestNumbers(Struct):
-    """All `MeshFacts` that descend from each other share one of these. The result of `HostNumbers.after` does not
-    depend on where it starts, so it does not matter which thread has written last."""
+    """A cache that successive `MeshFacts` share. The result of `HostNumbers.after` does not depend on its starting
+    point, so races between threads are harmless."""
 
     numbers: HostNumbers = field(default_factory=HostNumbers)
 
 
 class MeshFacts(Struct, frozen=True, eq=False, dict=True):
-    """`replace` makes a successor. It shares the unchanged fields, and does not refer to this object."""
+    """A successor from `replace` shares the unchanged fields, and holds no reference to this object."""
 
     settings: SettingsInForce
     members: Members
-    """Without the ephemeral members that this node hides."""
+    """Without the dead ephemeral members that this node hides."""
     annexes: Annexes
     """This includes the annexes of nodes that are not members now."""
     wall: int
@@ -64,18 +64,18 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def has_ipv4_for_all(self) -> bool:
-        """Otherwise only exits and their users have an IPv4 address."""
+        """Otherwise only exit nodes and their users have an IPv4 address."""
         return self.settings.ipv4.for_all or is_ipv4_wanted(self.members, self.annexes)
 
     @cached_property
     def numbers(self) -> HostNumbers:
-        """The numbers that nodes have published for their addresses in `network`."""
+        """The host numbers (offsets in `network`) that nodes have published."""
         numbers = self._latest.numbers = self._latest.numbers.after(self.members, self.annexes)
         return numbers
 
     @property
     def shown_numbers(self) -> Mapping[NodeKey, int]:
-        """The numbers of the members whose addresses people and the DNS are told."""
+        """The host numbers of the members whose IPv4 addresses are shown to users and in DNS."""
         return self.numbers.kept if self.has_ipv4_for_all else {}
 
     def shown_ipv4(self, member: NodeKey) -> IPv4Address | None:
@@ -83,16 +83,16 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def shares(self) -> Mapping[NodeKey, tuple[Share, ...]]:
-        """The IPv4 networks that each member shares, as far as its certificate allows them."""
+        """The IPv4 subnets that each member shares, as far as its certificate allows them."""
         return shares(self.members, self.annexes)
 
     def sites_of(self, host: NodeKey | Machine) -> list[str]:
-        """The site of a machine, or the sites at which a member shares networks."""
+        """The site (named location) of a machine in a shared subnet, or the sites at which a member shares subnets."""
         return [host.site] if isinstance(host, Machine) else [each.site for each in self.shares.get(host, ())]
 
     @cached_property
     def ranges(self) -> Mapping[Share, IPv4Network]:
-        """The range of each of the `shares`, unless the share has no range or another site keeps that range."""
+        """The mapped subnet (1:1 NAT) of each of the `shares`, unless it has none or has lost it to another site."""
         held = holders(self.shares)
         all_shares = (share for of_member in self.shares.values() for share in of_member)
         return {share: found for share in all_shares if (found := held_range(self.network, share, held))}
@@ -111,7 +111,7 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def evicted_devices(self) -> frozenset[bytes]:
-        """The keys of the devices that are evicted in either form."""
+        """The keys of the devices that are evicted, by a setting or by an annex."""
         return self.settings.evicted_devices | evictions.evicted(self.mesh, self.members, self.annexes, self.wall)
 
     @cached_property
@@ -133,8 +133,8 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def period(self) -> tuple[float, float]:
-        """These facts hold from the first time until just before the second, in seconds since 1970. Both times are
-        expiries: of a device, of the admin's certificate in an eviction, or of a member's former address."""
+        """The half-open interval in which this state is valid, in seconds since 1970. Both bounds are expiries: of a
+        device, of the admin's certificate in an eviction, or of a member's former address."""
         listed, evicting = (labelled(self.annexes, each.LABEL).items() for each in (static_clients, evictions))
         former_keys = (self.members[key].certified.former for key in self.members.rekeyed)
         expiries = [
@@ -150,5 +150,5 @@ class MeshFacts(Struct, frozen=True, eq=False, dict=True):
         return self.period[0] <= wall < self.period[1]
 
     def at(self, wall: int) -> MeshFacts:
-        """The facts at this time. Usually that is the same object."""
+        """The state at this time. Usually that is the same object."""
         return self if self.is_valid_at(wall) else replace(self, wall=wall)

@@ -1,4 +1,4 @@
-"""Finds the settings of one mesh in a configuration that has settings for single meshes."""
+"""Looks up a mesh in the per-mesh sections of the configuration, by id, name or id prefix."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ T = TypeVar("T")
 
 
 def of_mesh(settings: Mapping[str, T], mesh: str, name: str) -> T | None:
-    """The setting for the mesh with this id and name. It may be under the id, the name, or the beginning of the id."""
+    """The entry for the mesh with this id and name; None if there is none."""
     if not settings:
         return None
-    beginnings = (mesh[:length] for length in range(len(mesh) - 1, SHORT_ID - 1, -1))
-    return next((settings[key] for key in (mesh, name, *beginnings) if key in settings), None)
+    id_prefixes = (mesh[:length] for length in range(len(mesh) - 1, SHORT_ID - 1, -1))
+    return next((settings[key] for key in (mesh, name, *id_prefixes) if key in settings), None)
 
 
 def without_mesh(settings: Iterable[str], meshes: Mapping[str, str]) -> list[str]:

@@ -1,6 +1,7 @@
-"""Immutable maps that can say which keys differ from an earlier version, at the cost of the difference.
+"""Implements a persistent map with a short change log, so that two versions are diffed in time proportional to the
+changes.
 
-Actors get complete snapshots, and may miss some. So a listener keeps the snapshot that it has seen last, and asks
+Actors get complete snapshots, and may miss some. So a receiver keeps the snapshot that it has seen last, and asks
 `changed_keys` what the new one changes. If the two are far apart or unrelated, all their entries are compared.
 """
 
@@ -30,7 +31,7 @@ class TrackedMap(Mapping[K, V]):
 
     def __init__(self, entries: Mapping[K, V] | None = None) -> None:
         self.table: Map[K, V] = Map(entries or ())
-        """The same entries, which is faster for many lookups."""
+        """The underlying map, for faster lookups."""
         self._steps: tuple[_Step[K], ...] = (_Step(()),)
 
     @classmethod

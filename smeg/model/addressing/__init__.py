@@ -1,1 +1,1 @@
-"""The IPv4 addresses of members, and the tie-break between members that claim the same one."""
+"""Assigns IPv4 addresses to members, and breaks the tie between members that claim the same one."""

@@ -1,6 +1,7 @@
-"""Follows the IPv4 numbers of a mesh from snapshot to snapshot, and reads only the annexes that have changed.
+"""Tracks incrementally the members' host numbers (the host parts of their IPv4 addresses), reading only changed
+annexes.
 
-`ipv4.resolve_numbers` is the definition: `kept` is always equal to its result for all published numbers.
+Invariant: `HostNumbers.kept` equals `ipv4.resolve_numbers` over all published numbers.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from smeg.model.tracked_map import TrackedMap, changed_keys
 
 
 class HostNumbers:
-    """Immutable. `HostNumbers()` is empty, and `after` makes the others."""
+    """Immutable. `HostNumbers()` is empty, and `after` derives the others."""
 
     def __init__(self) -> None:
         self._members = Members()
@@ -28,7 +29,7 @@ class HostNumbers:
         self._contested: frozenset[NodeKey] = frozenset()
         """The nodes whose number another node has published, too."""
         self.kept: TrackedMap[NodeKey, int] = TrackedMap()
-        """The members with an IPv4 address, and their numbers."""
+        """The members with an IPv4 address, and their numbers after conflict resolution."""
 
     def after(self, members: Members, annexes: Annexes) -> HostNumbers:
         """The numbers of another snapshot."""
@@ -43,7 +44,7 @@ class HostNumbers:
         if not changed:
             return
         published = ipv4.published_numbers({node: annexes[node] for node in authors if node in annexes})
-        # Any member may decide whether seniority counts, so all contests are judged again.
+        # The tie-break rule depends on the releases of all members, so all conflicts are resolved again.
         changed |= self._contested
         for node in authors:
             self._set_number(node, published.get(node, 0))
@@ -52,7 +53,7 @@ class HostNumbers:
         self.kept = self.kept.change({**dict.fromkeys(changed), **ipv4.resolve_numbers(wanted, members, annexes)})
 
     def _set_number(self, node: NodeKey, number: int) -> None:
-        """0 stands for none."""
+        """Update the indexes. The number 0 means that the node has none."""
         if before := self._published.get(node):
             self._published = self._published.delete(node)
             self._contested -= {node}

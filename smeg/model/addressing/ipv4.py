@@ -1,12 +1,11 @@
-"""The IPv4 addresses of members.
+"""Assigns IPv4 addresses to members without coordination, and converts IPv4-mapped prefixes.
 
-Each mesh has an IPv4 network, a /16. It follows from the id of the mesh, unless an admin has signed a setting that
-names another one. A member that needs an IPv4 address publishes a 15-bit number in an annex: its address in the lower
-half of that network. It keeps the number as long as it needs one. If two members publish the same number, `seniority`
-says who keeps it. The upper half is for shared networks (`shares`), and for static clients.
+Each mesh has an IPv4 /16, derived from the mesh id unless an admin has set another. A member that needs an address
+publishes a 15-bit *host number* in an annex: its offset in the lower half of that network. If two members publish the
+same number, `seniority.py` decides who keeps it. The upper half is for mapped subnets (1:1 NAT) and for devices.
 
-In plans of interfaces, IPv4 prefixes are written as IPv4-mapped IPv6 prefixes (RFC 4291, section 2.5.5.2). Only the
-backends of WireGuard tell them apart.
+Routes and interface state hold IPv4 prefixes as IPv4-mapped IPv6 prefixes (RFC 4291, section 2.5.5.2). Only the
+WireGuard backends tell the families apart.
 """
 
 from __future__ import annotations
@@ -42,21 +41,19 @@ MESH_LENGTH = 16
 """The prefix length of a mesh's network."""
 _NUMBERS = 1 << 15
 _DRAWS = 64
-"""Numbers that a member draws before it searches all in order."""
+"""Pseudo-random numbers that a member tries before it searches linearly."""
 _STATIC_CLIENTS = (1 << 14) - 2
-"""Addresses for static clients. The first and the last one of the network are left out."""
+"""Addresses for devices, without the first and the last one of their network."""
 
 
 class MeshNetwork(Struct, frozen=True):
-    """The IPv4 network of a mesh."""
-
     network: IPv4Network
     for_all: bool = False
     """Whether all members have an address there, even if nobody shares a network or uses an exit."""
 
 
 def read_network(mesh: str, chosen: Setting | None) -> MeshNetwork:
-    """`chosen` is the version of the setting that counts."""
+    """The mesh's network. `chosen` is the winning version of `SETTING`, if any."""
     if chosen is not None:
         with suppress(ValueError):
             return MeshNetwork(parse_mesh_network(chosen.value.decode()), for_all=True)
@@ -70,7 +67,7 @@ def derived_network(mesh: str) -> IPv4Network:
 
 
 def parse_mesh_network(text: str) -> IPv4Network:
-    """A network that a mesh can have. Raises `ValueError`."""
+    """Raises `ValueError` unless the text is a private /16."""
     network = IPv4Network(text)
     if network.prefixlen != MESH_LENGTH or not is_private(network):
         raise ValueError(f"{network} is not a /{MESH_LENGTH} in {', '.join(map(str, PRIVATE))}")
@@ -78,10 +75,10 @@ def parse_mesh_network(text: str) -> IPv4Network:
 
 
 def free_range(taken: Collection[IPv4Network], mesh: str = "") -> IPv4Network | None:
-    """A network that a mesh could have because it overlaps none of these. With the id of a mesh, the choice depends on
-    it, so that the meshes of one host get different ones."""
-    ranges = (network for private in PRIVATE for network in reversed(list(private.subnets(new_prefix=MESH_LENGTH))))
-    free = [network for network in ranges if not any(map(network.overlaps, taken))]
+    """A private /16 that overlaps none of `taken`. With the id of a mesh, the choice depends on it, so that the meshes
+    of one host get different ones."""
+    networks = (network for private in PRIVATE for network in reversed(list(private.subnets(new_prefix=MESH_LENGTH))))
+    free = [network for network in networks if not any(map(network.overlaps, taken))]
     drawn = int.from_bytes(blake2b(mesh.encode(), digest_size=4).digest()) if mesh else 0
     return free[drawn % len(free)] if free else None
 
@@ -92,9 +89,8 @@ def is_private(network: IPv4Network) -> bool:
 
 
 def static_client_network(mesh: str) -> IPv4Network:
-    """The addresses in files from `export --static`: the last quarter of the network that follows from the id of the
-    mesh. They stay if an admin gives the mesh another network. Their peer translates them, so no other node sees them.
-    `smeg/model/devices/numbers.py` has the addresses of other devices."""
+    """The network for devices from `export --static`: the last quarter of the derived network, even if an admin has set
+    another. Their peer NATs these addresses, so no other node sees them. Other devices: `devices/numbers.py`."""
     return last_quarter(derived_network(mesh))
 
 
@@ -110,18 +106,18 @@ def static_client_address(mesh: str, wireguard: bytes) -> IPv4Address:
 def resolve_numbers(
     wanted: Mapping[NodeKey, int], members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]
 ) -> dict[NodeKey, int]:
-    """The members with an IPv4 address, and their numbers. `wanted` are the `published_numbers` numbers."""
+    """The host numbers of members after conflict resolution. `wanted` is the result of `published_numbers`."""
     found = {node: wanted[node] for node in sorted(filter(members.__contains__, wanted))}
     if len(set(found.values())) == len(found):
         return found
     by_number: dict[int, NodeKey] = {}
-    contests: dict[int, list[NodeKey]] = {}
+    conflicts: dict[int, list[NodeKey]] = {}
     for node, number in found.items():
         if (other := by_number.setdefault(number, node)) != node:
-            contests.setdefault(number, [other]).append(node)
-    by_seniority = any(seniority.LABEL in annexes[node] for nodes in contests.values() for node in nodes)
+            conflicts.setdefault(number, [other]).append(node)
+    by_seniority = any(seniority.LABEL in annexes[node] for nodes in conflicts.values() for node in nodes)
     by_seniority = by_seniority and seniority.is_supported(members)
-    for number, nodes in contests.items():
+    for number, nodes in conflicts.items():
         claim = seniority.number_claim(number)
         ranked = ((-seniority.held_for(annexes[node], claim) if by_seniority else 0, node) for node in nodes)
         by_number[number] = min(ranked)[1]
@@ -129,7 +125,7 @@ def resolve_numbers(
 
 
 def published_numbers(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, int]:
-    """The numbers that nodes have published, whether or not they are members, and whether or not they keep them."""
+    """The numbers that nodes have published, including non-members and the losers of conflicts."""
     return {node: number for node, own in annexes.items() if LABEL in own and (number := _read(own[LABEL].body))}
 
 
@@ -139,7 +135,7 @@ def body(number: int) -> bytes:
 
 
 def choose_number(node: NodeKey, held: int, taken: Collection[int]) -> int:
-    """The number of a member: the one that it has `held` before, or the first free one of a sequence that follows from
+    """Choose a member's host number: `held`, its previous one, or else the first free one of a sequence derived from
     its key. `taken` are the numbers of other members. 0 if all are taken."""
     if held and held not in taken:
         return held
@@ -178,7 +174,7 @@ def read(text: str) -> IPv6Network:
 
 
 def parse_unmapped(text: str, strict: bool = True) -> IPv4Network | IPv6Network:
-    """Like `ip_network`, but refuses a zone, which no document may contain. Raises `ValueError`."""
+    """Like `ip_network`, but rejects a zone index (`%eth0`), which no document may contain. Raises `ValueError`."""
     if "%" in text:
         raise ValueError(f"{text[:60]!r} has a zone")
     return ip_network(text, strict)

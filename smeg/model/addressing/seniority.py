@@ -1,11 +1,11 @@
-"""Decides which of two members keeps an IPv4 number, or the range of a share, that both have published.
+"""Breaks the tie when two members publish the same IPv4 host number, or the same mapped subnet (`range`).
 
-While that lasts, each says in an annex for how many seconds it has had the *claim*. These are durations, so no two
-clocks are compared. The longer one wins, and then the lower key. Release 3 knows only the lower key. While a member
-runs it, all members follow that rule, and the durations only tell the two which of them has to give way
+During such a conflict, each member publishes in an annex for how many seconds it has held its *claim*. These are
+durations, so no two clocks are compared. The longer one wins, then the lower key. Release 3 compares only keys. While
+any member runs it, all members do the same, and the durations only tell the two claimants which of them must yield
 (`smeg/routing/claims.py`).
 
-A member also notes there when it took a number that its user chose. Only that member reads this, after a restart.
+A member also records in this annex when it took a number that its user chose, and reads that back after a restart.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def range_claim(part: int | IPv4Network) -> str:
 
 
 def start_of(claim: str) -> str:
-    """The entry with the time at which a claim began, in seconds since 1970."""
+    """The annex key for the time at which a claim began, in seconds since 1970."""
     return f"{claim} since"
 
 
@@ -55,7 +55,7 @@ def _read(claims: dict[str, int]) -> Mapping[str, int]:
 
 
 def ignores_seniority(member: Member) -> bool:
-    """Whether a member lets the lower key win in any case."""
+    """Whether a member supports IPv4, but breaks ties by key alone."""
     return Since.IPV4 <= member.record.protocol < Since.SENIORITY
 
 

@@ -1,1 +1,1 @@
-"""The values that describe devices: phones and other machines without a daemon. `static_clients.py` lists them."""
+"""Describes devices: phones and other plain WireGuard clients without a daemon. Begin with `static_clients.py`."""

@@ -1,7 +1,8 @@
-"""The details of a device that `device add` has made: everything beyond its name, key and expiry.
+"""Serialises the details of a device created by `device add`: everything beyond its name, key and expiry.
 
-Its peer publishes them in one annex for each device. So the list of all its devices (`static_clients.py`) stays as
-short as release 3 reads it. A device from `export --static` has no details.
+The device's peer publishes them in one annex per device, so that the list of all its devices (`static_clients.py`)
+keeps the format of release 3. A device from `export --static` has no details. *File* means the device's WireGuard
+config file, and *spare* its backup peer, for which it has a second file.
 """
 
 from __future__ import annotations
@@ -16,14 +17,14 @@ from smeg.model.devices.files import FileInputs, FileOptions
 from smeg.replacing import replace
 
 LABEL_PREFIX = "device/"
-"""The label of the annex is this, and the name of the device."""
+"""The annex label is this prefix, followed by the device's name."""
 
 
 class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     """This is stored and published as JSON. Readers ignore fields that they do not know."""
 
     wireguard: bytes
-    """The key of the device. Details of an earlier device with the same name do not count."""
+    """The key of the device. Details of an earlier device with the same name are ignored."""
     ipv4: str = ""
     """The IPv4 address in its file (`numbers.py`)."""
     added: int = 0
@@ -31,16 +32,16 @@ class DeviceDetails(Struct, frozen=True, omit_defaults=True):
     exit: bool = False
     """Whether its file sends all traffic to the peer."""
     spare: bytes = b""
-    """The node key of the peer in its second file, if it has one."""
+    """The node key of the backup peer, if any."""
     spare_wireguard: bytes = b""
     """The WireGuard key of that peer, as the file has it."""
     proof: bytes = b""
-    """See `proofs.py`. Empty if the key was made on the device."""
+    """Binds the device to its peer (`proofs.py`). Empty if the key was generated on the device."""
     file: FileInputs | None = None
     disabled: bool = False
     """A disabled device keeps its name and its addresses, but no peer has a tunnel for it."""
     withheld_spare: bytes = b""
-    """While the device is disabled, `spare_wireguard` is empty and its value is kept here. So the spare drops the
+    """While the device is disabled, `spare_wireguard` is empty and its value is kept here. So the backup peer drops the
     device even if it runs release 4, which does not know `disabled`."""
     typed_name: str = ""
     """The name as the user wrote it, if that differs from its DNS label."""
@@ -66,7 +67,7 @@ def body(details: DeviceDetails) -> bytes:
 
 @reads_json(LABEL_PREFIX, DeviceDetails, otherwise=None, cached=4096)
 def read_body(details: DeviceDetails) -> DeviceDetails | None:
-    """The inverse of `body`. None if a text has control characters, because the texts are shown to people."""
+    """The inverse of `body`. None if a text has control characters, because the texts are shown to users."""
     file = details.file or FileInputs()
     texts = (details.ipv4, file.domain, file.endpoint, file.spare_endpoint, file.spare_address, *file.networks)
     options = file.options or FileOptions()

@@ -1,11 +1,12 @@
-"""Evictions of static clients. An admin signs each eviction in two forms, and either form is enough.
+"""Writes and reads the evictions of devices (plain WireGuard clients). An admin signs each in two forms; either
+suffices.
 
-- A setting of the mesh has the WireGuard key of the static client in its name. Like all documents of admins, the
-  setting stays in force after its admin has left.
+- A setting of the mesh has the WireGuard key of the device in its name. Like all documents of admins, the setting stays
+  in force after its admin has left.
 - An annex of the admin's node lists the keys. Release 4 and older write and read only this form. The annex contains the
   admin's certificate and signature, and ends with the membership of the node that publishes it.
 
-The peer that vouched for an evicted static client drops it. Even if that peer does not, all other members do.
+Every member drops an evicted device, even if the device's own peer does not.
 """
 
 from __future__ import annotations
@@ -34,24 +35,24 @@ MAX_EVICTED = 64
 _SIGNED = b"smegmesh/1/static-evicted\0"
 NOBODY: frozenset[bytes] = frozenset()
 PREFIX = "evicted-device:"
-"""The beginning of the names of the settings."""
+"""The prefix of the settings' names."""
 _SETTING = re.compile(PREFIX + "([0-9a-f]{64})")
 _VALUE = re.compile(r"evicted ([a-z0-9.-]{0,127})(?:: (.{1,200}))?")
 
 
 def setting_name(wireguard: bytes) -> str:
-    """The name of the setting that evicts the static client with this key, whatever its value is."""
+    """The name of the setting that evicts the device with this key, whatever its value is."""
     return PREFIX + wireguard.hex()
 
 
 def evicted_key(setting: str) -> bytes | None:
-    """The WireGuard key in the name of a setting. None if the setting evicts no static client."""
+    """The WireGuard key in the name of a setting. None if the setting evicts no device."""
     match = _SETTING.fullmatch(setting)
     return bytes.fromhex(match[1]) if match else None
 
 
 def setting_value(name: str, reason: str) -> bytes:
-    """The value keeps the name of the static client and the admin's reason for the history. Each may be empty."""
+    """The value keeps the name of the device and the admin's reason for the audit log. Each may be empty."""
     return (f"evicted {name}: {reason}" if reason else f"evicted {name}").encode()
 
 
@@ -64,14 +65,13 @@ def name_and_reason(value: bytes) -> tuple[str, str]:
 
 
 def evicted_by_settings(admin_documents: Iterable[AdminDocument]) -> frozenset[bytes]:
-    """The WireGuard keys of the static clients that these documents evict."""
+    """The WireGuard keys of the devices that these documents evict."""
     keys = (evicted_key(each.setting) for each in admin_documents if isinstance(each, SettingPart))
     return frozenset(filter(None, keys))
 
 
 def evictions(mesh: str, admin: AdminCertificate, seed: Secret, devices: Iterable[bytes]) -> bytes:
-    """The body of the annex that evicts the static clients with these WireGuard keys. There may be at most
-    `MAX_EVICTED`."""
+    """The body of the annex that evicts the devices with these WireGuard keys. There may be at most `MAX_EVICTED`."""
     keys = sorted(devices)
     fields = {
         "admin": base64(admin.document.raw),
@@ -84,8 +84,7 @@ def evictions(mesh: str, admin: AdminCertificate, seed: Secret, devices: Iterabl
 def evicted(
     mesh: str, members: Container[NodeKey], annexes: Mapping[NodeKey, Mapping[str, Annex]], wall: int
 ) -> frozenset[bytes]:
-    """The WireGuard keys of all static clients that are evicted by annexes of `members`. `wall` is in seconds since
-    1970."""
+    """The WireGuard keys of all devices that are evicted by annexes of `members`. `wall` is in seconds since 1970."""
     found: set[bytes] = set()
     for node, annex in labelled(annexes, LABEL).items():
         if node in members:
@@ -97,7 +96,7 @@ def evicted(
 
 @lru_cache(maxsize=1024)
 def read_evictions(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
-    """The static clients that an annex evicts, and when the certificate of its admin expires. Empty if the annex is not
+    """The devices that an annex evicts, and when the certificate of its admin expires. Empty if the annex is not
     valid."""
     try:
         return _read(mesh, body)

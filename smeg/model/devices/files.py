@@ -1,5 +1,8 @@
-"""The facts that went into the files of a device. A file cannot be changed afterwards, so every member can tell from
-them when the device needs a new one (`smeg/answers/members/device_files.py`)."""
+"""Records the inputs from which a device's WireGuard config files were generated.
+
+A file cannot be changed once it is on the device, so members compare these inputs with the mesh's current state to tell
+when it is outdated (`smeg/answers/members/device_files.py`). The `spare_` fields are for the backup peer's file.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ from smeg.commands.members import ChosenOptions
 from smeg.documents.endpoints import Endpoint, is_private
 
 MAX_NETWORKS = 32
-"""Networks in a file beside those of the meshes. With more, it might not fit into a QR code."""
+"""AllowedIPs entries beyond the meshes' own networks. With more, the file might not fit into a QR code."""
 MAX_DNS_SERVERS = 3
 """The C library ignores any further servers."""
 RANGES, MESH_DNS, NO_DNS = "ranges", "mesh", "none"
@@ -24,12 +27,12 @@ class FileOptions(Struct, frozen=True, omit_defaults=True):
     """The options of `device add` that concern the file. `device renew` keeps them. An empty value is the default."""
 
     networks: Annotated[tuple[_Text, ...], Meta(max_length=MAX_NETWORKS)] = ()
-    """Further networks, and perhaps the word `RANGES`."""
+    """Additional networks to route, and optionally the keyword `RANGES` (mapped subnets)."""
     endpoint: _Text = ""
     """A host, with or without a port."""
     mtu: int = 0
     dns: Annotated[tuple[_Text, ...], Meta(max_length=MAX_DNS_SERVERS)] = ()
-    """Addresses and the word `MESH_DNS`, or only the word `NO_DNS`."""
+    """Addresses and the keyword `MESH_DNS`, or only the keyword `NO_DNS`."""
 
     def fields(self) -> ChosenOptions:
         return {"networks": [*self.networks], "endpoint": self.endpoint, "mtu": self.mtu or None, "dns": [*self.dns]}
@@ -37,24 +40,25 @@ class FileOptions(Struct, frozen=True, omit_defaults=True):
 
 class FileInputs(Struct, frozen=True, omit_defaults=True):
     domain: _Text = ""
-    """`MESH.ZONE`, in which the device looks for short names."""
+    """The DNS search domain, `MESH.ZONE`."""
     networks: Annotated[tuple[_Text, ...], Meta(max_length=MAX_NETWORKS)] = ()
-    """The networks that it sends to its peer, beside those of the meshes."""
+    """The networks in AllowedIPs beyond those of the meshes."""
     endpoint: _Text = ""
     spare_endpoint: _Text = ""
     spare_address: _Text = ""
-    """The spare peer's address in the mesh, which changes with its key."""
+    """The backup peer's address in the mesh, which changes with its key."""
     options: FileOptions | None = None
-    """None for a file of release 4, which routes a shared network only by its range."""
+    """None for a file of release 4, which routes a shared subnet only through its mapped subnet."""
     endpoint_addresses: tuple[_Text, ...] = ()
-    """The addresses of both endpoints when the files were made. Networks that contain them were left out."""
+    """The addresses of both endpoints when the files were generated. Networks that contain them were left out."""
 
 
 def best_endpoint(endpoints: Iterable[Endpoint]) -> str:
-    """The endpoint for a file, which has room for one. Empty if there is none.
+    """The endpoint for a file, which holds only one. Empty if there is none.
 
-    A host name stays true when the address changes. Public addresses work from everywhere, and IPv4 works in more
-    networks than IPv6."""
+    A host name stays valid when the address changes. Public addresses work from everywhere, and IPv4 works in more
+    networks than IPv6.
+    """
     return str(min(endpoints, key=_rank, default=""))
 
 

@@ -1,4 +1,4 @@
-"""Calculations with the networks that the file of a device routes into its tunnel."""
+"""Compares and merges the networks in the AllowedIPs of a device's WireGuard config file."""
 
 from __future__ import annotations
 

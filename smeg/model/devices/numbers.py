@@ -1,12 +1,12 @@
-"""The IPv4 addresses of the devices that `device add` has made, in the last quarter of the mesh's network.
+"""Allocates and validates the IPv4 addresses of devices from `device add`, in the last quarter of the mesh's network.
 
-Each peer may give its devices only a few addresses, which follow from its node key (`numbers_of`). It chooses a free
-one, if possible one that no other member may give, and publishes it with the time of that choice. So a peer cannot pick
-the address of another's device, and the halves of a partitioned mesh hardly ever choose the same.
+Each peer may assign only a small set of host numbers, derived from its node key (`numbers_of`). It chooses a free one,
+if possible one outside all other members' sets, and publishes it with a timestamp. So a peer cannot hijack the address
+of another peer's device, and the sides of a partition rarely collide.
 
-If two devices have the same address all the same, the earlier one keeps it. The time is the peer's word, like the
-durations in `seniority`. The address is written in the device's file, so the later device cannot take another: it has
-only IPv6. So has a device whose address is not in the present network of the mesh.
+If two devices still collide, the earlier timestamp wins; the peers are trusted to report it. The address is fixed in
+the device's WireGuard config file, so the loser has only IPv6. So does a device whose address is outside the mesh's
+current network.
 """
 
 from __future__ import annotations
@@ -29,9 +29,9 @@ from smeg.model.membership.members import Members
 
 _FIRST, _LAST = 0xC001, 0xFFFE
 """The numbers for devices, as offsets in the network of the mesh."""
-_OFFSET = 0xFFFF
+_HOST_MASK = 0xFFFF
 _DRAWS = 2 * static_clients.MAX_STATIC
-"""Numbers that are drawn for each peer."""
+"""Pseudo-random draws for each peer's set."""
 
 
 def address_in_file(client: StaticClient) -> IPv4Address | None:
@@ -45,19 +45,19 @@ def _read(text: str) -> IPv4Address | None:
         address = IPv4Address(text)
     except ValueError:
         return None
-    return address if _FIRST <= int(address) & _OFFSET <= _LAST else None
+    return address if _FIRST <= int(address) & _HOST_MASK <= _LAST else None
 
 
 def device_addresses(
     network: IPv4Network, devices: Mapping[IPv6Address, tuple[NodeKey, StaticClient]]
 ) -> dict[IPv6Address, IPv4Address]:
-    """The IPv4 addresses that count, by the IPv6 addresses of their devices. `devices` are the valid devices, and
-    `network` is that of the mesh."""
+    """The valid IPv4 addresses, by the IPv6 addresses of their devices. `devices` are the valid devices, and `network`
+    is that of the mesh."""
     claims = (
         (client.details.added, client.wireguard, device, address)
         for device, (peer, client) in devices.items()
         if client.details is not None and (address := address_in_file(client)) is not None and address in network
-        if int(address) & _OFFSET in numbers_of(client.first_peer or peer)
+        if int(address) & _HOST_MASK in numbers_of(client.first_peer or peer)
     )
     holders: dict[IPv4Address, IPv6Address] = {}
     for _, _, device, address in sorted(claims):
@@ -88,7 +88,7 @@ def has_numbered_devices(members: Members, annexes: Annexes) -> bool:
 
 @lru_cache(maxsize=1024)
 def numbers_of(peer: NodeKey) -> frozenset[int]:
-    """The numbers that a peer may give to its devices."""
+    """The numbers that a peer may assign to its devices."""
     drawn = struct.unpack(f">{_DRAWS}I", shake_128(b"smeg-ipv4-devices" + peer).digest(4 * _DRAWS))
     return frozenset(_FIRST + each % (_LAST - _FIRST + 1) for each in drawn)
 
@@ -102,14 +102,14 @@ def choose_address(
     draw: int,
 ) -> IPv4Address:
     """The address for a new device of `peer`. `others` are all devices so far. `draw` is a random number, so that the
-    address of a removed device is rarely given again. Raises `LocalError`."""
+    address of a removed device is rarely reused. Raises `LocalError`."""
     used = (address_in_file(each) or static_client_address(mesh, each.wireguard) for each in others)
-    free = numbers_of(peer) - {int(address) & _OFFSET for address in used}
+    free = numbers_of(peer) - {int(address) & _HOST_MASK for address in used}
     if not free:
         message = "this peer has no IPv4 address left for devices"
         raise LocalError("too-many-static", message, "add the device on another peer")
     for member in (each for each in members if each != peer):
-        if not (unrivalled := free - numbers_of(member)):
+        if not (exclusive := free - numbers_of(member)):
             break
-        free = unrivalled
+        free = exclusive
     return network[sorted(free)[draw % len(free)]]

@@ -1,7 +1,9 @@
-"""The proof that a device was made for one peer, so that no other peer can take it by listing its key.
+"""Proves that a device's key was generated for one peer, so that no other peer can hijack the device by listing the
+key.
 
 A WireGuard key cannot sign. So `device add` derives it from an Ed25519 key, which signs the ids of the mesh and of the
-peer, and is then forgotten. Anybody can convert the public half, and compare it with the key of the device.
+peer, and is then discarded. Anybody can convert the Ed25519 public key to X25519, and compare it with the key of the
+device.
 """
 
 from __future__ import annotations
@@ -29,9 +31,9 @@ def proof(seed: Secret, mesh: str, peer_id: str) -> bytes:
 
 
 @lru_cache(maxsize=1024)
-def is_proven(given: bytes, wireguard: bytes, mesh: str, peer_id: str) -> bool:
+def is_proven(claimed_proof: bytes, wireguard: bytes, mesh: str, peer_id: str) -> bool:
     """Whether the holder of the key `wireguard` has made this proof for this peer."""
-    public, signature = given[:KEY_BYTES], given[KEY_BYTES:]
+    public, signature = claimed_proof[:KEY_BYTES], claimed_proof[KEY_BYTES:]
     if not verify(public, signature, _signed(mesh, peer_id)):
         return False
     try:

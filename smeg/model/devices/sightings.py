@@ -1,8 +1,8 @@
-"""The annex in which a peer says when devices have connected to it, and takes its turn to serve them.
+"""Packs the annex in which a peer reports its devices' handshakes, and claims to serve them.
 
-A device with a spare has two peers. The one with the higher *turn* serves it, and the first peer if both are equal. A
-peer that the device connects to while the other one serves it raises its turn above the other's. No clocks are
-compared, and the other peer need not be alive.
+A device may have a primary and a backup peer. The one with the higher epoch (`turn`) serves it, and the primary if both
+are equal. A peer to which the device connects while the other serves it raises its epoch above the other's. No clocks
+are compared, and the other peer need not be alive.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ LABEL = "devices-seen"
 MAX_TURN = 2**32 - 1
 _PREFIX_BYTES = 12
 _ENTRY = struct.Struct(f">{_PREFIX_BYTES}sII?")
-"""The beginning of a device's key, and the fields of its `Sighting`."""
+"""The prefix of a device's key, and the fields of its `Sighting`."""
 
 
 class Sighting(Struct, frozen=True):

@@ -1,14 +1,9 @@
-"""Static clients: devices without a daemon, such as phones, each connected to one peer. This file has the annex in
-which the peer publishes them, and decides which ones count.
+"""Serialises the annex in which a peer lists its devices, and decides which listings are valid.
 
-A peer vouches for its static clients: it lists their WireGuard keys in an annex. The static clients are not members and
-take no part in gossip. The address of a static client follows from its key, as for every member, so a peer cannot claim
-the address of a member. A static client stops counting when
-
-- the peer is no longer a member, even if the static client has a spare,
-- the peer removes it from the annex,
-- it expires, or
-- an admin evicts it (`evictions.py`).
+A device (`StaticClient`) is a plain WireGuard client without a daemon, such as a phone. It connects to the peer that
+lists its key, or to a backup peer (`spare`). It is not a member, and does not gossip. Its address is derived from its
+key, so a peer cannot claim a member's address for it. A device is valid until it expires, an admin evicts it
+(`evictions.py`), or its primary peer removes it or stops being a member.
 """
 
 from __future__ import annotations
@@ -42,11 +37,11 @@ from smeg.replacing import replace
 LABEL = "static"
 """The label of the annex."""
 MAX_STATIC = 64
-"""Static clients of one peer."""
+"""Devices per peer."""
 LIFETIME = 365 * 24 * 3600
-"""Seconds for which a static client is valid by default."""
+"""Seconds for which a device is valid by default."""
 NEVER = 253_370_764_800
-"""The expiry of a device that does not expire: the year 9999, which every program can still show as a date."""
+"""The expiry of a device that does not expire: the year 9999, which all software can still show as a date."""
 _NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 
 
@@ -59,7 +54,7 @@ class StaticClient(Struct, frozen=True):
     """In seconds since 1970."""
     details: DeviceDetails | None = None
     first_peer: NodeKey | None = None
-    """For a device with a spare, the peer that lists it. This is neither stored nor published."""
+    """For a device with a backup peer: the primary peer. This is neither stored nor published."""
 
     def __post_init__(self) -> None:
         """Raises `ValueError`."""
@@ -74,7 +69,7 @@ class StaticClient(Struct, frozen=True):
 
     @property
     def display_name(self) -> str:
-        """The name as it was typed. The peer publishes that spelling, so it counts only for upper and lower case."""
+        """The name as it was typed. The peer publishes that spelling, so it is trusted only for the letter case."""
         name, typed = readable(self.name), self.details.typed_name if self.details is not None else ""
         return typed if typed.lower() == name else name
 
@@ -89,7 +84,7 @@ class StaticClient(Struct, frozen=True):
 
 
 Listing = tuple[NodeKey, StaticClient]
-"""A static client with a peer."""
+"""A device with a peer that lists or serves it."""
 
 
 class _ClientFields(Struct):
@@ -121,7 +116,7 @@ def body(clients: Iterable[StaticClient]) -> bytes:
 
 
 def bodies(clients: Collection[StaticClient]) -> dict[str, bytes]:
-    """The bodies of all annexes for the static clients of a peer, by label."""
+    """The bodies of all annexes for the devices of a peer, by label."""
     details = {device_details.label(each.name): device_details.body(each.details) for each in clients if each.details}
     return {**details, LABEL: body(clients)} if clients else {}
 
@@ -135,8 +130,7 @@ def read_body(listed: list[_ClientFields]) -> tuple[StaticClient, ...]:
 def by_address(
     mesh: str, listed: Mapping[bytes, Sequence[Listing]], members: Members, annexes: Annexes
 ) -> dict[IPv6Address, Listing]:
-    """The static clients that count among the `listed` ones, each with the peer that serves it now. If a member has the
-    address of a static client, the static client does not count."""
+    """The valid devices, each with the peer that serves it now. A device with a member's address is left out."""
     found: dict[IPv6Address, Listing] = {}
     for wireguard, claims in listed.items():
         address, held = overlay_address(mesh, wireguard), valid_listing(mesh, claims)
@@ -146,7 +140,7 @@ def by_address(
 
 
 def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[Listing]]:
-    """The static clients that peers list and that have not expired, by their keys. Peers with lower keys come first."""
+    """The devices that peers list and that have not expired, by their keys. Peers with lower keys come first."""
     found: dict[bytes, list[Listing]] = {}
     for node in sorted(labelled(annexes, LABEL)):
         member = members.get(node)
@@ -154,18 +148,15 @@ def listings(members: Members, annexes: Annexes, wall: int) -> dict[bytes, list[
             continue
         for client in published(annexes[node]):
             if client.expires > wall:
-                has_spare = client.details is not None and client.details.spare
-                listing = node, replace(client, first_peer=node) if has_spare else client
+                has_backup = client.details is not None and client.details.spare
+                listing = node, replace(client, first_peer=node) if has_backup else client
                 found.setdefault(client.wireguard, []).append(listing)
     return found
 
 
 def valid_listing(mesh: str, claims: Sequence[Listing]) -> Listing | None:
-    """The listing that counts among those of one key.
-
-    Of several, it is the only one with a proof. Otherwise nobody can tell which is true, and none counts. Only if all
-    are from `export --static`, the first one does, as in release 3.
-    """
+    """The valid listing among those of one key. Of several, it is the only one with a proof of its peer (`proofs.py`),
+    or else none. If all are from `export --static`, the first one wins, as in release 3."""
     if len(claims) == 1 or all(client.details is None for _, client in claims):
         return claims[0]
     proven = [
@@ -177,7 +168,8 @@ def valid_listing(mesh: str, claims: Sequence[Listing]) -> Listing | None:
 
 
 def spare_of(client: StaticClient, members: Members) -> NodeKey | None:
-    """The spare of a device, as long as that is a peer with the key in the second file."""
+    """The backup peer of a device, as long as it is a peer and still has the WireGuard key in the device's config
+    file."""
     details = client.details
     spare = members.get(NodeKey(details.spare)) if details is not None else None
     if details is None or spare is None or spare.key == client.first_peer:
@@ -195,12 +187,12 @@ def _serving_peer(
 
 
 def published(own: Mapping[str, Annex]) -> tuple[StaticClient, ...]:
-    """The static clients in the annexes of one node, with their details."""
+    """The devices in the annexes of one node, with their details."""
     return tuple(_with_details(client, own) for client in read_body(own[LABEL].body)) if LABEL in own else ()
 
 
 def listed_by_anybody(annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> list[StaticClient]:
-    """The static clients that any node has published, whether or not they count now."""
+    """The devices that any node has published, valid or not."""
     return [client for node in labelled(annexes, LABEL) for client in published(annexes[node])]
 
 
@@ -213,7 +205,7 @@ def _with_details(client: StaticClient, annexes: Mapping[str, Annex]) -> StaticC
 def with_client(
     clients: tuple[StaticClient, ...], name: str, wireguard: str, wall: int, expires: int
 ) -> tuple[StaticClient, ...]:
-    """The static clients of this node with one more, which comes last. Raises `LocalError`."""
+    """The devices of this node with one more, which comes last. Raises `LocalError`."""
     check_clock(wall)
     clients = still_valid(clients, wall)
     try:

@@ -1,1 +1,2 @@
-"""The desired state of a host outside WireGuard: routes, routing rules, forwarding, firewalls and hooks."""
+"""Describes the desired state of a host outside WireGuard: routes, policy routing rules, forwarding, firewalls and
+hooks."""

@@ -1,4 +1,4 @@
-"""The packets that the firewalls of other programs have to let pass for a mesh."""
+"""Describes the traffic of a mesh that foreign firewalls (firewalld, ufw, Docker and the like) must allow."""
 
 from __future__ import annotations
 
@@ -10,23 +10,24 @@ from smeg.model.routes.exit_choice import DNS_PORT
 
 
 class Opening(Struct, frozen=True):
-    """The packets of one family, 4 or 6, that pass through the interface of one mesh."""
+    """The traffic of one IP family, 4 or 6, to allow on the interface of one mesh."""
 
     interface: str
     family: int
     between_members: bool = False
-    """Packets that come from one mesh interface and leave by one."""
+    """Allow packets that are forwarded from one mesh interface to the same or another."""
     beyond: bool = False
-    """Packets from members to networks outside the meshes, and the answers."""
+    """Allow packets from members to networks outside the meshes, and the replies."""
     behind: tuple[IPv4Network | IPv6Network, ...] = ()
-    """The networks from which machines may begin connections into the mesh."""
+    """The shared subnets whose hosts may initiate connections into the mesh."""
     routed: tuple[IPv4Network | IPv6Network, ...] = ()
     """The networks that are reached through the interface, without default routes. firewalld cannot match
     interfaces."""
     dns_port: int = 0
     """The port of this host to which the DNS queries of members are redirected, by UDP and TCP; 0 for none."""
     guarded: tuple[IPv4Network | IPv6Network, ...] = ()
-    """All networks from which answers come, if smegmesh's own table stops their other packets. Otherwise empty."""
+    """Networks from which all packets may be allowed without connection tracking, because smegmesh's own nftables table
+    drops all but replies. Empty if that does not hold for all sources of replies."""
 
 
 FOR_CONTAINERS = Opening("containers", 4, dns_port=DNS_PORT)

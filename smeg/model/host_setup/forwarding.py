@@ -1,4 +1,4 @@
-"""The configuration's key `forwarding`, and the codes of notes about packets that pass through this host."""
+"""Enumerates how far smegmesh may enable IPv6 forwarding (the configuration key `forwarding`), and how a kernel can."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class Mode(StrEnum):
 
 
 class Setting(StrEnum):
-    """The narrowest setting by which a kernel turns on IPv6 forwarding."""
+    """The narrowest scope for which the kernel can enable IPv6 forwarding."""
 
     INTERFACE = "interface"
     """Since Linux 6.17."""

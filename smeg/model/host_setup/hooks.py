@@ -1,4 +1,5 @@
-"""Hooks: commands that the user wants to be run when an interface comes or goes, and their environment.
+"""Parses hooks, the user's commands for when an interface goes up or down (as in wg-quick), and builds their
+environment.
 
 A command is a line of words. It is split as a shell would split it, but run without a shell. Nothing in its environment
 comes from other members, except the name of the mesh, which is a DNS label.
@@ -28,8 +29,6 @@ _SHELL_SYNTAX = re.compile(
 
 
 class Hook(StrEnum):
-    """The moments at which commands are run: before and after an interface comes, and before and after it goes."""
-
     PRE_UP = "preUp"
     POST_UP = "postUp"
     PRE_DOWN = "preDown"
@@ -100,6 +99,6 @@ class HookPolicy:
 
     @property
     def any_at_end(self) -> bool:
-        """Whether there are commands to run when an interface goes."""
+        """Whether there are commands to run when an interface goes down."""
         every = (self.general, *self.meshes.values())
         return any(hooks.commands.get(hook) for hooks in every for hook in (Hook.PRE_DOWN, Hook.POST_DOWN))

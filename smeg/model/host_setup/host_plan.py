@@ -1,4 +1,7 @@
-"""The inputs of the plan for a host, and the plan itself. `smeg/host/plan.py` makes the one from the others."""
+"""Defines the desired state of a host (`HostPlan`), and the inputs from which `smeg/host/plan.py` computes it.
+
+A *device* is a WireGuard client without a daemon, such as a phone. An *exit* is an exit node.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +21,11 @@ from smeg.model.routes.route_policy import RoutePolicy
 from smeg.model.routes.shares import Share
 
 Sysctls = Mapping[str, str]
-"""The values of settings of the kernel, by their path below /proc/sys/net."""
+"""Values by path below /proc/sys/net."""
 
 
 class HostSettings(Struct, frozen=True):
-    """The user's wishes, from the configuration and from commands."""
+    """The user's options, from the configuration and from runtime overrides."""
 
     routes: RoutePolicy = field(default_factory=RoutePolicy)
     exit: ExitOverride = field(default_factory=ExitOverride)
@@ -44,33 +47,33 @@ class MeshOnHost(Struct, frozen=True):
     has_ipv4_exit: bool = False
     """Whether an exit of this mesh carries this host's IPv4 traffic now."""
     shared: tuple[Network, ...] = ()
-    """The networks behind other members, without the ranges that lie in the mesh's own network."""
+    """The subnets that other members share, except mapped subnets (1:1 NAT) within the mesh's own network."""
     bridged: tuple[IPv6Network, ...] = ()
     """The other meshes that are reached through this one."""
     shares: tuple[Share, ...] = ()
-    """The IPv4 networks that this host shares here, with their ranges."""
+    """The IPv4 subnets that this host shares in this mesh."""
     forbidden: tuple[Network, ...] = ()
-    """The offers of this host that it may not make here. `::/0` stands for the exit."""
+    """The prefixes that this host is configured to advertise, but may not in this mesh. `::/0` stands for the exit."""
     phones: IPv4Network | None = None
-    """The network of the static clients that connect to this host."""
+    """The IPv4 network of the devices that connect to this host; None if there are none."""
     numbered: tuple[Network, ...] = ()
-    """The addresses of all devices that have one of their own. Empty if no static client connects to this host."""
+    """The IPv4 addresses of all devices that are routed without NAT. Empty if no device connects to this host."""
     older: tuple[IPv4Network, ...] = ()
-    """The destinations that do not know those addresses."""
+    """The destinations that run a release without routes to `numbered`, so that NAT is still needed for them."""
     devices: tuple[Network, ...] = ()
-    """The addresses of the devices from `device add` that may connect to this host. They ask it for names."""
+    """The addresses of the devices from `device add` that may connect to this host. They use it as their DNS server."""
     standby: frozenset[Network] = frozenset()
-    """The IPv6 addresses of the `devices` that their other peer serves now."""
+    """The IPv6 addresses of the `devices` that their other (primary or backup) peer serves now."""
     exit_devices: tuple[Network, ...] = ()
     """The addresses of the `devices` that send all their traffic here."""
     foreign_devices: tuple[Network, ...] = ()
-    """The addresses of the `exit_devices` that other peers have added. Any peer can name this host as a spare."""
+    """The addresses of the `exit_devices` that other peers have added. Any peer can name this host as a backup peer."""
     has_older_exit: bool = False
     """Whether this host uses an exit here that does not know the IPv4 addresses of the `exit_devices`."""
     forwards_between_members: bool = False
     is_bridged: bool = False
     answers_dns: bool = False
-    """Whether the daemon listens here for the queries of those who use this host as their exit."""
+    """Whether the daemon serves DNS in this mesh for the users of this exit."""
     has_dns_stand_in: bool = False
     """Whether `ANY_DNS_SERVER` leads to another exit, because the daemon of an exit in use is down."""
     mtus: tuple[tuple[IPv4Network, int], ...] = ()
@@ -90,7 +93,7 @@ class HostLink(Struct, frozen=True):
 
 
 class HostFacts(Struct, frozen=True):
-    """The host as its owner and other programs have set it up."""
+    """The observed state of the host, as its owner and other software have configured it."""
 
     links: tuple[HostLink, ...] = ()
     mesh_addresses: tuple[Address, ...] = ()
@@ -100,21 +103,20 @@ class HostFacts(Struct, frozen=True):
     ipv4_routes: tuple[IPv4Network, ...] = ()
     """The private networks to which the main table has routes outside the meshes."""
     routes: tuple[ListedRoute, ...] = ()
-    """The routes of all programs and tables that overlap the networks which matter to the meshes."""
+    """The routes of any origin and table that overlap the networks which matter to the meshes."""
     resolvers: tuple[Address, ...] = ()
-    """The DNS servers that it asks."""
+    """The host's DNS servers."""
     servers: tuple[Address, ...] = ()
-    """Its gateways and DNS servers."""
+    """The host's gateways and DNS servers."""
     sysctls: Sysctls = field(default_factory=dict)
-    """The values that the settings would have without smegmesh."""
+    """The values that the sysctls would have without smegmesh."""
     first_ephemeral_port: int = 32768
     user: int = 0
     """The id of the user as whom the daemon runs."""
     other_rules: Mapping[int, ForeignRuleSummary] = field(default_factory=dict)
-    """By family."""
+    """The foreign policy routing rules, by IP family."""
     overtaken: Mapping[int, int] = field(default_factory=dict)
-    """By family, the priority of the diversion before which the meshes need rules: see
-    `smeg/host/rule_conflicts.py`."""
+    """By IP family: the priority of another VPN's full-tunnel rule that the meshes' rules must precede."""
     can_rewrite_packets: bool = True
     """Whether nftables may set the address of a packet. Some kernels forbid that in a user namespace."""
     mesh_ipv6: tuple[tuple[int, IPv6Address], ...] = ()
@@ -132,14 +134,14 @@ class HostFacts(Struct, frozen=True):
 
 
 class Filter(Struct, frozen=True):
-    """The contents of a table of nftables."""
+    """The contents of an nftables table."""
 
     chains: str
     """Its chains, and the sets that only change with them."""
     sets: Mapping[str, frozenset[str]] = field(default_factory=dict)
     """The elements of large sets of addresses, by name. They can change without the chains."""
     is_held: bool = False
-    """Whether the daemon holds a second copy, which other programs cannot remove."""
+    """Whether the daemon also keeps a copy with `flags owner`, which other processes cannot flush."""
 
 
 class HostRoute(Struct, frozen=True):
@@ -154,13 +156,14 @@ class HostRoute(Struct, frozen=True):
 
 
 class HostPlan(Struct, frozen=True):
-    """The wanted state of a host. The IPv6 addresses and routes of an interface belong to the plan of the interface."""
+    """The desired state of a host, except the IPv6 addresses and routes of mesh interfaces (`smeg/interface/`)."""
 
     has_kill_switch: bool = False
-    """Whether internet traffic has to take an exit."""
+    """Whether internet traffic is blocked unless it goes through an exit."""
     packet_path: Filter | None = None
+    """The main nftables table: marks, NAT and forwarding filters."""
     at_boot: Filter | None = None
-    """The table that keeps internet traffic in until the daemon runs."""
+    """The table that enforces the kill switch from boot until the daemon runs."""
     addresses: Mapping[str, IPv4Address] = field(default_factory=dict)
     """By mesh interface."""
     routes: frozenset[HostRoute] = frozenset()
@@ -168,7 +171,7 @@ class HostPlan(Struct, frozen=True):
     sysctls: Sysctls = field(default_factory=dict)
     """In the order in which they are set. Each gets its former value back when a later plan lacks it."""
     lasting_sysctls: frozenset[str] = frozenset()
-    """The settings that keep their value, because the host's owner wants it."""
+    """The sysctls that are not restored, because the host's owner wants their values."""
     openings: tuple[Opening, ...] = ()
     clashes: Mapping[str, Problem] = field(default_factory=dict)
     """The meshes in which this host cannot have IPv4, by interface."""

@@ -1,4 +1,7 @@
-"""The kernel's routes and routing rules, of both families, and the numbers that smegmesh uses for them."""
+"""Models Linux routes and policy routing rules, both smegmesh's own and foreign ones, and fixes the numbers it uses.
+
+`DIRECT_MARK` is the fwmark on WireGuard's own packets, which must bypass the tunnels.
+"""
 
 from __future__ import annotations
 
@@ -18,10 +21,9 @@ PROTOCOL = 0x53
 """The protocol number that marks smegmesh's own routes and routing rules (`proto` in `ip route` and `ip rule`)."""
 MAIN_TABLE = 254
 LOCAL_TABLE = 255
-"""The table with the addresses of this host."""
 UNMARKED_TABLE = DIRECT_MARK
-"""The routes through the meshes to other networks and to exits. All meshes share this table, so that the longest match
-among all of their routes counts."""
+"""The table for packets without `DIRECT_MARK`: routes to shared subnets and exit nodes. All meshes share it, so that
+the longest prefix among all their routes wins."""
 OVERLAY_TABLE = DIRECT_MARK + (1 << 24)
 """The routes into the meshes themselves, while they must not be in the main table."""
 METRIC = 512
@@ -30,12 +32,13 @@ precedence over default routes from router advertisements (1024)."""
 MTU_METRIC = METRIC - 1
 """The metric of additional routes that take precedence over others and have a path MTU."""
 DEAD_END = "smeg_dead_end"
-"""The name of an interface that leads nowhere. It does not begin like those of the meshes."""
+"""A dummy interface that holds a default route of last resort. Its name lacks the prefix of mesh interfaces."""
 DEAD_END_METRIC = 4_100_000_000
-"""The metric of the default route to that interface. The route to an exit comes before it."""
+"""The metric of that default route, so that any route to an exit node is preferred."""
 INTERFACE_RULES = range(21245, 21254)
 """The priorities of the IPv6 rules that lead to the routes of the mesh interfaces."""
 ANY = -1
+"""An unset selector."""
 TCP, UDP = 6, 17
 
 
@@ -53,7 +56,8 @@ class KernelRoute(Struct, frozen=True):
 
 
 class RoutingRule(Struct, frozen=True, order=True):
-    """A rule of smegmesh, as `ip rule` lists it. One with no `table`, `goto` or `refuses` does nothing."""
+    """One of smegmesh's own policy routing rules. Without `table`, `goto` or `refuses` it is a nop, used as a jump
+    target."""
 
     priority: int
     table: int = 0
@@ -61,9 +65,9 @@ class RoutingRule(Struct, frozen=True, order=True):
     goto: int = 0
     """The priority of the rule to continue with."""
     refuses: bool = False
-    """Whether the destination is unreachable."""
+    """Whether the action is `unreachable`."""
     suppress: int = ANY
-    """Routes in the table are ignored if their prefix is not longer than this."""
+    """`suppress_prefixlength`: ignore routes whose prefix is not longer than this."""
     family: int = 6
 
     # The packets to which the rule applies.
@@ -78,6 +82,7 @@ class RoutingRule(Struct, frozen=True, order=True):
     tos: int = 0
     """The traffic class."""
     user: int = ANY
+    """The uid of the sending process."""
 
     @property
     def does_nothing(self) -> bool:
@@ -88,7 +93,7 @@ TO_OVERLAY_TABLE = RoutingRule(21247, OVERLAY_TABLE, unmarked=True)
 
 
 class ListedRoute(Struct, frozen=True):
-    """One next hop of a route of any program."""
+    """One next hop of a route that the kernel lists, own or foreign."""
 
     prefix: Network
     interface: str = ""
@@ -117,7 +122,7 @@ class Packet(Struct, frozen=True):
 
 
 class RouteLookup(Struct, frozen=True):
-    """The kernel's answer to the question where a packet goes. A packet without a route is `unreachable`."""
+    """The result of `ip route get`. A packet without a route is `unreachable`."""
 
     kind: Literal["unicast", "local"] | Refusal
     interface: str = ""
@@ -127,7 +132,7 @@ class RouteLookup(Struct, frozen=True):
 
 
 class ForeignRule(Struct, frozen=True):
-    """A routing rule of the kernel or of another program, which looks up a table or refuses packets."""
+    """A policy routing rule of the kernel or of other software, which looks up `table` or has the action `refusal`."""
 
     priority: int
     table: int = 0
@@ -141,8 +146,9 @@ class ForeignRule(Struct, frozen=True):
     protocol: int = 0
     ports: range | None = None
     users: range | None = None
+    """`uidrange`."""
     has_other_selector: bool = False
-    """Whether it asks for something that no `Packet` has, such as a source port."""
+    """Whether it selects on something that `Packet` lacks, such as a source port."""
     iif: str = ""
     """The interface by which packets have to arrive. The packets of this host arrive by `lo`."""
 
@@ -168,7 +174,7 @@ class ForeignRule(Struct, frozen=True):
 
 
 class Diversion(Struct, frozen=True):
-    """Another program's rule that sends all traffic to a table with a default route, as a VPN does."""
+    """A foreign rule that sends all traffic to a table with a default route, as a full-tunnel VPN does."""
 
     priority: int
     table: int
@@ -177,10 +183,10 @@ class Diversion(Struct, frozen=True):
 
 
 class ForeignRuleSummary(Struct, frozen=True):
-    """The routing rules of the kernel and of other programs, for one family."""
+    """The foreign policy routing rules of one IP family, and what follows from them."""
 
     local_priority: int = 0
-    """The priority of the rule for the host's own addresses."""
+    """The priority of the rule for the `local` table."""
     has_main_rule: bool = True
     diversion: Diversion | None = None
     """The first diversion, if it comes before the rule for the main table."""
@@ -194,7 +200,6 @@ def own_table(index: int) -> int:
 
 
 def order_of_adding(rule: RoutingRule) -> tuple[bool, RoutingRule]:
-    """Rules are added in this order, and removed in the opposite one. So a mesh never takes packets that are not meant
-    for it, not even for a moment. A rule to which others jump comes first, because a jump to a missing rule has no
-    effect."""
+    """The sort key for adding rules; they are removed in reverse. So a mesh never captures foreign packets, even
+    briefly. Jump targets come first, because a `goto` to a missing rule has no effect."""
     return not rule.does_nothing, rule

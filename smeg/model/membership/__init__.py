@@ -1,1 +1,2 @@
-"""The member table of a mesh (`members.py`), and the values that describe members."""
+"""Defines the member table of a mesh (`members.py`), its hash rings (`rings.py`), and the values that describe
+members."""

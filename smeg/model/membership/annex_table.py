@@ -1,7 +1,7 @@
-"""The annexes of all nodes of a mesh, with an index by label.
+"""Holds the annexes of all nodes of a mesh in an immutable table, indexed by node and by label.
 
-With IPv4 or rules every member has an annex, but only a few share networks, serve phones or advertise routes. The index
-finds those few without a look at the others.
+With IPv4 or access rules every member has an annex, but only a few share subnets, serve devices or advertise routes.
+The label index finds those few without a scan.
 """
 
 from __future__ import annotations

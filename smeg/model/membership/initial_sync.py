@@ -1,4 +1,4 @@
-"""How far a node that began without documents has received those of its mesh (`smeg/membership/state_transfer.py`)."""
+"""Defines the progress of the initial sync, in which a node without documents fetches the full state of its mesh."""
 
 from __future__ import annotations
 
@@ -6,9 +6,11 @@ from enum import Enum
 
 
 class InitialSync(Enum):
+    """`smeg/membership/state_transfer.py` makes the transitions."""
+
     UNDER_WAY = "under-way"
     INTERRUPTED = "interrupted"
-    """Nothing has come for some seconds, so other members have to be asked."""
+    """No payload has arrived for some seconds, so other members have to be asked."""
     OVERDUE = "overdue"
     """Nobody has sent all documents in time. The node acts on those that it has."""
     COMPLETE = "complete"

@@ -1,6 +1,6 @@
-"""Replacing a node's WireGuard key: what the node keeps on disk meanwhile, and how it asks for a certificate.
+"""Defines the state of a WireGuard key rotation: the keys kept on disk, and the node's request for a new certificate.
 
-The node publishes the request in an annex, which proves that it holds the new key. An admin's daemon answers with a
+The node publishes the request in an annex, which proves that it holds the new key. An admin's daemon responds with a
 renewed certificate.
 """
 
@@ -25,7 +25,7 @@ class PlannedKey(Struct, frozen=True):
 
     secret: Secret
     overlap: int
-    """Seconds for which the present key stays valid after that."""
+    """Seconds for which the present key stays valid after the rotation."""
 
 
 class KeptKey(Struct, frozen=True):
@@ -34,7 +34,7 @@ class KeptKey(Struct, frozen=True):
     secret: Secret
     interface: str
     port: int
-    """UDP."""
+    """The UDP listen port."""
     until: int
     """In seconds since 1970."""
 

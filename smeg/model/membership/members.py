@@ -1,8 +1,7 @@
-"""The members of a mesh at one moment: an immutable table in the order of their keys, and indexes that follow from it.
+"""Holds the members of a mesh in a persistent (immutable, structurally shared) table, sorted by key, with indexes.
 
-All actors of a node share one such table, and so do thousands of simulated nodes. A changed table shares everything
-that is the same with the one before. Equal lists of keys, and equal rings, are the same object in a process.
-`changed_since` gives the difference between two tables without a look at the unchanged members.
+All actors of a node share one table, and so do thousands of simulated nodes. Equal key lists and equal hash rings are
+interned per process. `changed_since` diffs two tables without visiting the unchanged members.
 """
 
 from __future__ import annotations
@@ -35,10 +34,10 @@ class RankChanges:
     """The difference between two lists of keys. It translates bitmaps of one list into bitmaps of the other."""
 
     def __init__(self, before: Ranks, after: Ranks) -> None:
-        gone, come = sorted_differences(before.keys, after.keys)
-        self.gone = [bisect_left(before.keys, key) for key in reversed(gone)]
+        removed, added = sorted_differences(before.keys, after.keys)
+        self.gone = [bisect_left(before.keys, key) for key in reversed(removed)]
         """Ranks of the removed keys in the old list, highest first."""
-        self.come = [bisect_left(after.keys, key) for key in come]
+        self.come = [bisect_left(after.keys, key) for key in added]
         """Ranks of the added keys in the new list, lowest first."""
 
     def translate(self, bits: int) -> int:
@@ -55,8 +54,8 @@ class RankChanges:
 
 
 class Ranks:
-    """A sorted list of keys. The rank of a key is its index, and in a bitmap of the list the bit with that number
-    stands for the key. Made by `of`, which returns the same object for equal lists."""
+    """An interned, sorted list of keys; create it with `of`. A key's *rank* is its index, and its bit in a bitmap of
+    the list."""
 
     _instances: ClassVar[WeakValueDictionary[tuple[bytes, int], Ranks]] = WeakValueDictionary()
 
@@ -68,8 +67,8 @@ class Ranks:
         """Bytes of a bitmap of the list."""
         self.everybody = (1 << len(keys)) - 1
         """The bitmap with the bits of all keys."""
-        self._moves: tuple[bytes, RankChanges] | None = None
-        """The last answer of `since`, and the tag of the list that it was about."""
+        self._cached_changes: tuple[bytes, RankChanges] | None = None
+        """The tag of the list in the last call of `since`, and the result."""
 
     @classmethod
     def of(cls, keys: tuple[NodeKey, ...]) -> Ranks:
@@ -91,9 +90,9 @@ class Ranks:
 
     def since(self, before: Ranks) -> RankChanges:
         """The difference from an earlier list."""
-        if self._moves is None or self._moves[0] != before.tag:
-            self._moves = (before.tag, RankChanges(before, self))
-        return self._moves[1]
+        if self._cached_changes is None or self._cached_changes[0] != before.tag:
+            self._cached_changes = (before.tag, RankChanges(before, self))
+        return self._cached_changes[1]
 
     def rank(self, key: NodeKey) -> int | None:
         """The index of a key; None if it is not in the list."""
@@ -109,7 +108,7 @@ class Ranks:
 
 
 class Members(Mapping[NodeKey, Member]):
-    """`Members()` is empty. `of` and `change` make other tables."""
+    """`Members()` is empty. `of` and `change` derive other tables."""
 
     def __init__(self) -> None:
         self._tracked: TrackedMap[NodeKey, Member] = TrackedMap()
@@ -119,8 +118,7 @@ class Members(Mapping[NodeKey, Member]):
         self._by_address: Map[IPv6Address, NodeKey] = Map()
         self._rings: Rings | None = None
         self._rings_are_current = False
-        """Whether `_rings` belongs to exactly these members. Otherwise it belongs to similar ones, and `rings` makes
-        the right ones from it when they are needed."""
+        """If False, `_rings` belongs to an earlier table, and `rings` updates it lazily."""
         self.ranks = Ranks.of(())
         """All keys, sorted."""
         self._possible_peers = 0
@@ -136,10 +134,9 @@ class Members(Mapping[NodeKey, Member]):
         self.decrypting_relays: frozenset[NodeKey] = frozenset()
         """The members that have to decrypt the packets that they relay."""
         self.rekeyed: frozenset[NodeKey] = frozenset()
-        """The members that have replaced their WireGuard key, whether the former key still counts or not."""
+        """The members that have replaced their WireGuard key, whether or not the former key is still valid."""
         self.metered: frozenset[NodeKey] = NOBODY
-        """The clients on lines that are paid for by the byte. Empty while any member does not know calm times, because
-        that member would think these clients dead."""
+        """The clients on metered links. Empty unless `all_support_calm`: older members would declare them dead."""
 
     @classmethod
     def of(cls, members: Mapping[NodeKey, Member]) -> Members:
@@ -148,7 +145,8 @@ class Members(Mapping[NodeKey, Member]):
     def change(self, changed: Mapping[NodeKey, Member | None], part_of: Members | None = None) -> Members:
         """A table in which these members are added or replaced. Members with the value None are removed.
 
-        A table that is `part_of` a larger one leaves the roles to that one, because all nodes have to agree on them.
+        A table that is a subset (`part_of`) of a larger one takes the roles from that table, because all nodes have to
+        agree on them.
         """
         result = Members()
         old = [self._table[key] for key in changed if key in self._table]
@@ -180,7 +178,7 @@ class Members(Mapping[NodeKey, Member]):
         return result
 
     def changed_since(self, before: Members) -> set[NodeKey]:
-        """The members that have come, gone or changed since an earlier table."""
+        """The members that were added, removed or changed since an earlier table."""
         return changed_keys(before._tracked, self._tracked)
 
     @property
@@ -194,7 +192,7 @@ class Members(Mapping[NodeKey, Member]):
         exceptions:
 
         1. While a node of release 1 is a member, all such members count as peers. Release 1 treats them as peers, and
-           the roles decide which nodes watch each other and which ones relay.
+           the roles decide which nodes monitor each other and which ones relay.
         2. If no peer would be left, all of them count as peers.
         """
         as_clients, keys = self._obeys_declared_clients, self._declared_clients
@@ -248,20 +246,22 @@ class Members(Mapping[NodeKey, Member]):
 
     @property
     def has_member_without_gc(self) -> bool:
-        """Whether any member runs a release that does not know ephemeral members."""
+        """Whether any member runs a release that does not garbage-collect ephemeral members."""
         return self._oldest_protocol < Since.EPHEMERAL
 
     @property
     def all_support_calm(self) -> bool:
-        """Whether all members accept that epochs, and the heartbeats of metered clients, may be further apart."""
+        """Whether all members accept the longer refresh and heartbeat intervals of idle meshes and metered clients."""
         return self._oldest_protocol >= Since.IDLE_EPOCHS
 
     @property
     def all_support_forgetting(self) -> bool:
+        """Whether all members understand an admin's removal of dead members (`ForgottenRecords`)."""
         return self._oldest_protocol >= Since.FORGETTING
 
     @property
     def all_support_retiring(self) -> bool:
+        """Whether all members garbage-collect the documents of expired tokens."""
         return self._oldest_protocol >= Since.RETIRED_TOKENS
 
     @property
@@ -280,8 +280,7 @@ class Members(Mapping[NodeKey, Member]):
         return self._rings
 
     def prepare(self) -> None:
-        """Make the rings before the table is shared. Otherwise several threads might each make them at the same
-        time."""
+        """Build the rings before the table is shared, so that several threads do not each build them."""
         _ = self.rings
 
     def __getitem__(self, key: NodeKey) -> Member:
@@ -301,8 +300,8 @@ def _subset(
     before: frozenset[NodeKey], changed: Mapping[NodeKey, Member | None], belongs: Callable[[Member], bool]
 ) -> frozenset[NodeKey]:
     """A set of members, updated after a change. It is the same object if it has the same members."""
-    moved = {key for key, member in changed.items() if (member is not None and belongs(member)) != (key in before)}
-    return before ^ moved if moved else before
+    toggled = {key for key, member in changed.items() if (member is not None and belongs(member)) != (key in before)}
+    return before ^ toggled if toggled else before
 
 
 def _possible_peers(members: list[Member]) -> int:

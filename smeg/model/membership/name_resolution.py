@@ -1,12 +1,12 @@
-"""Decides what a name or an id means, for all commands and files.
+"""Resolves a name or an id prefix that a user has typed, for all commands and files.
 
-Members choose their names, their aliases and the names of their devices, but not their ids. So, in this order:
+Members choose their names, aliases and device names, but not their ids, so ids take precedence:
 
-1. An id, and a beginning of one that is at least as long as `members` shows it, means its owner and nobody else.
-2. A name means all that have it, and all whose ids begin with it if it has `MIN_ID_PREFIX` characters.
-3. A shorter text that is nobody's name means all whose ids begin with it.
+1. A full id, or a prefix at least as long as `smeg-cli members` shows, matches only its owner.
+2. A name matches all that have it. From `MIN_ID_PREFIX` characters on, it also matches as an id prefix.
+3. A shorter text matches as an id prefix only if it is nobody's name.
 
-Callers refuse a text that has several meanings, with `ambiguous`.
+Callers refuse a text with several matches (`meanings`), using `ambiguous`.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from smeg.documents.records import Member
 from smeg.errors import LocalError
 
 MIN_ID_PREFIX = 4
-"""Characters from which the beginning of an id competes with names. Many ids begin like a shorter name by chance."""
+"""The length from which an id prefix competes with names. Shorter names match many ids by chance."""
 MAX_CANDIDATES = 5
-"""Meanings of an ambiguous text that an error lists."""
+"""Matches of an ambiguous text that an error lists."""
 _MAX_COMPARED = 64
-_MIN_LIKENESS = 0.65
+_MIN_SIMILARITY = 0.65
 """From 0 to 1. This is enough for two swapped letters in a name of three."""
 _WHOLE_ID = re.compile(r"[a-z2-7]{52}")
 T_co = TypeVar("T_co", covariant=True)
@@ -42,17 +42,17 @@ class Named(NamedTuple, Generic[T_co]):
     """Empty if it has none. An id that is kept shortened is compared only in that length."""
     names: tuple[str, ...] = ()
     rank: int = 0
-    """Unless a text is an id, it means only those with the lowest rank among all that it fits."""
+    """Unless a text is an id, only the matches with the lowest rank count."""
 
 
 class Naming(Generic[T_co]):
-    """Beginnings of ids with fewer than `shortest` characters mean nothing."""
+    """Id prefixes with fewer than `shortest` characters never match."""
 
-    def __init__(self, everything: Iterable[Named[T_co]], shortest: int = 1) -> None:
+    def __init__(self, candidates: Iterable[Named[T_co]], shortest: int = 1) -> None:
         self._shortest = shortest
         self._by_name: defaultdict[str, list[Named[T_co]]] = defaultdict(list)
         self._by_id: defaultdict[str, list[Named[T_co]]] = defaultdict(list)
-        for each in everything:
+        for each in candidates:
             self._by_id[each.id].append(each)
             for name in set(each.names) - {""}:
                 self._by_name[name].append(each)
@@ -63,7 +63,7 @@ class Naming(Generic[T_co]):
         return self._by_name.keys()
 
     def meanings(self, text: str) -> list[T_co]:
-        """All that a text may mean."""
+        """The values of all candidates that match a text."""
         text = canonical(text)
         owners, named = list(self._owners(text)), self._by_name.get(text, [])
         if (owners and len(text) >= SHORT_ID_LENGTH) or _WHOLE_ID.fullmatch(text):
@@ -77,20 +77,20 @@ class Naming(Generic[T_co]):
     def _owners(self, text: str) -> Iterator[Named[T_co]]:
         if len(text) < self._shortest:
             return
-        beginning = text[: self._id_length]
-        at = bisect_left(self._ids, beginning)
-        while at < len(self._ids) and self._ids[at].startswith(beginning):
+        id_prefix = text[: self._id_length]
+        at = bisect_left(self._ids, id_prefix)
+        while at < len(self._ids) and self._ids[at].startswith(id_prefix):
             yield from self._by_id[self._ids[at]]
             at += 1
 
 
 def canonical(text: str) -> str:
-    """A text as names and ids are compared."""
+    """Normalise a text for comparison with names and ids."""
     return ".".join(map(label_or_text, text.lower().split(".")))
 
 
 def owner_of_id(keys: Sequence[NodeKey], text: str) -> NodeKey | None:
-    """The node that a text means by the first rule. `keys` are sorted, so this is quick in a large mesh, too."""
+    """The node that a text matches by rule 1, found by binary search in the sorted `keys`."""
     lowest = lowest_key_with_id(text) if len(text) >= SHORT_ID_LENGTH else None
     at = len(keys) if lowest is None else bisect_left(keys, lowest)
     return keys[at] if at < len(keys) and ids_beginning(text)(keys[at]) else None
@@ -106,7 +106,7 @@ def named_members(members: Mapping[NodeKey, Member], rank: int = 0) -> Iterator[
 
 
 def ambiguous(text: str, candidates: Sequence[str]) -> LocalError:
-    """The error for a text with several meanings. Each candidate has to show an id or an address."""
+    """The error for a text with several matches. Each candidate has to show an id or an address."""
     more = len(candidates) - MAX_CANDIDATES
     listed = ", ".join(sorted(candidates)[:MAX_CANDIDATES]) + (f" and {more} more" if more > 0 else "")
     return LocalError("ambiguous-node", f"{text!r} could be any of {listed}", "use the id, or the address of a device")
@@ -124,6 +124,6 @@ def unknown_node(text: str, hint: str = "`smeg-cli members` lists them", names: 
 
 
 def suggestion(text: str, names: Iterable[str]) -> str:
-    """The beginning of a hint, if one of the names is like a mistyped name. Otherwise empty."""
-    near = get_close_matches(text.lower()[:_MAX_COMPARED], set(names) - {text}, 1, _MIN_LIKENESS)
+    """A "did you mean" prefix for a hint, if one of the names is similar to the text. Otherwise empty."""
+    near = get_close_matches(text.lower()[:_MAX_COMPARED], set(names) - {text}, 1, _MIN_SIMILARITY)
     return f"did you mean {near[0]}? " if near else ""

@@ -1,4 +1,4 @@
-"""The values from the configuration that go into this node's record in a mesh."""
+"""Turns the daemon's configuration into the fields of this node's signed record in a mesh: name, role and endpoints."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class RoleSetting(StrEnum):
     PEER = "peer"
     CLIENT = "client"
     METERED = "metered"
-    """A client that sends next to nothing, because its link is paid for by the byte."""
+    """A client that minimises its traffic, because its link is metered."""
 
     @property
     def is_client(self) -> bool:
@@ -44,9 +44,9 @@ class MeshSettings(Struct, frozen=True):
     provisional: bool = False
     """Whether `gossip` is a guess. Then the endpoints in an earlier record take precedence."""
     alias: str = ""
-    """Empty if a command may set it."""
+    """If this is empty, the alias may be set at runtime."""
     services: tuple[Service, ...] = ()
-    """Commands may add others."""
+    """More may be added at runtime."""
     protocol: int = VERSION
     forwards_for_others: bool = False
     """Whether the node is configured to forward packets. A client forwards nothing."""
@@ -55,7 +55,7 @@ class MeshSettings(Struct, frozen=True):
 
     def own_record(self, allowed: Role, port: int) -> OwnRecord:
         """The record that the configuration asks for, if the certificate allows the role `allowed` and WireGuard
-        listens on `port`. `smeg/local/connectivity/own_role.py` adds the results of dial-back tests."""
+        listens on `port`. `smeg/local/connectivity/own_role.py` adds the results of reachability tests (dial-back)."""
         return replace(self._record_for_role(allowed, port), protocol=self.protocol)
 
     def _record_for_role(self, allowed: Role, port: int) -> OwnRecord:

@@ -1,20 +1,19 @@
-"""The rings: they decide which nodes talk to each other. Every node derives them from the list of members.
+"""Places the members on hash rings, from which every node derives the same monitoring and gossip topology.
 
-On each ring, the peers are ordered by a different hash of their keys.
+Each ring orders the peers by a different hash of their keys.
 
-- On each of the eight rings, a peer is watched by the live peer before it.
-- News is flooded to the neighbours on the first three rings, in both directions. The graph of all neighbours is an
-  expander: a flood reaches everybody in about log N hops, and the number of neighbours of each node is limited.
-- Nobody can dial a client. So it connects to the first live peers after its own position on the first two rings, and
-  these peers watch it.
+- On each of the eight rings, a peer (the *subject*) is monitored by the live peer before it (its *observer*).
+- Updates are flooded to both neighbours on the first three rings. This graph is an expander: a flood reaches all peers
+  in about log N hops, with a bounded degree.
+- A client cannot be dialled. It connects to the first live peer after its own position on each of the first two rings
+  (its *upstream*), and these peers monitor it.
 
-Dead peers keep their positions and are skipped. So a death changes only the neighbours of the dead peer.
+Dead peers keep their positions and are skipped, so a failure affects only the dead peer's neighbours.
 
-The traffic of clients is distributed in another way, because the peers should get equal shares. If each client took the
-first peer after a single position, the busiest of ten peers would carry nearly three times the mean. So a client has
-`PROBES` positions, and takes the peer that is nearest to any of them (multi-probe consistent hashing: Appleton and
-O'Reilly, 2015, arXiv:1505.00062). When a peer comes or goes, only the clients that it gets or had are moved, as with
-rendezvous hashing. But a client does not have to look at all peers.
+Clients' traffic is assigned differently, to balance the load. With a single position per client, the busiest of ten
+peers would carry nearly three times the mean. So a client has `PROBES` positions, and takes the peer that is nearest to
+any of them (multi-probe consistent hashing: Appleton and O'Reilly, 2015, arXiv:1505.00062). As with rendezvous hashing,
+a joining or leaving peer moves only its own clients, but a client need not hash all peers.
 """
 
 from __future__ import annotations
@@ -109,10 +108,10 @@ _Table = tuple[_Ring, ...]
 """The same keys on all rings, or on the first few."""
 
 
-def _table(keys: tuple[NodeKey, ...], width: int, near: tuple[tuple[NodeKey, ...], _Table] | None) -> _Table:
-    """Put these keys on the first `width` rings. `near` has similar keys with their rings, which makes this
+def _table(keys: tuple[NodeKey, ...], width: int, similar: tuple[tuple[NodeKey, ...], _Table] | None) -> _Table:
+    """Put these keys on the first `width` rings. `similar` has similar keys with their rings, which makes this
     faster."""
-    before, rings = near or ((), ())
+    before, rings = similar or ((), ())
     if keys == before:
         return rings
     if not keys:
@@ -130,40 +129,40 @@ def _table(keys: tuple[NodeKey, ...], width: int, near: tuple[tuple[NodeKey, ...
 
 
 class Rings:
-    """The rings of one set of members. Immutable. Made by `of`, which returns the same object for equal sets.
+    """The rings of one set of members. Immutable. Create it with `of`, which returns the same object for equal sets.
 
     In all methods, `skip` has the dead nodes.
     """
 
     _instances: ClassVar[WeakValueDictionary[tuple[bytes, bytes], Rings]] = WeakValueDictionary()
 
-    def __init__(self, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...], near: Rings | None = None) -> None:
+    def __init__(self, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...], similar: Rings | None = None) -> None:
         self.peers = peers
         """Sorted."""
         self.clients = clients
         """Sorted."""
-        self._rings: _Table = _table(peers, RINGS, None if near is None else (near.peers, near._rings))
+        self._rings: _Table = _table(peers, RINGS, None if similar is None else (similar.peers, similar._rings))
         self._client_rings: _Table = _table(
-            clients, CLIENT_PEERS, None if near is None else (near.clients, near._client_rings)
+            clients, CLIENT_PEERS, None if similar is None else (similar.clients, similar._client_rings)
         )
         self._index_cache: dict[NodeKey, tuple[int, ...]] = {}
         """For each key that was asked about: on each ring, the index of the first peer at or after its position."""
         self._preferred_cache: dict[NodeKey, tuple[NodeKey, ...]] = {}
         """For each client that was asked about: the peers that it prefers if none is skipped."""
-        # Both caches depend only on the peers. They begin anew when they have collected many former clients.
-        if near is not None and near.peers == peers and near._cached_keys() <= 2 * (len(peers) + len(clients)):
-            self._index_cache, self._preferred_cache = near._index_cache, near._preferred_cache
+        # Both caches depend only on the peers. They are reset when they have collected many former clients.
+        if similar is not None and similar.peers == peers and similar._cached_keys() <= 2 * (len(peers) + len(clients)):
+            self._index_cache, self._preferred_cache = similar._index_cache, similar._preferred_cache
 
     def _cached_keys(self) -> int:
         return max(len(self._index_cache), len(self._preferred_cache))
 
     @classmethod
-    def of(cls, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...] = (), near: Rings | None = None) -> Rings:
-        """Both lists have to be sorted. `near` has the rings of a similar set, which only makes this faster."""
+    def of(cls, peers: tuple[NodeKey, ...], clients: tuple[NodeKey, ...] = (), similar: Rings | None = None) -> Rings:
+        """Both lists have to be sorted. `similar` has the rings of a similar set, which only makes this faster."""
         tag = (blake2b(b"".join(peers)).digest(), blake2b(b"".join(clients)).digest())
         rings = cls._instances.get(tag)
         if rings is None:
-            rings = cls._instances[tag] = cls(peers, clients, near)
+            rings = cls._instances[tag] = cls(peers, clients, similar)
         return rings
 
     def is_peer(self, key: NodeKey) -> bool:
@@ -196,22 +195,21 @@ class Rings:
         return None
 
     def subjects(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The members that a node watches. A peer watches the next peer on each ring, and its clients. A client watches
-        its peers."""
+        """The members that a node monitors: for a peer, the next peer on each ring and its clients; for a client, its
+        upstream."""
         if not self.is_peer(key):
             return self.upstream(key, skip)
         next_peers = [self._after(ring, index, skip, key) for ring, index in enumerate(self._indexes(key))]
         return _distinct([*next_peers, *self.clients_of(key, skip)])
 
     def observers(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The members that watch a node, and decide whether it is dead. A peer is watched by the peer before it on each
-        ring, a client by its peers."""
+        """The members that monitor a node: for a peer, the previous peer on each ring; for a client, its upstream."""
         if not self.is_peer(key):
             return self.upstream(key, skip)
         return _distinct([self._before(ring, index, skip, key) for ring, index in enumerate(self._indexes(key))])
 
     def neighbours(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The members to which a node floods news, in a fixed order, without the node itself."""
+        """The members to which a node floods updates, in a fixed order, without the node itself."""
         return [*self.neighbouring_peers(key, skip), *self.clients_of(key, skip)]
 
     def neighbouring_peers(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
@@ -266,23 +264,23 @@ class Rings:
         return tuple(peer for _, peer in nearest)
 
     def clients_of(self, peer: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The clients whose `upstream` has this peer, sorted. Whole stretches of the rings are taken, because asking
-        each of thousands of clients would be slow."""
+        """The clients whose `upstream` has this peer, sorted. Whole arcs of the rings are sliced, because testing each
+        of thousands of clients would be slow."""
         if not self.clients or not self.is_peer(peer) or peer in skip:
             return []
         previous = self._previous(1, peer, skip)
         if previous is None or self._previous(1, previous, skip) == peer:
             return [key for key in self.clients if key not in skip]
-        found = {*self._stretch(0, peer, skip), *self._stretch(1, peer, skip)}
+        found = {*self._arc(0, peer, skip), *self._arc(1, peer, skip)}
         # A client whose first peer is the same on both rings takes the next peer on the second ring.
-        found |= set(self._stretch(0, previous, skip)).intersection(self._stretch(1, previous, skip))
+        found |= set(self._arc(0, previous, skip)).intersection(self._arc(1, previous, skip))
         return sorted(key for key in found if key not in skip)
 
     def _previous(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> NodeKey | None:
         """The live peer before a peer."""
         return self._before(ring, self._rings[ring].index(ring_positions(peer)[ring], peer), skip, peer)
 
-    def _stretch(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> list[NodeKey]:
+    def _arc(self, ring: int, peer: NodeKey, skip: Container[NodeKey]) -> list[NodeKey]:
         """The clients whose first live peer on a ring is this peer. There has to be another live peer."""
         previous = self._previous(ring, peer, skip)
         assert previous is not None

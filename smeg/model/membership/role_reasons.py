@@ -1,4 +1,4 @@
-"""Why a member is a client or a peer, in words. The reason is in its record or in its certificate."""
+"""Explains to users why a member is a client or a peer, from its node record and its certificate."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from smeg.documents.records import Member
 
 CHOSEN = "chosen"
 METERED = "metered"
-"""This reason and `CHOSEN` are set by the node's user. The other reasons are the results of dial-back tests."""
+"""This reason and `CHOSEN` are set by the node's user. The other reasons are the results of reachability tests
+(dial-back)."""
 _REASONS = {
     CHOSEN: "its configuration says so",
     METERED: "its link is metered",

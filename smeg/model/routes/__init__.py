@@ -1,1 +1,1 @@
-"""The values of routing: advertised routes, shared subnets, exit nodes and the policy for them."""
+"""Defines the values of routing: routes between meshes, shared subnets, exit nodes, and the policy for them."""

@@ -1,9 +1,11 @@
-"""An advertised route to a prefix: a list of bridges, each of which has signed its own hop.
+"""Packs, signs and validates path-vector routes between meshes, in which each bridge signs its own hop, as in BGPsec.
 
-A hop names the mesh that its bridge crosses, and its signature covers that, the mesh into which the bridge advertises,
-and all hops before it. So a node that passes a route on can neither leave a bridge out nor advertise the route in
-another mesh. A bridge has to be a member of the mesh that it claims to cross, which `smeg.routing.foreign_members`
-proves to nodes outside that mesh. So a false route could be shorter only if its bridges lied about themselves.
+A hop names the mesh that its bridge crosses. Its signature covers that mesh, the mesh into which the bridge advertises,
+and all earlier hops. So a node that forwards a route can neither omit a bridge nor replay the route in another mesh. A
+bridge must be a member of the mesh that it claims to cross, which `smeg.routing.foreign_members` proves to outsiders.
+
+For load balancing (`load_balancing.py`), a prefix is split into 32 *parts*, and each route has a bit mask of the parts
+that it serves. A node's *position* in a mesh is the part that contains its address.
 """
 
 from __future__ import annotations
@@ -40,17 +42,17 @@ class Hop(Struct, frozen=True):
     """A bridge on a route."""
 
     mesh: str
-    """The mesh that the bridge crosses towards the prefix. Empty if the prefix is behind the node itself."""
+    """The mesh that the bridge crosses towards the prefix. Empty if the node itself originates the prefix."""
     node: NodeKey
     near: int
-    """Its position in that mesh. Positions are explained in `load_sharing`."""
+    """The bridge's position in `mesh`."""
     far: int
-    """Its position in the mesh into which it advertises."""
+    """The bridge's position in the mesh into which it advertises."""
     weight: int = 1
     mask: int = WHOLE
-    """A mask of the parts of the prefix for which it uses this route."""
+    """The parts of the prefix for which the bridge uses this route."""
     name: str = ""
-    """The name of the bridge. This name and the next one are only shown to people."""
+    """The name of the bridge. This name and the next one are only for display."""
     mesh_name: str = ""
     signature: bytes = b""
 
@@ -93,7 +95,7 @@ class Advertisement(Struct, frozen=True, weakref=True):
 
     @property
     def overlay(self) -> bool:
-        """Whether the prefix is that of a mesh, and not of a network behind a node."""
+        """Whether the prefix is that of a mesh, and not a subnet or default route that a node originates."""
         return bool(self.routes[0].hops[0].mesh)
 
 
@@ -127,16 +129,16 @@ def unpack_routes(raw: bytes) -> tuple[AdvertisedRoute, ...]:
     if not 0 < len(raw) <= MAX_ROUTE_BYTES:
         raise RemoteError("malformed", f"the routes have {len(raw)} bytes, and the limit is {MAX_ROUTE_BYTES}")
     chains: list[tuple[Hop, ...]] = [()]
-    before: set[int] = set()
+    parents: set[int] = set()
     at = 0
     while at < len(raw):
         number = raw[at]
         if number >= len(chains) or len(chains[number]) == MAX_HOPS:
             raise RemoteError("malformed", f"the route has a gap, or more than {MAX_HOPS} hops")
-        before.add(number)
+        parents.add(number)
         hop, at = _unpack_hop(raw, at + 1)
         chains.append((*chains[number], hop))
-    return tuple(AdvertisedRoute(hops) for number, hops in enumerate(chains) if number not in before)
+    return tuple(AdvertisedRoute(hops) for number, hops in enumerate(chains) if number not in parents)
 
 
 def _unpack_hop(raw: bytes, at: int) -> tuple[Hop, int]:
@@ -151,8 +153,8 @@ def _unpack_hop(raw: bytes, at: int) -> tuple[Hop, int]:
     end = at + SIGNATURE_BYTES
     if end > len(raw):
         raise RemoteError("malformed", "the hop is cut short")
-    named = "" if mesh == _NO_MESH else base32(mesh)
-    return Hop(named, NodeKey(node), near, far, weight, mask, name, mesh_name, raw[at:end]), end
+    mesh_id = "" if mesh == _NO_MESH else base32(mesh)
+    return Hop(mesh_id, NodeKey(node), near, far, weight, mask, name, mesh_name, raw[at:end]), end
 
 
 def _text(text: str) -> bytes:
@@ -189,10 +191,10 @@ def check_allowed(advertisement: Advertisement, into: str, by: NodeKey, allowed:
     """Raise `RemoteError` unless every hop is by a proven member, and the certificates allow the prefix. A route into
     another mesh needs no permission, because its hops prove that it leads there."""
     for route in advertisement.routes:
-        where = memberships(route, into)
-        if any(allowed(*membership) is None for membership in where):
+        hop_members = memberships(route, into)
+        if any(allowed(*membership) is None for membership in hop_members):
             raise RemoteError("unproven-way", "the hop is by a node that does not prove to be in that mesh")
-        granted = allowed(*where[0]) if not advertisement.overlay else None
+        granted = allowed(*hop_members[0]) if not advertisement.overlay else None
         if granted is not None and not may_advertise(granted, advertisement.prefix):
             what = f"{advertisement.prefix} is not within what the certificate of its origin allows"
             raise RemoteError("not-allowed", what)

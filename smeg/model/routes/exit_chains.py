@@ -1,11 +1,10 @@
-"""Exits that use other exits, and the loops that this could make.
+"""Prevents routing loops among exit nodes that send their traffic through other exit nodes.
 
-An exit that is set to use another one publishes its `ExitChain` in an annex. The chain follows from settings alone, and
-not from who is alive. So all exits come to the same lasting result, even if two commands were given at the same moment
-or on two sides of a partition. Two rules keep loops out:
+Such an exit publishes its `ExitChain` in an annex. The chain depends on configuration alone, not on liveness, so all
+exits converge on the same result, even after concurrent commands or a partition. Two rules prevent loops:
 
-1. No exit uses one in whose chain it is.
-2. An exit that may use any exit does not use one whose chain is open, because that one might choose it in turn.
+1. An exit never uses an exit whose chain contains it.
+2. An exit that may use any exit never uses one whose chain is *open* (ends in "any"), which might choose it in turn.
 """
 
 from __future__ import annotations
@@ -27,10 +26,10 @@ _NODE_ID = re.compile(r"[a-z2-7]{52}")
 
 
 class ExitChain(Struct, frozen=True):
-    """The way of the traffic that an exit gets. The empty chain is that of an exit whose traffic leaves directly."""
+    """The path of the traffic that an exit receives. It is empty if the traffic leaves directly."""
 
     named: tuple[str, ...] = ()
-    """The ids of the exit that it is set to use, of the one that this is set to use, and so on."""
+    """The node ids of the exit that it is configured to use, of the exit that that one uses, and so on."""
     is_open: bool = False
     """Whether the last of these may use any exit. Without any `named`, that is the exit itself."""
 
@@ -40,8 +39,8 @@ class ExitChain(Struct, frozen=True):
 
 
 def chain_through(own: str, named: str, beyond: ExitChain) -> ExitChain:
-    """The chain of the exit `own`, which is set to use the exit `named`, whose chain is `beyond`. A chain that leads
-    back ends before `own`, so that it does not grow while it goes round."""
+    """The chain of the exit `own`, which is configured to use the exit `named`, whose chain is `beyond`. A cyclic chain
+    is cut before `own`, so that it does not count to infinity."""
     ids = (named, *beyond.named)
     if own in ids:
         return ExitChain(ids[: ids.index(own)])

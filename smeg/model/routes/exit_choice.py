@@ -1,4 +1,5 @@
-"""The switch of `smeg-cli exit`: whether this node uses an exit to the internet, and whether it is one."""
+"""Defines the runtime override of `smeg-cli exit` (use or offer an exit node), and the constants of exit node
+traffic."""
 
 from __future__ import annotations
 
@@ -7,18 +8,19 @@ from ipaddress import IPv4Address, IPv6Address
 
 GOSSIP_DSCP = 3
 """The code point (DSCP, RFC 2474) in the packets of gossip connections. ZeroMQ cannot set a firewall mark, so packet
-filters of this host recognise the connections by it. It is one of those for local use, and asks for no priority."""
+filters of this host recognise the connections by it. It is in the pool for local use, and requests no priority."""
 DNS_PORT = 5383
 """The port at which the daemon gets the DNS queries of an exit's users, of devices and of containers."""
 CONTAINER_DNS = IPv4Address("169.254.53.53")
-"""The DNS server that containers name. No interface has this address, so the same setting fits every host and bridge,
-and the DNS servers that listen at the addresses of bridges keep their queries."""
+"""The DNS server address that containers are configured with. No interface has this address, so the same setting fits
+every host and bridge, and DNS servers that listen on bridge addresses are not intercepted."""
 ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 """Addresses that belong to no host (RFC 7600, RFC 6666). A query to one of them is answered by the exit."""
 NO_ANSWER = "exit-no-answer"
-"""The code of the problem that an exit does not work."""
+"""The problem code for an exit that does not work."""
 ANY_EXIT_USE = "*"
-"""Stands for the value of `exitUse` that the next daemon finds. A command cannot see that daemon's environment."""
+"""A value of `turned_off` for whatever `exitUse` the next daemon finds. A command cannot see that daemon's
+environment."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,9 +30,9 @@ class ExitOverride:
     use: bool | None = None
     """Whether this node sends its internet traffic through an exit, unless that is paused."""
     node: str = ""
-    """The id of the only exit to use. Empty if all exits share the traffic."""
+    """The id of the only exit to use. Empty if all exits are load-balanced."""
     or_direct: bool = False
-    """Whether traffic may leave directly while there is no exit."""
+    """Whether traffic may leave directly while there is no exit, which disables the kill switch."""
     offer: bool | None = None
     """Whether this node is an exit for others."""
     local_names: bool = False
@@ -38,7 +40,8 @@ class ExitOverride:
     paused_until: int = 0
     """The end of `exit off --for`, in seconds since 1970. The daemon sets it to 0 when that time has come."""
     turned_off: str = ""
-    """The value of the key `exitUse` that `exit off` has overridden, or `ANY_EXIT_USE`. Another value is not."""
+    """The value of the key `exitUse` that `exit off` has overridden, or `ANY_EXIT_USE`. A different value of `exitUse`
+    takes effect again."""
 
     @property
     def use_now(self) -> bool | None:

@@ -1,17 +1,16 @@
-"""Shares traffic among equally short routes, by hash. When an exit dies, only its own share moves to others.
+"""Balances traffic over equally short routes by hashing (symmetric, weighted ECMP). A failure moves only the failed
+route's share.
 
-WireGuard accepts a packet from a peer only if it would send packets for the source address to the same peer. So both
-directions of a connection have to cross the same nodes, although its two ends choose the route without asking each
-other. This works if both ends compute the same cost for each route, and no two routes cost the same. Then both ends
-find the same cheapest route, and any part of a cheapest route is the cheapest between its own ends.
+WireGuard accepts a packet from a peer only if it would route the source address to the same peer. So both directions of
+a connection must cross the same nodes, although its two ends choose independently. They do if both compute the same
+cost for each route and no two routes tie, because any subpath of a cheapest route is itself the cheapest.
 
-The cost of a route is a sum. Each link adds a hash of the mesh and of the two positions that the link joins. Each
-bridge adds a number for its weight. The hash is turned into the logarithm of an exponential variate. So adding that
-number has the same effect as dividing the variate by the weight (Gumbel's trick).
+A route's cost is a sum. Each link adds a hash of the mesh and of the two *positions* that it joins, turned into the
+logarithm of an exponential variate. Each bridge adds a term for its weight, which has the effect of dividing the
+variate by the weight (the Gumbel trick).
 
-A node cannot tell the nodes of another mesh apart. It knows only the mesh's prefix. So the prefix is cut into `PARTS`
-by the first bits of the interface id, which is itself a hash. The position of a node in a mesh is the part that
-contains its address. Nodes with the same position have the same costs.
+A node knows only the prefix of another mesh, not its members. So the prefix is split into 32 *parts* by the first bits
+of the interface id, which is itself a hash. A node's position in a mesh is the part that contains its address.
 """
 
 from __future__ import annotations
@@ -35,11 +34,12 @@ WHOLE = (1 << PARTS) - 1
 """All parts, as a mask."""
 MAX_WEIGHT = 255
 DEFAULT = prefix(0, 0)
+"""The default route."""
 OVERLAY_BITS = 64
 """The length of a mesh's prefix."""
 _UNIT = 2.0**32
 _ABOVE_ZERO = 46.0
-"""The logarithm of a variate is never lower than minus this number."""
+"""An offset that keeps costs positive: the logarithm of a variate is never below its negative."""
 _WEIGHT_EXPONENT = 1.4
 """The exponent for weights. A route crosses two links of each bridge. With this exponent, bridges with different
 weights still get their shares to within a few hundredths."""
@@ -92,20 +92,19 @@ def tie_breaker(node: NodeKey) -> int:
 
 
 def rendezvous(node: NodeKey, prefix: IPv6Network, exits: Mapping[NodeKey, int]) -> NodeKey:
-    """The exit that a node uses for a prefix. `exits` has their weights: each exit is chosen as often as its weight
-    says. When an exit goes, only the nodes that used it change (rendezvous hashing, with logarithms for the
-    weights)."""
+    """The exit node that a node uses for a prefix, by weighted rendezvous hashing. `exits` maps keys to weights."""
     to = prefix.network_address.packed + bytes([prefix.prefixlen])
     return min(exits, key=lambda key: (_variate(node, key, to) / exits[key], key))
 
 
 def shards(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
-    """Split a prefix into `2**bits` parts, or fewer if it is too long for that."""
+    """Split an exit or subnet prefix into `2**bits` subnets that are balanced separately, or fewer if it is too
+    long."""
     return prefix.subnets(min(bits, 128 - prefix.prefixlen))
 
 
 def is_part_of_default(network: IPv6Network) -> bool:
-    """Whether a route leads to an exit: it is the default route, or one of the at most 256 parts of 2000::/3."""
+    """Whether a route leads to an exit: it is the default route, or one of the at most 256 shards of 2000::/3."""
     return network == DEFAULT or (network.prefixlen <= 11 and network.network_address.packed[0] >> 5 == 1)
 
 

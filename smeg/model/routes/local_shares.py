@@ -1,4 +1,4 @@
-"""The networks that `smeg-cli share` has set up on this node."""
+"""Holds, edits and serialises the subnets that `smeg-cli share` has configured on this node, a subnet router."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from smeg.replacing import replace
 @dataclass(frozen=True, slots=True)
 class LocalShares:
     ipv4: tuple[Share, ...] = ()
-    """A share has a range only if the user has chosen one. Automatic ranges differ from mesh to mesh."""
+    """`Share.range` is set only if the user has chosen the mapped subnet (1:1 NAT). Automatic ones differ per mesh."""
     ipv6: Mapping[IPv6Network, bool] = field(default_factory=dict)
-    """The networks, and whether the addresses of members are translated there."""
+    """By subnet: whether the addresses of members are masqueraded there."""
     ipv4_for_all: bool = False
     """Whether this node asks all members to have IPv4 addresses."""
     both_ways: frozenset[IPv4Network | IPv6Network] = frozenset()
-    """The networks whose machines may begin connections into the meshes."""
+    """The subnets whose hosts may initiate connections into the meshes."""
 
     def shared(self, asked: ShareRequest) -> LocalShares:
         """The settings after a `share` request. Raises `LocalError` (`bad-argument`)."""
@@ -44,7 +44,7 @@ class LocalShares:
 
     @with_former_keyword("asked", "text")
     def unshared(self, text: str | Mapping[str, object]) -> LocalShares:
-        """The settings without this network. Programs for release 3 pass the whole `unshare` request. Raises
+        """The settings without this network. Callers written for release 3 pass the whole `unshare` request. Raises
         `LocalError` (`bad-argument`, `not-shared`)."""
         network = read_network(text if isinstance(text, str) else str(text.get("network", "")))
         others = self._without(network)
@@ -83,7 +83,7 @@ def read_local_shares(value: object) -> LocalShares:
 
 
 def read_network(text: str) -> IPv4Network | IPv6Network:
-    """A network as people write it. An address in the network will do, as `ip address` prints it. Raises `LocalError`
+    """Parse a network from user input. Host bits are allowed, as `ip address` prints it. Raises `LocalError`
     (`bad-argument`)."""
     try:
         return parse_unmapped(text, strict=False)
@@ -93,7 +93,7 @@ def read_network(text: str) -> IPv4Network | IPv6Network:
 
 
 def _read_range(text: str, network: IPv4Network | IPv6Network) -> IPv4Network:
-    """Other addresses for a shared network. Raises `LocalError` (`bad-argument`)."""
+    """Parse the mapped subnet that the user has chosen for `network`. Raises `LocalError` (`bad-argument`)."""
     found = read_network(text)
     if isinstance(found, IPv4Network) and isinstance(network, IPv4Network) and found.prefixlen == network.prefixlen:
         return found

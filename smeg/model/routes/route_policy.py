@@ -1,7 +1,7 @@
-"""The part of the configuration about routes: what a node advertises and accepts in each mesh, and which ones it
-bridges.
+"""Defines the routing configuration: what a node advertises and accepts in each mesh, and which meshes it bridges.
 
-These are only values. `smeg.routing` uses them.
+`smeg.routing` applies it. An *exit* is an exit node, and an *offer* is a prefix that this node is configured to
+advertise.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from smeg.model.routes.shares import Share
 
 @dataclass(frozen=True, slots=True)
 class PrefixRule:
-    """Whether prefixes within this one pass."""
+    """Permits (`passes`) or denies all prefixes within `prefix`."""
 
     prefix: IPv4Network | IPv6Network
     passes: bool
@@ -29,15 +29,15 @@ class PrefixRule:
 
 @dataclass(frozen=True, slots=True)
 class PrefixFilter:
-    """Rules in order. The first rule whose prefix contains a route decides. A route that no rule contains passes only
-    if there is no rule that lets something pass. Each family has its own rules: the others are ignored."""
+    """An ordered prefix list: the first rule that contains a route decides. Without a match, the route passes only if
+    there is no permit rule. Only the rules of the route's IP family apply."""
 
     rules: tuple[PrefixRule, ...] = ()
 
     def passes(self, prefix: IPv4Network | IPv6Network) -> bool:
         rules = [rule for rule in self.rules if rule.prefix.version == prefix.version]
-        around = (rule for rule in rules if rule.prefix.prefixlen <= prefix.prefixlen)
-        found = next((rule.passes for rule in around if prefix.network_address in rule.prefix), None)
+        containing = (rule for rule in rules if rule.prefix.prefixlen <= prefix.prefixlen)
+        found = next((rule.passes for rule in containing if prefix.network_address in rule.prefix), None)
         return not any(rule.passes for rule in rules) if found is None else found
 
 
@@ -57,12 +57,12 @@ class MeshPolicy:
     """The address that the user has chosen for this node. Only its last two octets count."""
 
     def accepts_exit(self, node: str, name: str = "") -> bool:
-        """Whether this node is set to use the exit with this id and name."""
+        """Whether this node is configured to use the exit with this id and name."""
         return self.accept_defaults and (not self.exit or names_exit(self.exit, node, name))
 
 
 def names_exit(text: str, node: str, name: str) -> bool:
-    """Whether a text is this name, this id, or the beginning of the id that `smeg-cli members` shows."""
+    """Whether a text is this name, this id, or the id prefix that `smeg-cli members` shows."""
     if len(text) == len(node):
         # A member must not take the place of an exit by using its id as a name.
         return text == node
@@ -72,13 +72,13 @@ def names_exit(text: str, node: str, name: str) -> bool:
 @dataclass(frozen=True, slots=True)
 class RoutePolicy:
     behind: frozenset[IPv6Network] = frozenset()
-    """The networks behind this node. An exit has `DEFAULT`."""
+    """The IPv6 prefixes that this node originates. An exit has the default route."""
     weight: int = 1
     """The share of the traffic that this node gets among redundant bridges and exits, relative to their weights."""
     shard_bits: int = 0
-    """A prefix for which there are several exits is split into `2**shard_bits` parts."""
+    """A prefix for which there are several exits is split into `2**shard_bits` subnets for load balancing."""
     probed: bool = False
-    """Whether this node advertises the networks behind it only while a probe gets an answer from beyond it."""
+    """Whether this node advertises its prefixes only while a health check through them succeeds."""
     general: MeshPolicy = MeshPolicy()
     meshes: Mapping[str, MeshPolicy] = field(default_factory=dict)
     """The policies of single meshes, by name or id, where they differ from `general`."""
@@ -86,17 +86,17 @@ class RoutePolicy:
     """Whether this node needs IPv4 addresses in its meshes, because it uses an exit for IPv4 or is one, or because its
     user wants IPv4."""
     shares: tuple[Share, ...] = ()
-    """The IPv4 networks that this node is to share. They have no ranges yet."""
+    """The IPv4 subnets to share, before mapped subnets are allocated for them."""
     ipv4_for_all: bool = False
     """Whether this node asks all members to have IPv4 addresses."""
     paused_until: int = 0
     """The end of `exit off --for`, in seconds since 1970; 0 if there is no such pause."""
     both_ways: frozenset[IPv4Network | IPv6Network] = frozenset()
-    """The networks that were shared with `--both-ways`."""
+    """The subnets whose hosts may initiate connections into the mesh (`--both-ways`)."""
     chains_exits: bool = False
     """Whether this node uses an exit even if it is one itself. Only `smeg-cli exit use` asks for that."""
     or_direct: bool = False
-    """Whether traffic may leave directly while there is no exit."""
+    """Whether traffic may leave directly while there is no exit, which disables the kill switch."""
     local_names: bool = False
     """Whether queries to the local network's DNS server bypass the exit."""
     awaits_host: bool = False
@@ -113,7 +113,7 @@ class RoutePolicy:
 
     @property
     def offers(self) -> frozenset[IPv6Network]:
-        """The networks behind this node of both families. Those of IPv4 are mapped prefixes."""
+        """The prefixes that this node originates, with IPv4 as IPv4-mapped prefixes."""
         return self.behind.union(mapped(share.network) for share in self.shares)
 
     @property
@@ -128,5 +128,5 @@ class RoutePolicy:
 
     @property
     def is_chained_exit(self) -> bool:
-        """Whether this node is an exit that passes the traffic on to another one."""
+        """Whether this node is an exit that forwards the traffic to another exit."""
         return self.is_exit and self.uses_exit

@@ -1,12 +1,13 @@
-"""The IPv4 networks behind members that other members reach, such as an office.
+"""Serialises the IPv4 subnets that subnet routers share, allocates their mapped subnets, and chooses the routes to
+them.
 
-A member that shares a network lists it in an annex. Two offices often have the same network. So each shared network of
-up to 256 addresses also gets a *range*, an equally large part of the mesh's own IPv4 network, which leads to this
-office only: behind a member with the range 10.77.130.0/24, 10.77.130.20 stands for 192.168.1.20. The user can also
-choose the range, for a network of any size.
+A member lists its shared subnets (`Share`) in an annex. Two offices often use the same subnet, so each subnet of up to
+256 addresses also gets a *mapped subnet* (1:1 NAT; `range` in the annex and in this code): an equally large block of
+the mesh's own IPv4 network. With the range 10.77.130.0/24, 10.77.130.20 stands for 192.168.1.20 in that one office. The
+user can also choose the range, for a subnet of any size.
 
-A *site* names the location of a network. Members that share the same network at the same site have the same range,
-and replace each other. Otherwise each member is a site of its own.
+A *site* names the location of a subnet. Members that share the same subnet at the same site have the same range, and
+fail over to each other. By default each member is a site of its own.
 """
 
 from __future__ import annotations
@@ -35,44 +36,43 @@ from smeg.replacing import replace
 LABEL = "shares"
 """The label of the annex."""
 MAX_SHARES = 32
-"""Shared networks of one member."""
+"""Shared subnets per member."""
 MIN_PREFIX_LENGTH = 8
-"""The shortest prefix of a shared network."""
 MIN_AUTO_RANGE_LENGTH = 24
-"""The shortest prefix of a network that gets a range."""
+"""The shortest prefix of a subnet that is given a range automatically."""
 FIRST_RANGE = 128
 """The third octet of the first range. The addresses below are those of members."""
 LAST_RANGE = 191
-"""The addresses above are those of static clients."""
+"""The addresses above are those of devices."""
 _RANGES = LAST_RANGE - FIRST_RANGE + 1
 
 
 @dataclass(frozen=True, slots=True)
 class Share:
-    """A network behind a member."""
+    """A subnet that a member routes."""
 
     network: IPv4Network
     site: str
     """A DNS label."""
     range: Range = 0
     translated: bool = True
-    """Whether the member translates the addresses of others. Then the network needs no route back to the mesh."""
+    """Whether the member masquerades the addresses of others, so that the subnet needs no route back to the mesh."""
     both_ways: bool = False
-    """Whether the machines in the network may begin connections into the mesh."""
+    """Whether the hosts in the subnet may initiate connections into the mesh."""
     held_for: int = field(default=0, compare=False)
-    """Seconds for which the member has had the range, if that decides a conflict (`seniority`)."""
+    """Seconds for which the member has held the range, if that decides a conflict (`seniority`)."""
 
     @property
     def location(self) -> Location:
         return self.site, self.network
 
     def fields(self) -> dict[str, object]:
-        part = self.range if isinstance(self.range, int) else str(self.range)
+        mapped_subnet = self.range if isinstance(self.range, int) else str(self.range)
         optional = {"both_ways": True} if self.both_ways else {}
         return {
             "network": str(self.network),
             "site": self.site,
-            "range": part,
+            "range": mapped_subnet,
             "translated": self.translated,
             **optional,
         }
@@ -115,8 +115,8 @@ def _shares(listed: list[_ShareFields]) -> tuple[Share, ...]:
 
 
 def _share(fields: _ShareFields) -> Share:
-    part = IPv4Network(fields.range) if isinstance(fields.range, str) else fields.range
-    share = Share(IPv4Network(fields.network), fields.site, part, fields.translated, fields.both_ways)
+    mapped_subnet = IPv4Network(fields.range) if isinstance(fields.range, str) else fields.range
+    share = Share(IPv4Network(fields.network), fields.site, mapped_subnet, fields.translated, fields.both_ways)
     if share.network.prefixlen < MIN_PREFIX_LENGTH or not is_label(share.site) or not _has_valid_range(share):
         raise ValueError("this is no shared network")
     return share
@@ -164,7 +164,7 @@ def may_ask_for_ipv4(grant: Grant) -> bool:
 
 
 def shares(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> dict[NodeKey, tuple[Share, ...]]:
-    """The networks that each member shares, as far as its certificate allows them."""
+    """The subnets that each member shares, as far as its certificate allows them."""
     found: dict[NodeKey, tuple[Share, ...]] = {}
     for node in sorted(node for node in labelled(annexes, LABEL) if node in members):
         grant = members.table[node].certified.grant
@@ -178,7 +178,7 @@ def shares(members: Members, annexes: Mapping[NodeKey, Mapping[str, Annex]]) -> 
 
 
 def reached(wanted: Iterable[Share], lost: Collection[IPv6Network]) -> tuple[Share, ...]:
-    """The networks without those that this host has lost. `lost` has them as mapped prefixes."""
+    """The subnets to which this host still has a route. `lost` has the others, as IPv4-mapped prefixes."""
     return tuple(share for share in wanted if ipv4.mapped(share.network) not in lost)
 
 
@@ -194,8 +194,8 @@ def holders(shared: Mapping[NodeKey, Collection[Share]]) -> dict[Range, Location
 def with_ranges(
     wanted: Iterable[Share], holders: Mapping[Range, Location], lost: Collection[Range] = ()
 ) -> tuple[Share, ...]:
-    """The networks of this node with their ranges. A network without a chosen range keeps the one that it has. The
-    ranges that this node has `lost` are its last choice: a rival that has given way, too, may return to them."""
+    """Allocate ranges for this node's subnets. A subnet keeps its current range. The ranges `lost` in conflicts are the
+    last choice, because a competitor that has also yielded may return to them."""
     ranges: dict[Location, int] = {}
     for number, location in holders.items():
         if isinstance(number, int):
@@ -217,7 +217,8 @@ def with_ranges(
 def _free_range(share: Share, taken: Container[Range]) -> int:
     """The first free range of a sequence that follows from the site and the network. 0 if there is none.
 
-    Two sites that take the same range at the same moment both give way, so their sequences must not go on alike."""
+    Two sites that take the same range at the same moment both yield, so their sequences must diverge.
+    """
     name = f"{share.site} {share.network}".encode()
     first = blake2b(name, digest_size=1, person=b"smeg-ipv4-range").digest()[0]
     drawn = (first, *blake2b(name, person=b"smeg-ipv4-range").digest(), *range(_RANGES))
@@ -226,7 +227,7 @@ def _free_range(share: Share, taken: Container[Range]) -> int:
 
 
 def range_of(mesh: IPv4Network, share: Share) -> IPv4Network | None:
-    """The network that leads only to the shared one. `mesh` is that of the mesh."""
+    """The mapped subnet of a share, if any. `mesh` is the mesh's IPv4 network."""
     if not share.range or isinstance(share.range, IPv4Network):
         return share.range or None
     start = int(mesh.network_address) + (share.range << 8)
@@ -234,13 +235,13 @@ def range_of(mesh: IPv4Network, share: Share) -> IPv4Network | None:
 
 
 def without_ranges(mesh: IPv4Network) -> tuple[IPv4Network, IPv4Network]:
-    """The parts of a mesh's network that have the addresses of members, and of static clients."""
+    """The parts of a mesh's network that have the addresses of members, and of devices."""
     members, upper = mesh.subnets()
     return members, list(upper.subnets())[-1]
 
 
 def first_sites(shared: Mapping[NodeKey, Collection[Share]]) -> dict[IPv4Network, str]:
-    """The site that the plain addresses of each network stand for: the one whose name comes first in the alphabet."""
+    """For each subnet, the site to which its real (unmapped) addresses lead: the first in alphabetical order."""
     found: dict[IPv4Network, str] = {}
     for each in (share for of_member in shared.values() for share in of_member):
         found[each.network] = min(each.site, found.get(each.network, each.site))
@@ -260,27 +261,26 @@ def routes(
     before: Mapping[IPv4Network, NodeKey],
     stopped: Container[NodeKey] = (),
 ) -> dict[IPv4Network, NodeKey]:
-    """The member that leads to each network, and to each range.
+    """Choose the subnet router for each subnet and each range.
 
-    If several members lead there, a node stays with the one that it uses as long as it is reached. If two sites have
-    the same network, packets to its plain addresses go to the site whose name comes first in the alphabet. The other
-    site never replaces this one, because other machines have these addresses there. Members whose daemon is `stopped`
-    may have no tunnels, so they are the last choice. A member that shares the network both ways is the first choice:
-    WireGuard accepts packets from the network only from the member that leads there.
+    Among the reachable routers, the preference is: one whose daemon is not `stopped` (which may have no tunnels), then
+    one that shares both ways (WireGuard accepts a subnet's packets only from its chosen router), then the one used
+    `before`. If two sites have the same subnet, its real addresses lead only to the first site (`first_sites`), with no
+    failover, because the other site has different hosts.
     """
     ranges = holders(shared)
-    gateways: dict[IPv4Network, dict[NodeKey, bool]] = {}
+    gateways: dict[IPv4Network, dict[NodeKey, bool]] = {}  # By prefix and router: whether it shares both ways.
     first_site = first_sites(shared)
     for node in sorted(shared.keys() - {own}):
         for share in shared[node]:
-            if part := held_range(mesh, share, ranges):
-                gateways.setdefault(part, {})[node] = share.both_ways
+            if mapped_subnet := held_range(mesh, share, ranges):
+                gateways.setdefault(mapped_subnet, {})[node] = share.both_ways
             if first_site[share.network] == share.site and share.network not in ranges:
                 gateways.setdefault(share.network, {})[node] = share.both_ways
     for share in shared.get(own, ()):
         gateways.pop(share.network, None)
-        if part := range_of(mesh, share):
-            gateways.pop(part, None)
+        if mapped_subnet := range_of(mesh, share):
+            gateways.pop(mapped_subnet, None)
     chosen = {}
     for network, nodes in gateways.items():
         alive = [node for node in nodes if reached(node)]

@@ -1,4 +1,7 @@
-"""Finds the addresses at which members reach the machines in the shared networks of one mesh."""
+"""Translates between the real address of a host in a shared subnet and the address at which members reach it.
+
+A *site* is the named location of a subnet. A *range* is a mapped subnet (1:1 NAT), which tells overlapping sites apart.
+"""
 
 from __future__ import annotations
 
@@ -13,9 +16,9 @@ from smeg.model.settings.dns_records import Machine
 
 class Sites(Struct, frozen=True):
     ranges: Mapping[Location, IPv4Network]
-    """The range of each shared network that has a range."""
+    """The range of each shared subnet that has one."""
     first_sites: Mapping[IPv4Network, str]
-    """The site to which the plain addresses of each shared network lead."""
+    """The site to which the real addresses of each shared subnet lead."""
 
     def in_range(self, machine: Machine) -> IPv4Address | None:
         """The address of a machine in the range of its site. None if its network has no range."""
@@ -25,11 +28,11 @@ class Sites(Struct, frozen=True):
         return None
 
     def address_of(self, machine: Machine) -> IPv4Address | None:
-        """The address in the range, or else the plain address. None if neither leads to the machine's site."""
-        if (moved := self.in_range(machine)) is not None:
-            return moved
-        around = [network for network in self.first_sites if machine.address in network]
-        narrowest = max(around, key=lambda network: network.prefixlen, default=None)
+        """The address in the range, or else the real address. None if neither leads to the machine's site."""
+        if (mapped := self.in_range(machine)) is not None:
+            return mapped
+        containing = [network for network in self.first_sites if machine.address in network]
+        narrowest = max(containing, key=lambda network: network.prefixlen, default=None)
         return machine.address if narrowest is not None and self.first_sites[narrowest] == machine.site else None
 
     @property
@@ -38,8 +41,8 @@ class Sites(Struct, frozen=True):
 
     def machines_at(self, address: IPv4Address) -> list[Machine]:
         """The machines that members can reach and that have this address, either at their site or in its range."""
-        plain = (Machine(site, address) for site in self.names)
-        return [each for each in plain if self.address_of(each) is not None] or [
+        candidates = (Machine(site, address) for site in self.names)
+        return [each for each in candidates if self.address_of(each) is not None] or [
             Machine(site, network[int(address) - int(mesh_range.network_address)])
             for (site, network), mesh_range in self.ranges.items()
             if address in mesh_range

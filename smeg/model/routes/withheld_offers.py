@@ -1,9 +1,7 @@
-"""The networks and the exit that a member is set to offer, but does not advertise at the moment, and the reasons.
+"""Serialises the annex that says which configured prefixes (*offers*) a member is not advertising now, and why.
 
-The member publishes them in an annex, so that `status` can tell its users why they are gone. IPv4 networks are mapped
-prefixes, and `::/0` stands for the exit.
-
-An exit that is in this annex and is advertised all the same is *impaired*: its users take it only as a last resort.
+With it, `status` on other nodes can explain a missing route. IPv4 subnets are IPv4-mapped prefixes, and `::/0` stands
+for the exit node. An exit node that is listed but still advertised is degraded, and is used only as a last resort.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""The settings that admins sign for a whole mesh, and which version counts when several admins have signed some.
+"""Reads the mesh-wide settings that admins sign, and merges concurrent versions.
 
-Two admins change the rules at once. `setting_versions.py` reads both versions, and `merged_state.py` decides between
-them. `settings_in_force.py` says what the versions that count mean.
+When two admins change the access rules concurrently, `setting_versions.py` reads the version vectors of both versions,
+and `merged_state.py` picks the winner. `settings_in_force.py` parses the winning values. `setting_kinds.py` lists all
+settings.
 """

@@ -1,11 +1,12 @@
-"""The names that admins give to members and to machines in shared networks, and the domains that they forward.
+"""Defines and looks up the DNS records that admins create for members and for hosts in shared subnets, and split DNS
+domains.
 
 Each host chooses the zone of its meshes (`dnsZone`). So the *key* of a name is written as in a zone file:
 
 | Key | Name |
 |---|---|
 | `wiki`, `*.web` | inside the mesh's zone: `wiki.home.smeg`, `*.web.home.smeg` |
-| `office.lan.`, `*.lab.example.org.` | outside it. A host uses such a name only if its owner has accepted the domain. |
+| `office.lan.`, `*.lab.example.org.` | external: used only if the host's owner has accepted the domain |
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ _MACHINE_LABEL = re.compile(r"[0-9]{1,3}(-[0-9]{1,3}){3}")
 
 
 class Machine(Struct, frozen=True):
-    """A machine in a shared network, with the address that it has there."""
+    """A host in a shared subnet: the subnet's named location, and the host's real address there."""
 
     site: str
     address: IPv4Address
@@ -47,13 +48,13 @@ class DnsServer(Struct, frozen=True):
 
 
 class Forwarding(Struct, frozen=True):
-    """The details of a forwarded domain that release 5 does not know. `forwardings.py` stores them."""
+    """The options of a split DNS domain that release 5 does not know. `forwardings.py` stores them."""
 
     port: int = DNS_PORT
     """The port of the first server."""
     second: DnsServer | None = None
     site: str = ""
-    """The site whose addresses are in the answers. If it is empty, the sites of the servers count."""
+    """The site to which the addresses in responses belong. If it is empty, the sites of the servers are used."""
 
 
 class DnsRecord(Struct, frozen=True):
@@ -65,7 +66,7 @@ class DnsRecord(Struct, frozen=True):
 
     @property
     def servers(self) -> tuple[DnsServer, ...]:
-        """The DNS servers of a forwarded domain, in the order in which they are asked."""
+        """The DNS servers of a split DNS domain, in the order in which they are asked."""
         first, second = DnsServer(self.target, self.forwarding.port), self.forwarding.second
         return (first,) if second is None else (first, second)
 
@@ -85,14 +86,14 @@ class DnsRecord(Struct, frozen=True):
 
 
 class DnsRecords:
-    """The names of one mesh."""
+    """The records of one mesh."""
 
     def __init__(self, names: Iterable[DnsRecord] = ()) -> None:
         self.by_key = {each.key: each for each in sorted(names, key=lambda each: each.key)}
 
     @cached_property
     def labels(self) -> Mapping[str, DnsRecord]:
-        """The names of a single label, which come before the aliases and names of members."""
+        """The single-label names, which take precedence over the aliases and names of members."""
         return {key: each for key, each in self.by_key.items() if "." not in key}
 
     @cached_property
@@ -105,30 +106,31 @@ class DnsRecords:
         return frozenset(parent for key in self.by_key for parent in with_parents(key.partition(".")[2]))
 
     def outside_domains(self) -> list[str]:
-        """The domains that count for the limit. `wiki.example.org` and `git.example.org` count as one."""
+        """The external domains, as counted against their limit. `wiki.example.org` and `git.example.org` count as
+        one."""
         return outermost(
             each.base.partition(".")[2] if each.is_exact and each.base.count(".") > 1 else each.base
             for each in self.outside
         )
 
     def covering(self, key: str) -> DnsRecord | None:
-        """The name with this key, or else the closest wildcard or forwarded domain above it."""
+        """The name with this key, or else the closest wildcard or split DNS domain above it."""
         if key in self.by_key:
             return self.by_key[key]
-        is_ordinary = True
+        may_match_wildcard = True
         for name in with_parents(key):
             label, _, parent = name.partition(".")
-            is_ordinary = is_ordinary and "_" not in label and not _MACHINE_LABEL.fullmatch(label)
-            if is_ordinary and WILDCARD + parent in self.by_key:
+            may_match_wildcard = may_match_wildcard and "_" not in label and not _MACHINE_LABEL.fullmatch(label)
+            if may_match_wildcard and WILDCARD + parent in self.by_key:
                 return self.by_key[WILDCARD + parent]
             if parent in self.by_key and self.by_key[parent].is_forwarded:
                 return self.by_key[parent]
         return None
 
     def forwarded(self, key: str) -> DnsRecord | None:
-        """The closest forwarded domain that contains this key."""
-        around = (self.by_key[each] for each in with_parents(key) if each in self.by_key)
-        return next((each for each in around if each.is_forwarded), None)
+        """The closest split DNS domain that contains this key."""
+        enclosing = (self.by_key[each] for each in with_parents(key) if each in self.by_key)
+        return next((each for each in enclosing if each.is_forwarded), None)
 
     def check_is_free(self, label: str, mesh_name: str, code: str = "name-taken") -> None:
         """Raises `LocalError` with this code if a member or a device cannot take the label."""
@@ -142,7 +144,7 @@ def full_name(key: str, mesh_zone: str) -> str:
 
 
 def key_of(text: str, mesh_labels: Collection[str], zone: str) -> str:
-    """The key of a name that somebody has typed. `mesh_labels` are the name and the id of the mesh, and `zone` is this
+    """The key of a name that a user has typed. `mesh_labels` are the name and the id of the mesh, and `zone` is this
     host's `dnsZone`. Raises `ValueError`, which says what is wrong."""
     text = text.strip()
     wildcard = WILDCARD if text.startswith(WILDCARD) else ""

@@ -1,4 +1,5 @@
-"""The annex in which a member says which version of the mesh's rules it enforces, or why it cannot."""
+"""Serialises the annex in which a member reports which version of the access rules (ACL) it enforces, or why it
+cannot."""
 
 from __future__ import annotations
 
@@ -26,31 +27,31 @@ Annexes = Mapping[NodeKey, Mapping[str, Annex]]
 
 
 class FallbackPolicy(Enum):
-    """The way a host filters while it cannot load the rules of its mesh."""
+    """How a host filters while it cannot load the rules of its mesh."""
 
     OPEN = auto()
     CLOSED = auto()
-    """It lets no member begin a connection."""
+    """No member may initiate a connection."""
     EARLIER_RULES = auto()
-    """It enforces the rules that it has loaded last, for the members that it knew then."""
+    """The last loaded rules still apply, to the members that were known then."""
     UNKNOWN = auto()
 
 
-_INSTEAD_OF_RULES = {
+_FALLBACK_PROBLEMS = {
     FallbackPolicy.OPEN: (RULES_OPEN, "allows all members"),
     FallbackPolicy.CLOSED: (RULES_CLOSED, "blocks all members"),
     FallbackPolicy.EARLIER_RULES: (RULES_OUTDATED, "still enforces earlier rules"),
     FallbackPolicy.UNKNOWN: (RULES_OPEN, "may allow all members"),
 }
-"""The kind of problem and the words for what a host does while it cannot load the rules."""
+"""The problem kind, and the phrase for its message."""
 
 
 def not_enforced(version: int, error: str, instead: FallbackPolicy) -> list[Problem]:
     """The problem, if any, after the rules of this version were to be loaded. In a mesh without rules, it is no problem
-    that a host lets in everybody."""
+    that a host allows everybody."""
     if not error or (not version and instead in (FallbackPolicy.OPEN, FallbackPolicy.UNKNOWN)):
         return []
-    kind, state = _INSTEAD_OF_RULES[instead]
+    kind, state = _FALLBACK_PROBLEMS[instead]
     failed = "load the mesh's access rules" if version else "change its nftables table"
     return [kind.problem(f"this host {state}, because it cannot {failed}: {error}", nft_remedy(error))]
 

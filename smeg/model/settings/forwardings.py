@@ -1,11 +1,10 @@
-"""The setting with the ports, second servers and sites of forwarded domains.
+"""Serialises the setting with the ports, second servers and sites of split DNS domains (*forwardings*), as compressed
+JSON.
 
-They are not in the setting with the names, because an admin of release 5 would drop them whenever it changes a name.
-That release passes this setting on unread, and keeps the change id of each decision. So each entry here names the
-decision to which it belongs, and ends when any admin decides again about the domain. Entries never change, so the
-versions of several admins are simply joined.
-
-The value is compressed JSON.
+They are not in the DNS records' setting (`name_merging.py`), because an admin on release 5 would drop them with every
+change. That release forwards this setting unread, and keeps the change id of each *decision* (the latest write to a
+name). So each entry here refers to its decision, and lapses when any admin writes that name again. Entries are
+immutable, so concurrent versions merge by set union.
 """
 
 from __future__ import annotations
@@ -43,20 +42,26 @@ class _Entry(Struct, omit_defaults=True):
 
 
 def merge_with_names(names: Sequence[ChangeVersion], forwardings: Sequence[ChangeVersion]) -> MergedNames:
-    """The arguments are the rivals of the two settings."""
-    merged = name_merging.merge(names, _joined(forwardings))
+    """Merge the DNS records with their forwardings. The arguments are the concurrent versions of the two settings."""
+    merged = name_merging.merge(names, _union(forwardings))
     is_readable = all(unpack(each.setting.value) is not None for each in forwardings)
     return replace(merged, is_complete=merged.is_complete and is_readable)
 
 
 def still_needed(names: MergedState, merged: MergedNames, forwardings: Sequence[ChangeVersion]) -> Forwardings:
-    """The entries whose decisions count, or have not arrived here yet."""
-    seen, counting = seen_in(names.versions), {(key, each.change) for key, each in merged.decisions.items()}
-    return {of: each for of, each in _joined(forwardings).items() if of in counting or not has_seen(seen, of[1])}
+    """The entries whose decisions are in force, or have not arrived here yet."""
+    seen, in_force = seen_in(names.versions), {(key, each.change) for key, each in merged.decisions.items()}
+    return {
+        entry_id: each
+        for entry_id, each in _union(forwardings).items()
+        if entry_id in in_force or not has_seen(seen, entry_id[1])
+    }
 
 
-def _joined(concurrent: Sequence[ChangeVersion]) -> Forwardings:
-    return {of: each for version in concurrent for of, each in (unpack(version.setting.value) or {}).items()}
+def _union(concurrent: Sequence[ChangeVersion]) -> Forwardings:
+    return {
+        entry_id: each for version in concurrent for entry_id, each in (unpack(version.setting.value) or {}).items()
+    }
 
 
 def pack(forwardings: Forwardings) -> bytes:

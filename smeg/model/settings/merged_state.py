@@ -1,12 +1,12 @@
-"""Which version of a setting counts when several admins have signed some. Every member computes this itself.
+"""Merges the versions of a mesh-wide setting: a multi-value register (CRDT) with a last-writer-wins tie-break.
 
-1. Only changes count, which people have made. A copy stands for its original, and is void when that is.
-2. A trial that has ended without a confirmation counts as never signed.
-3. A change replaces all that it has seen. The remaining ones are the *rivals*; usually there is one.
-4. Of several rivals the one that was signed last wins, but a time in the future loses.
+1. Only *changes* by admins compete. A *copy*, which a daemon re-signs for release 3, stands for its original change.
+2. A *trial* (a commit-confirmed change) that has timed out is ignored, as if it had never been signed.
+3. A change supersedes all changes in its version vector. The remaining ones are concurrent; usually there is one.
+4. Among concurrent changes the latest timestamp wins, but a timestamp in the future loses.
 
-The result depends only on the documents and on a `SettingsClock`. Admins sign what their clocks say about rivals and
-trials (`smeg.local.admin.setting_copies`), and from then on the clocks of the members do not matter.
+The result depends only on the documents and on a `SettingsClock`. Admins sign their clocks' verdicts on timestamps and
+trials (`smeg.local.admin.setting_copies`), after which the members' clocks no longer matter.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ NamedChange = tuple[str, ChangeId]
 
 
 class SettingsClock(Struct, frozen=True):
-    """The facts about settings that depend on this host's clock: see `smeg.membership.setting_timers`."""
+    """The inputs of the merge that depend on this host's clock, from `smeg.membership.setting_timers`."""
 
     lapsed: frozenset[NamedChange] = frozenset()
-    """Trials whose time is over."""
+    """Trials that have timed out."""
     in_future: frozenset[NamedChange] = frozenset()
     """Changes that were dated in the future when they arrived."""
     is_checked: bool = False
-    """Whether enough other members have told their time that `in_future` can be signed."""
+    """Whether enough other members have reported their time that `in_future` can be signed."""
     ahead: int = 0
     """Seconds by which this host's clock is ahead of most other members' clocks."""
 
@@ -44,11 +44,11 @@ NO_CLOCK = SettingsClock()
 
 
 class ChangeVersion(Struct, frozen=True):
-    """A change that no other one has replaced."""
+    """A change, with a signed version that carries its value."""
 
     change: SettingChange
     setting: Setting
-    """The highest version that stands for it."""
+    """The highest such version: the original or a copy."""
 
 
 class MergedState:
@@ -63,13 +63,13 @@ class MergedState:
         self._clock = clock
 
     def with_checked_times(self, in_future: dict[ChangeId, bool]) -> MergedState:
-        """The standing if admins had signed this about the times of changes, and this host's clock had no say."""
+        """The state if admins had signed these verdicts on timestamps, ignoring this host's clock."""
         other = MergedState(self.name, self.settings, self._removals, replace(self._clock, in_future=frozenset()))
         other.in_future = in_future
         return other
 
     def without_trials(self) -> MergedState:
-        """The standing once the present trials have lapsed."""
+        """The state once the current trials have timed out."""
         trials = {(self.name, id_) for id_, each in self.changes.items() if summary(each.setting).until}
         return MergedState(self.name, self.settings, self._removals, replace(self._clock, lapsed=frozenset(trials)))
 
@@ -84,7 +84,7 @@ class MergedState:
 
     @cached_property
     def changes(self) -> dict[ChangeId, ChangeVersion]:
-        """All changes of which a version is left."""
+        """All changes of which a version is still stored, superseded or not."""
         found: dict[ChangeId, ChangeVersion] = {}
         for version in self.versions:
             if (change := version.change) is None:
@@ -93,23 +93,23 @@ class MergedState:
             if known is None or known.change.at < change.at:
                 found[change.id] = ChangeVersion(change, version.setting)
             elif change.is_legacy:
-                # A copy keeps the estimate that its signer made.
+                # The vector of a release 3 change is an estimate. Join it with the estimate in the copy.
                 seen = highest([*known.change.seen.items(), *change.seen.items()])
                 found[change.id] = replace(known, change=replace(known.change, seen=seen))
         return found
 
     @cached_property
     def in_future(self) -> dict[ChangeId, bool]:
-        """The changes whose times admins have checked. A time is in the future if one of them says so."""
-        lineages = (each.setting.causal_context for each in self.versions if each.setting.causal_context is not None)
-        return dict(sorted(item for each in lineages for item in each.in_future.items() if item[0] in self.changes))
+        """Admins' signed verdicts on whether a change was dated in the future. One positive verdict suffices."""
+        contexts = (each.setting.causal_context for each in self.versions if each.setting.causal_context is not None)
+        return dict(sorted(item for each in contexts for item in each.in_future.items() if item[0] in self.changes))
 
     @cached_property
     def concurrent(self) -> list[ChangeVersion]:
-        """The winner comes first."""
-        counted = [each for each in self.changes.values() if not self._is_ended_trial(each)]
-        seen = highest(item for each in counted for item in each.change.seen.items())
-        concurrent = [each for each in counted if not has_seen(seen, each.change.id)]
+        """The changes that no other change supersedes, the winner first."""
+        candidates = [each for each in self.changes.values() if not self._is_ended_trial(each)]
+        seen = highest(item for each in candidates for item in each.change.seen.items())
+        concurrent = [each for each in candidates if not has_seen(seen, each.change.id)]
         if all(each.change.is_legacy for each in concurrent):
             return sorted(concurrent, key=lambda each: (each.change.number, each.change.hash), reverse=True)
         return sorted(concurrent, key=self._rank, reverse=True)
@@ -132,22 +132,26 @@ class MergedState:
 
     @property
     def setting(self) -> Setting | None:
-        """The version that counts. Its value is empty if admins have signed that the mesh has no such setting."""
+        """The version in force. Its value is empty if admins have signed that the mesh has no such setting."""
         if self.winner is not None:
             return self.winner.setting
         return next((each for each in self.settings if not each.value), None)
 
     @property
     def lost(self) -> list[ChangeVersion]:
-        """The changes that do not count, although nobody has replaced them knowingly."""
+        """The concurrent changes that lost to the winner, except trials and those with the same content."""
         summaries = [summary(each.setting) for each in self.concurrent]
         pairs = zip(self.concurrent, summaries, strict=True)
-        return [version for version, its in pairs if not its.until and its.content != summaries[0].content]
+        return [
+            version
+            for version, its_summary in pairs
+            if not its_summary.until and its_summary.content != summaries[0].content
+        ]
 
     @cached_property
     def disputed(self) -> int:
-        """The highest number that was signed without knowing of the winner, or of an earlier one. Up to there, a number
-        may mean different things to different admins."""
+        """The highest version number that was signed concurrently with the current or an earlier winner. Up to it, one
+        number may denote different values for different admins."""
         numbers = [each.causal_context.disputed for each in self.settings if each.causal_context is not None]
         numbers += [each.number for each in self.versions if each.is_void or self._is_concurrent_with_winner(each)]
         return max(numbers, default=0)
@@ -164,20 +168,22 @@ class MergedState:
     @property
     def is_legacy_compatible(self) -> bool:
         """Whether the highest number is that of the winner alone. Release 3 then comes to the same result."""
-        tops = [each for each in self.versions if each.number == self.highest_number]
+        highest_versions = [each for each in self.versions if each.number == self.highest_number]
         if self.winner is None:
-            return not any(each.setting.value for each in tops)
-        return self.highest_number > self.disputed and all(each.change_id == self.winner.change.id for each in tops)
+            return not any(each.setting.value for each in highest_versions)
+        return self.highest_number > self.disputed and all(
+            each.change_id == self.winner.change.id for each in highest_versions
+        )
 
 
 def merge_settings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, MergedState]:
-    """The standing of each setting, by its name."""
+    """The merged state of each setting, by name."""
     listed = list(documents)
     removals = [each for each in listed if isinstance(each, AdminChange) and not each.appoints]
     return {name: MergedState(name, settings, removals, clock) for name, settings in versions(listed).items()}
 
 
 def merged_state_of(name: str, documents: Iterable[AdminDocument]) -> MergedState:
-    """The standing of one setting, also if it was never signed."""
+    """The merged state of one setting, even if it was never signed."""
     relevant = (each for each in documents if not isinstance(each, SettingPart) or each.setting == name)
     return merge_settings(relevant).get(name) or MergedState(name, (), (), NO_CLOCK)

@@ -1,9 +1,9 @@
-"""The setting with the given names of a mesh. The versions of several admins are merged name by name.
+"""Serialises the setting with a mesh's DNS records, and merges concurrent versions name by name (a remove-wins map).
 
-A version has a *decision* for each name: where the name leads, or that it was removed. A decision stands until an admin
-who has seen it decides again. If several decisions about a name stand, a removal wins, and otherwise the later one.
+A version holds a *decision* for each name: its target, or a tombstone. A decision stays until an admin who has seen it
+overwrites it. Among concurrent decisions a tombstone wins, and otherwise the later one.
 
-The value is compressed JSON. It lists each admin and each target once, and the decisions refer to these lists.
+The value is compressed JSON. It lists each admin and each target once, and the decisions refer to these lists by index.
 """
 
 from __future__ import annotations
@@ -29,13 +29,13 @@ from smeg.untrusted_json import parse_json
 
 SETTING = "names"
 MAX_REMOVED = 256
-"""Removals that a version remembers, so that they win against the changes of an admin who was cut off."""
+"""Tombstones that a version keeps, so that they win against the changes of a partitioned admin."""
 MAX_UNPACKED = 1024 * 1024
 """In bytes."""
 _KEY_BYTES = 32
 _Index = Annotated[int, Meta(ge=0)]
 Forwardings = Mapping[tuple[str, ChangeId], Forwarding]
-"""By the key and the change of their decisions."""
+"""The options of split DNS domains, by the key and the change id of their decisions."""
 
 
 class Decision(Struct, frozen=True):
@@ -49,9 +49,9 @@ class Decision(Struct, frozen=True):
 
 class MergedNames(Struct, frozen=True):
     decisions: Mapping[str, Decision]
-    """The decision that counts for each key."""
+    """The winning decision for each key."""
     lost: frozenset[str]
-    """The keys for which another decision has lost."""
+    """The keys for which a different concurrent decision has lost."""
     is_complete: bool
     """False if a version could not be read."""
 
@@ -83,14 +83,14 @@ def names_in(decisions: Iterable[Decision]) -> DnsRecords:
 
 def merge(concurrent: Sequence[ChangeVersion], forwardings: Forwardings) -> MergedNames:
     versions = [(each.change, read) for each in concurrent if (read := unpack(each.setting.value)) is not None]
-    state: defaultdict[str, list[Decision]] = defaultdict(list)
+    surviving: defaultdict[str, list[Decision]] = defaultdict(list)
     for _, decisions in versions:
         for key, each in decisions.items():
-            if all(its.get(key) == each or not has_seen(change.seen, each.change) for change, its in versions):
-                state[key].append(_with_forwarding(each, forwardings))
-    won = {key: max(found, key=_rank) for key, found in state.items()}
-    lost = frozenset(key for key, found in state.items() if any(each.name != won[key].name for each in found))
-    return MergedNames(won, lost, is_complete=len(versions) == len(concurrent))
+            if all(theirs.get(key) == each or not has_seen(change.seen, each.change) for change, theirs in versions):
+                surviving[key].append(_with_forwarding(each, forwardings))
+    winners = {key: max(found, key=_rank) for key, found in surviving.items()}
+    lost = frozenset(key for key, found in surviving.items() if any(each.name != winners[key].name for each in found))
+    return MergedNames(winners, lost, is_complete=len(versions) == len(concurrent))
 
 
 def _with_forwarding(decision: Decision, forwardings: Forwardings) -> Decision:

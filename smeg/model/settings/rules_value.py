@@ -1,5 +1,7 @@
-"""The facts about a signed version of the rules that decide whether it counts. `smeg.rules.signed_rules` writes the
-value, and reads the rules in it."""
+"""Extracts from a signed version of the access rules (ACL) what the merge needs: a content hash and the trial deadline.
+
+A *trial* is a commit-confirmed change. `smeg.rules.signed_rules` writes the value, and parses the rules in it.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,7 @@ def end_of_trial(signed: int) -> int:
 
 
 def summary(setting: Setting) -> Summary:
-    """Settings other than the rules have no trials."""
+    """For other settings than the access rules, the content is the value, and there are no trials."""
     return _summary_of_rules(setting.value) if setting.name == SETTING else Summary(setting.value)
 
 
@@ -49,6 +51,6 @@ def _summary_of_rules(value: bytes) -> Summary:
                 rules = orjson.dumps([_LAST_LINE.sub("", text), names], option=orjson.OPT_SORT_KEYS)
                 return Summary(blake2b(rules).digest(), end_of_trial(until))
     except (zlib.error, ValueError, TypeError):
-        # These are no rules, or damaged ones, which allow nothing.
+        # The value is empty (no rules), or damaged (deny all).
         return Summary(value)
     return Summary(value)

@@ -1,4 +1,4 @@
-"""The lines that the settings of a mesh have in its history. `setting_kinds.py` says which function is for which kind.
+"""Builds the audit log lines for each kind of mesh-wide setting. `setting_kinds.py` maps the kinds to these functions.
 
 Each function gets the versions of one setting, the highest number first. Any admin can sign any value, so a value is
 shown only after it was read and checked.
@@ -28,7 +28,7 @@ class HistoryLine(Struct, frozen=True):
     signed_in: Setting
     detail: str
     about: bytes = b""
-    """The key of the member or device, or the beginning of a token's hash. If it is empty, the line is about the whole
+    """The key of the member or device, or the prefix of a token's hash. If it is empty, the line is about the whole
     mesh."""
     name: str = ""
     """The name of `about`, if that is no member."""
@@ -61,16 +61,16 @@ def of_tags(versions: Sequence[Setting], member_name: MemberName) -> Iterator[Hi
 
 
 def of_names(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
-    """A line for each decision that a version still has.
+    """A line for each write to a DNS record (a *decision*) that a stored version still contains.
 
     A version repeats the decisions of other admins, but does not prove who made them. So a line names the admin of a
     decision only if that admin has signed a version with it. Otherwise it names the first admin that has repeated it.
     """
-    holders: defaultdict[Decision, list[Setting]] = defaultdict(list)
+    containing: defaultdict[Decision, list[Setting]] = defaultdict(list)
     for version in reversed(versions):
         for decision in (unpack(version.value) or {}).values():
-            holders[decision].append(version)
-    for decision, found in holders.items():
+            containing[decision].append(version)
+    for decision, found in containing.items():
         (admin, number), detail = decision.change, _describe(decision, member_name)
         if original := next((each for each in found if each.by == admin), None):
             yield HistoryLine(original, detail, change=(decision.at, number))
@@ -79,16 +79,17 @@ def of_names(versions: Sequence[Setting], member_name: MemberName) -> Iterator[H
 
 
 def _describe(decision: Decision, member_name: MemberName) -> str:
-    name, given = decision.key.removesuffix("."), decision.name
-    if given is None:
+    name, record = decision.key.removesuffix("."), decision.name
+    if record is None:
         return f"{name} is removed"
-    target = given.target
+    target = record.target
     place = f"{target.address} at {target.site}" if isinstance(target, Machine) else member_name(target)
-    return f"{name} is forwarded to {place}" if given.is_forwarded else f"{name} leads to {place}"
+    return f"{name} is forwarded to {place}" if record.is_forwarded else f"{name} leads to {place}"
 
 
 def of_forwardings(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
-    """A line for each entry, from the oldest version that the admin of the entry has signed."""
+    """A line for the options of each split DNS domain, from the oldest version that the admin of the entry has
+    signed."""
     lines = {}
     for version in versions:
         for (key, change), each in (forwardings.unpack(version.value) or {}).items():

@@ -1,14 +1,14 @@
-"""The kinds of settings that admins sign for a whole mesh. Each kind is declared here, and nowhere else is a list.
+"""Declares the kinds of mesh-wide settings that admins sign, each with its merge policy. This is the only such list.
 
 A new kind takes three things. `smeg/model/addressing/ipv4.py` and `smeg/local/admin/ipv4_setting.py` are the smallest
 example.
 
 1. A module with the name of the setting, and a function that reads its value. Each actor that gets `FactsChanged` finds
-   the version that counts in `facts.settings.state(NAME).setting`.
-2. A row in `KINDS`. It gives the setting its merge, its lines in the history, and its message about a lost change.
+   the winning version in `facts.settings.merged_state(NAME).setting`.
+2. A row in `KINDS`. It sets the merge policy, the audit log lines, and the message about a lost change.
 3. A command that signs it with `context.settings.change`.
 
-Older releases store a setting that they do not know, and pass it on.
+Older releases store and forward a setting that they do not know.
 """
 
 from __future__ import annotations
@@ -39,18 +39,18 @@ MergedStates = Mapping[str, MergedState]
 
 
 class MergePolicy(Enum):
-    """What counts if admins have changed a setting without knowing of each other."""
+    """How concurrent changes of a setting are merged."""
 
     LATEST_WINS = auto()
-    """Members check the times of the changes, and an admin signs a copy of the winner for release 3."""
+    """Last writer wins. Members check the timestamps, and an admin signs a copy of the winner for release 3."""
     ITEM_BY_ITEM = auto()
-    """Each member merges the rivals when it reads the setting."""
+    """Each member merges the concurrent versions when it reads the setting."""
     ANY_VERSION = auto()
-    """The setting counts as soon as it exists."""
+    """The setting takes effect as soon as it exists."""
 
 
 class Importance(Enum):
-    """It decides which settings stay valid if their admin is removed, and the removal has no room for all."""
+    """When an admin is removed, its settings are listed as still valid in this order, as far as they fit."""
 
     WHOLE_MESH = auto()
     REVOCATION = auto()
@@ -66,14 +66,14 @@ class MeshAndSigners(Struct, frozen=True):
 
 class SettingKind(Struct, frozen=True, kw_only=True):
     name: str
-    """The name of the setting. If it ends with a colon, it is the beginning of the names of many settings."""
+    """The name of the setting. If it ends with a colon, it is the common prefix of many settings' names."""
     merge: MergePolicy
     merged_for_release_3: Callable[[MergedStates, MeshAndSigners], Iterable[tuple[MergedState, bytes]]] | None = None
     """Returns the values that an admin has to sign, because release 3 reads this kind but does not merge it."""
     conflict: Callable[[MergedStates, MeshAndSigners], Problem | None] | None
     """Tells admins in `status` that a change has lost. None if no change can lose."""
     event: str
-    """The field `what` of its lines in the history."""
+    """The field `what` of its lines in the audit log."""
     history: Callable[[Sequence[Setting], MemberName], Iterable[HistoryLine]] = setting_history.by_number
     """Gets the versions of one setting, the highest number first."""
     importance: Importance
@@ -82,7 +82,7 @@ class SettingKind(Struct, frozen=True, kw_only=True):
 def _lost_version(
     name: str, subject: str, kind: ProblemKind, merged_states: MergedStates, mesh: MeshAndSigners
 ) -> Problem | None:
-    """The conflict of any setting with `MergePolicy.LATEST_WINS`. `subject` is what people call the setting."""
+    """The conflict of any setting with `MergePolicy.LATEST_WINS`. `subject` is what users call the setting."""
     state = merged_states.get(name)
     if state is None or not state.lost:
         return None
@@ -102,8 +102,8 @@ def _tags_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Problem
     ]
     if not overruled:
         return None
-    named = listed(overruled)
-    message = f"in {mesh.name}, one admin granted a tag while another revoked it, so it is revoked: {named}"
+    names = listed(overruled)
+    message = f"in {mesh.name}, one admin granted a tag while another revoked it, so it is revoked: {names}"
     return TAGS_CONFLICT.problem(message)
 
 
@@ -120,8 +120,8 @@ def _names_conflict(merged_states: MergedStates, mesh: MeshAndSigners) -> Proble
     )
     if not (lost := forwardings.merge_with_names(*concurrent).lost):
         return None
-    named = listed([key.removesuffix(".") for key in lost])
-    message = f"in {mesh.name}, admins changed {named} concurrently, so one change is not in force"
+    names = listed([key.removesuffix(".") for key in lost])
+    message = f"in {mesh.name}, admins changed {names} concurrently, so one change is not in force"
     return NAMES_CONFLICT.problem(message)
 
 
@@ -180,7 +180,6 @@ KINDS = (
     ),
 )
 LAST_WRITER_WINS = tuple(kind.name for kind in KINDS if kind.merge is MergePolicy.LATEST_WINS)
-"""The settings for which times matter."""
 _BY_NAME = {kind.name: kind for kind in KINDS}
 
 

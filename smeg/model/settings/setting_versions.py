@@ -1,44 +1,44 @@
-"""Reads the signed versions of one setting as the changes that people have made. `merged_state.py` picks the winner.
+"""Maps the signed versions of one setting to the admins' changes and their version vectors, for `merged_state.py`.
 
-A *version* is a signed value with a number, which is higher than all numbers that its signer knew. Numbers cannot say
-which version replaces which: admins who are cut off from each other count on separately, and daemons also sign old
-values again with new numbers. So each version is read as two things.
+A *version* is a signed value with a number above all numbers that its signer knew. Numbers alone do not order versions
+causally: partitioned admins count on independently, and daemons re-sign old values under new numbers. So each version
+is read as two things:
 
-- The *change* that it stands for (`Version.change`). A change is an act of a person. Its id is the admin's certificate
-  and the number under which it was signed first. It lists the changes that it has *seen*, as the highest number of each
-  admin, and replaces exactly those.
-- The changes that its signer *knew* (`Version.signer_vector`). This replaces nothing, but it can end a trial.
+- The *change* that it stands for (`Version.change`), identified by the admin's certificate and the number under which
+  it was first signed. A change supersedes exactly the changes in its version vector (`seen`).
+- The version vector of its signer (`Version.signer_vector`). This supersedes nothing, but can end a *trial* (a
+  commit-confirmed change).
 
 | The version | stands for |
 |---|---|
-| was signed for a person | a new change |
+| was signed on an admin's command | a new change |
 | is a *copy*, which a daemon signs to give the winner the highest number for release 3 | the original change |
 | is a copy of a change that the removal of an admin has undone | nothing: it is *void* |
-| is a copy that says "no setting", or has the merged tags of several changes | nothing |
-| is from release 3, and ends a trial | the change whose rules it brings back, like a copy |
-| is any other version from release 3 | a new change, with an estimate of what it has seen |
+| is a copy with an empty value, or with the merged tags of several changes | nothing |
+| is from release 3, and rolls back a trial | the change whose value it restores, like a copy |
+| is any other version from release 3 | a new change, with an estimated version vector |
 
-An example with the admins Ann and Bob, who are cut off from each other after the first line:
+An example with the admins Ann and Bob, who are partitioned after the first line:
 
-| Version | Signed by | Stands for | That change has seen | The signer knew |
+| Version | Signed by | Stands for | Vector of that change | Vector of the signer |
 |---|---|---|---|---|
-| 1 | Ann | Ann 1 | nothing | nothing |
+| 1 | Ann | Ann 1 | empty | empty |
 | 2 | Ann | Ann 2 | Ann 1 | Ann 1 |
 | 2 | Bob, later | Bob 2 | Ann 1 | Ann 1 |
 | 3 | Ann's daemon, when Bob's version has reached it | Bob 2 | Ann 1 | Ann 2, Bob 2 |
 | 3 | Bob, who has still heard nothing | Bob 3 | Ann 1, Bob 2 | Ann 1, Bob 2 |
 
-Bob 3 replaces Bob 2, and so also the copy with the same number as itself. No change has seen Ann 2, so Ann 2 stays a
-rival, and is reported as lost. If the copy counted as a change, it would hide that loss and compete with Bob 3.
+Bob 3 supersedes Bob 2, and so also its copy. No change has seen Ann 2, so Ann 2 stays concurrent, and is reported as
+lost. If the copy counted as a change, it would hide that loss and compete with Bob 3.
 
-Since release 4, a version says all this in its `causal_context`. Release 3 writes no lineage, so two things are
-estimated:
+Release 3 writes no `causal_context`, so two things are estimated for its versions:
 
-1. What its change has seen (`_legacy_change`): its admin's earlier numbers, and all versions with lower numbers. But if
-   its admin also has the number before, or a later one, the number does not show that it has heard from other admins.
-   Then it has not seen those versions with a lineage that were signed after it.
-2. Whether it ends a trial (`_end_of_trial`): it does if the number before is a trial, and it is no trial itself and has
-   other rules. With the same rules it is a person's confirmation. If no version has a lineage, this is not asked.
+1. The vector (`_legacy_change`): the admin's earlier numbers, and all versions with lower numbers. If the admin also
+   signed the preceding number or a later one, it may have been partitioned. Then the vector omits the versions that
+   have a context and a later timestamp.
+2. Whether it rolls back a trial (`_end_of_trial`): it does if the preceding number is a trial, and it is no trial
+   itself and has other content. With the same content it is a confirmation. This is skipped if no version has a
+   context.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ class Version(Struct, frozen=True):
     change: SettingChange | None
     """None if it is a copy of no single change, or a void one."""
     signer_vector: VersionVector
-    """The changes that its signer knew. For a copy these are more than its original has seen."""
+    """The changes that its signer knew. For a copy, these are more than the original's vector has."""
     is_void: bool = False
 
     @property
@@ -79,7 +79,7 @@ class Version(Struct, frozen=True):
 def read_versions(settings: Sequence[Setting], removals: Collection[AdminChange]) -> list[Version]:
     """`settings` are the versions of one setting, the highest number first. The result has the same order."""
     versions: list[Version] = []
-    # Among versions of release 3 alone, its own order holds. No admin may be there to sign a copy.
+    # If all versions are from release 3, keep its ordering: there may be no admin online to sign a copy.
     is_mixed = any(each.causal_context is not None for each in settings)
     for setting in reversed(settings):
         causal_context = setting.causal_context
@@ -97,8 +97,8 @@ def read_versions(settings: Sequence[Setting], removals: Collection[AdminChange]
 
 
 def seen_in(versions: Iterable[Version]) -> dict[bytes, int]:
-    """Everything that somebody has seen who knows these versions. A copy adds only its original: its signer may have
-    lost a change that has not arrived here yet."""
+    """The version vector of a node that knows these versions. A copy adds only its original: its signer may know a
+    losing change that has not arrived here yet."""
     ids: list[ChangeId] = []
     for version in versions:
         if version.change is not None:
@@ -109,7 +109,7 @@ def seen_in(versions: Iterable[Version]) -> dict[bytes, int]:
 
 
 def highest(ids: Iterable[ChangeId]) -> dict[bytes, int]:
-    """The highest number of each admin."""
+    """Join change ids into a version vector: the highest number of each admin."""
     return dict(sorted(ids))
 
 
@@ -122,10 +122,10 @@ def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Col
     """Whether the removal of an admin has undone this change, of which only a copy may be left.
 
     An admin's later versions replace its earlier ones, and release 3 does not list those as still valid. But only the
-    last things that an admin did can be undone. So the change also counts if a later one of that admin does.
+    last things that an admin did can be undone. So the change is also valid if a later one of that admin is.
     """
-    about = [each for each in removals if _admin_key(each.admin) == original.admin]
-    if not about or any(original.hash in each.still_valid for each in about):
+    of_its_admin = [each for each in removals if _admin_key(each.admin) == original.admin]
+    if not of_its_admin or any(original.hash in each.still_valid for each in of_its_admin):
         return False
     later = (each for each in settings if each.by == original.by and each.version >= original.number)
     return not any(each.made_at >= original.at for each in later)
@@ -133,7 +133,7 @@ def _is_void(original: SettingChange, settings: Sequence[Setting], removals: Col
 
 @lru_cache(maxsize=64)
 def _admin_key(certificate: bytes) -> bytes:
-    """The ledger has checked the certificate."""
+    """The key in an admin certificate that the document store has already verified."""
     return parse(certificate)[1].signer("key")
 
 
@@ -141,21 +141,21 @@ def _admin_key(certificate: bytes) -> bytes:
 
 
 def _legacy_change(setting: Setting, lower: Sequence[Version], settings: Sequence[Setting]) -> Version:
-    """The first estimate in the description of this module. `lower` are the versions with lower numbers."""
+    """Estimate 1 of the module docstring. `lower` are the versions with lower numbers."""
     others = (each for each in settings if each.by == setting.by and each is not setting)
-    may_be_cut_off = any(each.version >= setting.version - 1 for each in others)
-    seen = _legacy_vector(setting.by, setting.version, lower, setting.at if may_be_cut_off else None)
+    may_be_partitioned = any(each.version >= setting.version - 1 for each in others)
+    seen = _legacy_vector(setting.by, setting.version, lower, setting.at if may_be_partitioned else None)
     return Version(setting, _original(setting, seen), seen)
 
 
 def _legacy_vector(by: bytes, number: int, lower: Sequence[Version], until: int | None) -> VersionVector:
-    """`until` leaves out the versions with a lineage that were signed after this time."""
+    """`until` leaves out the versions with a causal context that were signed after this time."""
     known = [each for each in lower if until is None or each.setting.causal_context is None or each.setting.at <= until]
     return highest([*seen_in(known).items(), (by, max(0, number - 1))])
 
 
 def _end_of_trial(setting: Setting, lower: Sequence[Version]) -> Version | None:
-    """The second estimate in the description of this module. None if the version is a change of its own."""
+    """Estimate 2 of the module docstring. None if the version is a change of its own."""
     before = [each for each in lower if each.number == setting.version - 1]
     # Of several versions with that number, its admin has most likely continued from its own.
     before = [each for each in before if each.setting.by == setting.by] or before

@@ -1,5 +1,7 @@
-"""The meaning of the settings that admins have signed for a mesh. It is the part of `MeshFacts` that stays the same
-object when members and annexes change."""
+"""Merges and parses the mesh-wide settings that admins have signed, lazily and with caching.
+
+This is the part of `MeshFacts` that stays the same object when members and annexes change.
+"""
 
 from __future__ import annotations
 
@@ -22,10 +24,10 @@ from smeg.model.storage.manifest import Loss
 class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
     mesh: str
     documents: Mapping[NodeKey, AdminDocument]
-    """All that admins have signed, not only the settings."""
+    """All admin documents, not only the settings."""
     clock: SettingsClock
     loss: Loss | None = None
-    """Set while this node lacks documents that it has had."""
+    """Set while this node lacks documents that its database has lost."""
 
     @cached_property
     def merged_states(self) -> Mapping[str, MergedState]:
@@ -33,7 +35,7 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
         return merge_settings(self.documents.values(), self.clock)
 
     def merged_state(self, name: str) -> MergedState:
-        """The standing of one setting, also if it was never signed."""
+        """The merged state of one setting, even if it was never signed."""
         return self.merged_states.get(name) or MergedState(name, (), (), self.clock)
 
     @property
@@ -42,7 +44,7 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
 
     @property
     def are_rules_lost(self) -> bool:
-        """Whether `rules` must not be used. This host then denies all connections."""
+        """Whether the access rules (`rules`) must not be used. This host then denies all connections."""
         return self.loss is not None and self.loss.denies
 
     def check_rules_known(self, mesh_name: str) -> None:
@@ -52,7 +54,7 @@ class SettingsInForce(Struct, frozen=True, eq=False, dict=True):
 
     @cached_property
     def ipv4(self) -> ipv4.MeshNetwork:
-        """This host's clock has no say, because members with different networks could not reach each other."""
+        """The merge ignores this host's clock, because members with different networks could not reach each other."""
         return ipv4.read_network(self.mesh, merged_state_of(ipv4.SETTING, self.documents.values()).setting)
 
     @cached_property

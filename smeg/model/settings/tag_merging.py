@@ -1,8 +1,12 @@
-"""Merges the tags that several admins have signed for one member, tag by tag. Taking away wins.
+"""Merges concurrent versions of one member's tags, tag by tag, as a remove-wins set (CRDT).
 
-A version lists the member's tags, and those that were taken away. For each of them it names the changes that last gave
-or took it, unless that is the version itself. Such a decision stands until an admin who has seen it decides again.
-Release 3 reads only the list of tags, and its versions count as giving each of them anew.
+A version lists the granted tags (`given`) and tombstones for the revoked ones (`taken`). For each tag it names the
+changes that last granted or revoked it (*decisions*), unless that is the version itself. A decision stays until an
+admin who has seen it overwrites it. Release 3 reads only the granted tags, and its versions count as granting each
+anew.
+
+`admission_id` (`entrance` in the JSON) ties the tags to one membership. It is the hash of the member's invitation, if
+any.
 """
 
 from __future__ import annotations
@@ -19,9 +23,9 @@ from smeg.model.settings.merged_state import ChangeVersion
 from smeg.untrusted_json import parse_json
 
 MAX_TAKEN = 64
-"""Tags that a version remembers as taken away."""
+"""Tombstones that a version keeps."""
 _INVITATION: ChangeId = (b"", 0)
-"""Stands for the invitation, which everybody has seen."""
+"""The change id for tags from the invitation. Every version vector includes it."""
 Decisions = Mapping[str, frozenset[ChangeId]]
 """By tag: the changes that have decided about it."""
 
@@ -30,7 +34,7 @@ class MergedTags(Struct, frozen=True):
     given: Decisions
     taken: Decisions
     overruled: frozenset[str] = frozenset()
-    """Tags that one admin has given while another took them away."""
+    """Tags that one admin has granted while another concurrently revoked them."""
 
     @classmethod
     def of_invitation(cls, tags: Iterable[str]) -> MergedTags:
@@ -51,7 +55,7 @@ class MergedTags(Struct, frozen=True):
 
 
 def write_tags(tags: Iterable[str], admission_id: bytes | None, **more: object) -> bytes:
-    """The value of a setting. `admission_id` is the hash of the invitation with which the member came in, if any."""
+    """The value of a setting with these tags."""
     return orjson.dumps({"tags": sorted(tags), "entrance": base32(admission_id or b""), **more})
 
 
@@ -73,9 +77,9 @@ def signed_tags(value: bytes) -> frozenset[str]:
 
 
 def merge(concurrent: Sequence[ChangeVersion], admission_id: bytes | None) -> MergedTags | None:
-    """The tags by all changes that no other one has replaced. None if none of them is about this membership."""
+    """Merge the concurrent versions. None if none of them is about this membership."""
     if all(each.change.is_legacy for each in concurrent):
-        # No admin may be there to tell release 3 the result of a merge.
+        # Follow release 3, which uses only the winner: there may be no admin online to sign a merge for it.
         concurrent = concurrent[:1]
     contents = ((each.change, _content(each.setting.value, admission_id)) for each in concurrent)
     versions = [(change, _read(change, content)) for change, content in contents if content is not None]
@@ -83,22 +87,24 @@ def merge(concurrent: Sequence[ChangeVersion], admission_id: bytes | None) -> Me
         return versions[0][1] if versions else None
     given = _surviving_decisions([(change, each.given) for change, each in versions])
     taken = _surviving_decisions([(change, each.taken) for change, each in versions])
-    old = {change.id for change, _ in versions if change.is_legacy}
-    overruled = frozenset(tag for tag in taken if given.get(tag, frozenset()) - old)
+    legacy = {change.id for change, _ in versions if change.is_legacy}
+    overruled = frozenset(tag for tag in taken if given.get(tag, frozenset()) - legacy)
     return MergedTags({tag: ids for tag, ids in given.items() if tag not in taken}, taken, overruled)
 
 
 def _surviving_decisions(versions: Sequence[tuple[SettingChange, Decisions]]) -> Decisions:
     """The decisions that each version either repeats or has not seen."""
 
-    def stands(tag: str, decision: ChangeId) -> bool:
-        return all(decision in its.get(tag, ()) or not has_seen(change.seen, decision) for change, its in versions)
+    def survives(tag: str, decision: ChangeId) -> bool:
+        return all(
+            decision in theirs.get(tag, ()) or not has_seen(change.seen, decision) for change, theirs in versions
+        )
 
     found: dict[str, frozenset[ChangeId]] = {}
     for _, decisions in versions:
         for tag, ids in decisions.items():
-            if state := frozenset(each for each in ids if stands(tag, each)):
-                found[tag] = found.get(tag, frozenset()) | state
+            if surviving := frozenset(each for each in ids if survives(tag, each)):
+                found[tag] = found.get(tag, frozenset()) | surviving
     return found
 
 
@@ -124,7 +130,7 @@ def _read(change: SettingChange, content: Mapping[str, Any]) -> MergedTags:
 
 
 def _texts(items: object) -> frozenset[str]:
-    """Texts with control characters are left out, because tags are shown to people."""
+    """Texts with control characters are left out, because tags are shown to users."""
     listed = items if isinstance(items, list) else ()
     return frozenset(each for each in listed if isinstance(each, str) and each.isprintable())
 

@@ -1,13 +1,13 @@
-"""The tags of members, such as `server`, by which rules name them.
+"""Derives the tags of members and devices, such as `server`, to which the access rules (ACL) refer.
 
-Only admins give tags. They sign them as settings of the mesh, for a member or for everybody who joins with an
-invitation. So a change counts at once, whether the member is up or not. A member that was evicted and is invited again
-has only the tags of its new invitation.
+Admins sign tags as mesh-wide settings, for one member or for everybody who joins with an invitation. So a change takes
+effect at once, even while the member is offline. An evicted member that rejoins has only the tags of its new
+invitation.
 
-The tags of a device are signed for its key, the peer that has added it, and the time of that. So they count neither for
+A device's tags are bound to its key, to the peer that added it, and to the time of adding. So they apply neither under
 another peer that lists the same key, nor after the device is removed and added again.
 
-If admins change a member's tags without knowing of each other, `tag_merging` decides about each tag.
+`tag_merging.py` merges concurrent changes.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from smeg.model.settings.merged_state import MergedState
 from smeg.model.settings.tag_merging import MergedTags, merge, read_tags, write_tags
 
 PREFIX = "tags:"
-"""The beginning of the names of all settings with tags."""
+"""The prefix of the names of all settings with tags."""
 _OF_DEVICE = PREFIX + "device:"
 _OF_INVITATION = PREFIX + "invitation:"
 MAX_TAGS = 32
@@ -58,7 +58,7 @@ def is_of_device(setting: str) -> bool:
 
 
 def device_admission_id(client: StaticClient) -> bytes:
-    """For a device, this takes the place of a member's invitation."""
+    """Identifies one addition of a device, as the invitation's hash identifies one membership."""
     return str(client.expires if client.details is None else client.details.added).encode()
 
 
@@ -73,8 +73,8 @@ def tags_of_device(peer: NodeKey, client: StaticClient, settings: Mapping[str, M
 
 
 def owner_of(setting: str) -> bytes:
-    """The key of the member whose tags a setting has, that of a device's peer, or the beginning of the invitation's
-    hash. Empty for other settings."""
+    """The key of the member whose tags a setting has, that of a device's peer, or the prefix of the invitation's hash.
+    Empty for other settings."""
     if not setting.startswith(PREFIX):
         return b""
     kind, _, text = setting.removeprefix(PREFIX).rpartition(":")
@@ -91,7 +91,7 @@ def value(tags: Iterable[str]) -> bytes:
 
 
 def checked(tags: Iterable[object]) -> frozenset[str]:
-    """Tags that somebody has typed, as DNS labels. Raises `LocalError` if any of these cannot be a tag."""
+    """Normalise tags from user input to DNS labels. Raises `LocalError` if any of these cannot be a tag."""
     found = frozenset(label_or_text(str(tag)) for tag in tags)
     for tag in found:
         if not is_label(tag):
@@ -105,9 +105,10 @@ def checked(tags: Iterable[object]) -> frozenset[str]:
 
 
 def changed(before: Iterable[str], named: frozenset[str], revoke: bool) -> frozenset[str]:
-    """A member's tags after `named` ones are given or taken away. Raises `LocalError`.
+    """A member's tags after `named` ones are granted or revoked. Raises `LocalError`.
 
-    Release 3 signed tags beyond ASCII as they were typed, and no rule matches those. They go when they are named.
+    Release 3 signed tags beyond ASCII as they were typed, and no rule matches those. Naming one removes its old
+    spelling.
     """
     others = frozenset(tag for tag in before if label_or_text(tag) not in named)
     return others if revoke else _limited(others | named)
@@ -120,7 +121,7 @@ def _limited(tags: frozenset[str]) -> frozenset[str]:
 
 
 def merged_tags(member: Member, settings: Mapping[str, MergedState]) -> MergedTags:
-    """A member's own tags count instead of those of its invitation."""
+    """The member's own tags if it has any setting, and otherwise those of its invitation."""
     admission_id = member.certified.joined_with
     own = settings.get(of_member(member.key))
     if own is not None and (found := merge(own.concurrent, admission_id)) is not None:
@@ -154,7 +155,7 @@ def of_members(
 
 
 def overruled(member: Member, state: MergedState) -> frozenset[str]:
-    """The tags that one admin has given to a member while another took them away."""
+    """The tags that one admin has granted to a member while another concurrently revoked them."""
     found = merge(state.concurrent, member.certified.joined_with)
     return found.overruled if found is not None else NONE
 

@@ -1,1 +1,1 @@
-"""The data that is stored on disk for a mesh."""
+"""Defines the values that are stored on disk for a mesh. `smeg.edges.disk` reads and writes them."""

@@ -1,5 +1,7 @@
-"""The manifest of a mesh: what this node's database has to contain. It is stored outside the database, so it shows what
-an accident has destroyed. `smeg/membership/recovery.py` keeps it up to date."""
+"""Defines the manifest of a mesh: the list of admin documents that this node's database must contain.
+
+It is stored outside the database, so it reveals lost documents. `smeg/membership/recovery.py` keeps it up to date.
+"""
 
 from __future__ import annotations
 
@@ -33,23 +35,23 @@ class ManifestEntry(Struct, frozen=True, array_like=True):
     serial: int
     topic: Topic
     token: TokenSummary | None = None
-    """The document is no longer needed when this token is retired."""
+    """The document is no longer needed once this expired token is garbage-collected."""
 
 
 class Manifest(Struct, frozen=True, rename="camel"):
     entries: tuple[ManifestEntry, ...] | None = None
     """None if none were recorded: releases 1 to 6 write no manifest."""
     rules_version: int = 0
-    """The highest version of the rules that this node has ever had."""
+    """The highest version of the access rules (ACL) that this node has ever had."""
     has_rules: bool = False
     was_damaged: bool = False
-    """Whether the database has lost documents, and this node has not had all those of an intact member since."""
+    """Whether the database has lost documents, and the replica has not matched an intact member's since."""
     tokens_since: int = 0
     """When the user last accepted a loss, in seconds since 1970. This node refuses tokens that are older."""
 
 
 class Loss(Struct, frozen=True):
-    """Documents that this node has had, and lacks now. It admits nobody meanwhile."""
+    """Documents that this node's database has lost. The node admits nobody until they are recovered."""
 
     topics: tuple[Topic, ...] | None
     """None if it is not known what was lost. Empty if only other documents than those of admins may be missing."""

@@ -1,4 +1,4 @@
-"""The data that is kept on disk for one mesh, as a value. `edges.disk` reads and writes it."""
+"""Defines the persistent state of one mesh as a value. `smeg.edges.disk` reads and writes it."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ class StoredMesh:
     """This node's own chain of certificates as signed bytes, beginning with the one that the root key signed."""
     contacts: tuple[Contact, ...] = ()
     root_seed: Secret | None = field(default=None, repr=False)
-    """Only on the node where the mesh was made, until its owner moves the key away."""
+    """Only on the node that created the mesh, until its owner moves the key away."""
     admin_seed: Secret | None = field(default=None, repr=False)
     documents: tuple[bytes, ...] = field(default=(), repr=False)
     """All signed documents that are known: this node's own and those of others."""
     statics: tuple[StaticClient, ...] = ()
-    """Static clients that this node vouches for."""
+    """The devices (WireGuard clients without a daemon) that this peer has added."""
     profile: NodeProfile = BLANK
     """The description of this node in this mesh, by its user."""
     planned: PlannedKey | None = None
@@ -48,8 +48,7 @@ class StoredMesh:
     former: KeptKey | None = None
     """The key that `wireguard` has replaced."""
     worked: tuple[Endpoint, ...] = ()
-    """Endpoints at which WireGuard answered after other endpoints had not, the latest first. They have a file of their
-    own."""
+    """Endpoints at which WireGuard responded after others had failed, the latest first. They have their own file."""
     restored: int = 0
     """When this was last restored from a backup, in seconds since 1970. 0 if never."""
     stale: bool = False
@@ -57,17 +56,17 @@ class StoredMesh:
     dead_since: tuple[tuple[bytes, int], ...] = ()
     """The first 8 bytes of the key of each dead member, and since when it is dead in seconds since 1970."""
     expired_devices: tuple[tuple[int, bytes], ...] = ()
-    """The expiry and the WireGuard key of each device that this node has seen expire as its spare."""
+    """The expiry and the WireGuard key of each device that this node has seen expire as its backup peer."""
     known_at: tuple[Endpoint, ...] = ()
     """The gossip endpoints that this node had when it last heard a member. Empty if it still has all of them."""
     witnessed_deaths: tuple[bytes, ...] = ()
-    """The first 8 bytes of the keys of those in `dead_since` that this node saw alive until about that time."""
+    """The key prefixes in `dead_since` whose failure this node observed itself, so that the time is accurate."""
     manifest: Manifest = field(default=Manifest(), repr=False, compare=False)
     """As it was when the mesh was loaded. It has a file of its own, which only `SaveManifest` changes."""
 
 
 class EndedMesh(Struct, frozen=True):
-    """A mesh that has ended on this node without a command of its user: by an eviction, for example."""
+    """A membership of this node that ended without its user's command, for example by an eviction."""
 
     mesh: str
     problem: Problem

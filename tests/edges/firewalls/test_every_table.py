@@ -24,7 +24,7 @@ import json, sys
 from pathlib import Path
 from smeg.edges.host_setup.tables import Tables, fallback_filtering
 from smeg.host.rules_filter import open_filter, rules_filter
-from smeg.model.settings.enforced_rules import Instead
+from smeg.model.settings.enforced_rules import FallbackPolicy
 from smeg.rules.access import targets
 from smeg.rules.senders import senders
 from smeg.rules.signed_rules import check
@@ -34,7 +34,7 @@ from tests.rules.entities import ENTITIES, MESH, RANGE, key
 everything_at_once_is_set_up(Path(sys.argv[1]))
 
 tables = Tables()
-assert tables.ensure_rules("smeg-x", None) == "" and fallback_filtering("smeg-x") is Instead.CLOSED
+assert tables.ensure_rules("smeg-x", None) == "" and fallback_filtering("smeg-x") is FallbackPolicy.CLOSED
 assert tables.ensure_rules("smeg-x", open_filter("smeg-x")) == ""
 ports = ["icmp", "ssh", "53/udp", "20-30"]
 allow = [{"from": ["ada", "site:office"], "to": ["all"], "ports": ports}, {"from": ["bo"], "to": ["internet"]}]

@@ -27,7 +27,7 @@ RULES = """
 import os
 from smeg.edges.host_setup.tables import Tables, fallback_filtering
 from smeg.host.rules_filter import open_filter, rules_filter
-from smeg.model.settings.enforced_rules import Instead
+from smeg.model.settings.enforced_rules import FallbackPolicy
 from smeg.rules.access import Target
 
 def after_a_refusal(tables):
@@ -37,15 +37,15 @@ def after_a_refusal(tables):
     return fallback_filtering("eth0")
 
 tables = Tables()
-assert after_a_refusal(tables) is Instead.OPEN
+assert after_a_refusal(tables) is FallbackPolicy.OPEN
 assert tables.ensure_rules("eth0", None) == ""
-assert after_a_refusal(tables) is Instead.CLOSED
+assert after_a_refusal(tables) is FallbackPolicy.CLOSED
 assert tables.ensure_rules("eth0", open_filter("eth0")) == ""
-assert after_a_refusal(tables) is Instead.OPEN
+assert after_a_refusal(tables) is FallbackPolicy.OPEN
 assert tables.ensure_rules("eth0", rules_filter("eth0", [Target((), is_self=True)], 2)) == ""
-assert after_a_refusal(tables) is Instead.EARLIER_RULES
+assert after_a_refusal(tables) is FallbackPolicy.EARLIER_RULES
 assert Tables().ensure_rules("eth0", None) == ""
-assert after_a_refusal(Tables()) is Instead.EARLIER_RULES, "also for the next daemon"
+assert after_a_refusal(Tables()) is FallbackPolicy.EARLIER_RULES, "also for the next daemon"
 """
 RELAY = """
 import os
