@@ -6,12 +6,12 @@ from collections.abc import Collection, Mapping
 
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
-from smeg.model.membership.name_resolution import Naming, ambiguous, describe_member, named_members, unknown_node
+from smeg.model.membership.name_resolution import NameResolver, ambiguous, describe_member, named_members, unknown_node
 
 
 def members_called(members: Mapping[NodeKey, Member], text: str) -> list[Member]:
     """All members whose name, alias, id or id prefix is `text`. Raises `LocalError` if there are none."""
-    found = Naming(named_members(members)).meanings(text)
+    found = NameResolver(named_members(members)).meanings(text)
     if not found:
         raise unknown_node(text)
     return [members[key] for key in found]

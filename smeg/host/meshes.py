@@ -199,7 +199,7 @@ def _with_routes(mesh: MeshOnHost, routing: m.RoutesChanged) -> MeshOnHost:
         address=routing.address,
         has_ipv4_exit=any(route.prefix == ipv4.ALL_IPV4 for route in routing.ipv4),
         shared=(*routing.beyond, *collapsed(networks - {fallback_dns}, 6)),
-        has_dns_stand_in=fallback_dns in networks,
+        has_dns_fallback=fallback_dns in networks,
         bridged=tuple(sorted(bridged)),
         shares=routing.shares,
         forbidden=tuple(map(ipv4.unmapped, sorted(routing.forbidden))),

@@ -141,7 +141,7 @@ def _source_problem(culprit: _Culprit, result: str, samples: Sequence[ExpectedRo
     is_refused = route is None or route.kind != "unicast"
     is_inside = all(each.packet.iif and each.goal is not Goal.OWN_NETWORK for each in samples)
     kind = REFUSED_BY_SOURCE if is_refused and is_inside else MISROUTED_BY_SOURCE
-    if route is None or None in subjects or not route.is_wide or route.table == MAIN_TABLE:
+    if route is None or None in subjects or not route.is_default_like or route.table == MAIN_TABLE:
         return _blame(kind, symptom, packet, culprit)
     # The rule may be needed, as for a second uplink. So suggest `throw` routes, which continue with the next rule.
     commands = (f"ip -{packet.destination.version} route add throw {each} table {rule.table}" for each in subjects)
@@ -169,7 +169,9 @@ def _is_set_up(expected: ExpectedRoute, facts: HostFacts) -> bool:
 def _is_own_network(packet: Packet, routed: RouteLookup, culprit: _Culprit | None, facts: HostFacts) -> bool:
     addresses = (each for link in facts.links if link.name == routed.interface for each in link.addresses)
     route = culprit.route if culprit is not None and routed.table == MAIN_TABLE else None
-    return (route is not None and not route.is_wide) or any(packet.destination in each.network for each in addresses)
+    return (route is not None and not route.is_default_like) or any(
+        packet.destination in each.network for each in addresses
+    )
 
 
 def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) -> Iterator[Problem]:
@@ -184,7 +186,7 @@ def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) 
             if (culprit := _find_culprit(packet, routed, facts)) or routed.interface:
                 symptom = f"WireGuard's packets for {name} at {packet.destination} {_describe_result(routed)}"
                 yield _blame(TUNNEL_MISROUTED, symptom, packet, culprit)
-    has_uplink = any(route.is_wide and route.kind == "unicast" and not route.is_own for route in facts.routes)
+    has_uplink = any(route.is_default_like and route.kind == "unicast" and not route.is_own for route in facts.routes)
     if others and blocked == others and not has_uplink:
         yield NO_DEFAULT_ROUTE.problem("this host has no route to the internet")
 
@@ -220,7 +222,7 @@ def _blame(kind: ProblemKind, symptom: str, packet: Packet, culprit: _Culprit | 
     if culprit is None or _is_default_route(culprit):
         return kind.problem(symptom, "unknown", ip=ip)
     rule, route = culprit.rule, culprit.route
-    if route is None or (route.is_wide and not (route.table == MAIN_TABLE and rule.is_catch_all)):
+    if route is None or (route.is_default_like and not (route.table == MAIN_TABLE and rule.is_catch_all)):
         sender = f"from {rule.source} " if rule.source and not rule.is_inverted else ""
         to = f"to {rule.destination} " if rule.destination and not rule.is_inverted else ""
         command = f"{ip} rule delete priority {rule.priority} {sender}{to}{_action(rule)}"

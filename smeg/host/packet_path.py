@@ -164,7 +164,7 @@ def _redirect_queries(layout: Layout) -> Chains:
     arriving, own = "nat hook prerouting priority dstnat + 10", "nat hook output priority -90"
     # If the address of a local DNS server is also in a shared network, WireGuard would take its queries there.
     servers = ["daddr @shared daddr @local"] if layout.sends_dns_to_exit else []
-    if any(mesh.has_dns_stand_in for mesh in layout.meshes):
+    if any(mesh.has_dns_fallback for mesh in layout.meshes):
         servers.append("daddr != @meshes daddr != @shared" + ("" if layout.sends_dns_to_exit else " daddr != @near"))
     queries = [f"{each} daddr != @direct_dns {_QUERY} meta mark != {_DIRECT}" for each in servers]
     for name, hook, which in (("exit_arriving_queries", arriving, _FROM_OUTSIDE), ("exit_own_queries", own, _SENT)):

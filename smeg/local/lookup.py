@@ -20,8 +20,8 @@ from smeg.local.directory import MemberDirectory
 from smeg.membership.device_names import Devices, describe_device, named_devices
 from smeg.model.devices.static_clients import Listing
 from smeg.model.membership.name_resolution import (
-    Named,
-    Naming,
+    Candidate,
+    NameResolver,
     ambiguous,
     canonical,
     describe_member,
@@ -45,7 +45,7 @@ class _Rank(IntEnum):
 def matching_nodes(directory: MemberDirectory, text: str) -> list[NodeKey]:
     """All nodes and admin keys that a text matches, including forgotten and former nodes. Raises `LocalError` if the
     text is a former member's name that happens to be a prefix of another node's id."""
-    found = Naming(_named_nodes(directory)).meanings(text)
+    found = NameResolver(_named_nodes(directory)).meanings(text)
     _check_not_stale(directory, text, found)
     return found
 
@@ -61,9 +61,9 @@ def find_node_or_device(context: MeshContext, text: str) -> NodeKey | Listing:
     """Like `find_node`, or a device with the peer that has added it. Raises `LocalError`."""
     directory = context.directory
     devices = context.facts.devices
-    candidates: list[Named[NodeKey | IPv6Address]] = [*_named_nodes(directory)]
+    candidates: list[Candidate[NodeKey | IPv6Address]] = [*_named_nodes(directory)]
     candidates += named_devices(devices, directory.members)
-    found = Naming(candidates).meanings(text)
+    found = NameResolver(candidates).meanings(text)
     _check_not_stale(directory, text, found)
     _check_unique(directory, text, found, devices)
     if not isinstance(found[0], IPv6Address):
@@ -110,11 +110,11 @@ def check_not_self(directory: MemberDirectory, node: NodeKey) -> None:
         raise LocalError("evict-self", "this is the node itself", "use `smeg-cli leave-mesh`")
 
 
-def _named_nodes(directory: MemberDirectory) -> Iterable[Named[NodeKey]]:
+def _named_nodes(directory: MemberDirectory) -> Iterable[Candidate[NodeKey]]:
     """Each known node once, with its lowest rank."""
-    admin_keys = (Named(admin.key, node_id(admin.key), (), _Rank.FORGOTTEN) for admin in directory.admins)
+    admin_keys = (Candidate(admin.key, node_id(admin.key), (), _Rank.FORGOTTEN) for admin in directory.admins)
     in_order = (
-        *(Named(key, node_id(key), (), _Rank.GONE) for key in directory.ever_joined()),
+        *(Candidate(key, node_id(key), (), _Rank.GONE) for key in directory.ever_joined()),
         *admin_keys,
         *named_members(directory.forgotten, _Rank.FORGOTTEN),
         *named_members(directory.with_hidden, _Rank.HIDDEN),

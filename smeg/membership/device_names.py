@@ -15,18 +15,18 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.model.devices.static_clients import StaticClient
 from smeg.model.membership.members import Members
-from smeg.model.membership.name_resolution import Named, Naming, ambiguous, named_members, names_of
+from smeg.model.membership.name_resolution import Candidate, NameResolver, ambiguous, named_members, names_of
 
 Devices = Mapping[IPv6Address, tuple[NodeKey, StaticClient]]
 """Devices by address, each with the key of the peer that serves it."""
 
 
-def named_devices(devices: Devices, members: Members) -> Iterator[Named[IPv6Address]]:
+def named_devices(devices: Devices, members: Members) -> Iterator[Candidate[IPv6Address]]:
     """Each device is called NAME, NAME.PEER, and by its address. The peers of all `devices` must be in `members`."""
     for address, (serving, client) in devices.items():
         peer = members[client.first_peer or serving]
         of_peer = *names_of(peer), node_id(peer.key), node_id(peer.key)[:SHORT_ID_LENGTH]
-        yield Named(address, "", (client.name, str(address), *(f"{client.name}.{name}" for name in of_peer)))
+        yield Candidate(address, "", (client.name, str(address), *(f"{client.name}.{name}" for name in of_peer)))
 
 
 def describe_device(devices: Devices, members: Members, address: IPv6Address) -> str:
@@ -37,8 +37,8 @@ def describe_device(devices: Devices, members: Members, address: IPv6Address) ->
 def find_device(devices: Devices, members: Members, text: str) -> IPv6Address | None:
     """The address of the device that a text names. As in DNS, None if the text may also name a member. Raises
     `LocalError` (`ambiguous-node`)."""
-    everything: list[Named[NodeKey | IPv6Address]] = [*named_members(members), *named_devices(devices, members)]
-    meanings = Naming(everything).meanings(text)
+    everything: list[Candidate[NodeKey | IPv6Address]] = [*named_members(members), *named_devices(devices, members)]
+    meanings = NameResolver(everything).meanings(text)
     found = [each for each in meanings if isinstance(each, IPv6Address)]
     if not found or found != meanings:
         return None

@@ -8,7 +8,7 @@ from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
 from smeg.errors import LocalError
 from smeg.model.membership.members import Members
-from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Named, Naming
+from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
 
 MAX_REMEMBERED = 256
 _HIDDEN = "is ephemeral and does not answer, so it is hidden in"
@@ -47,8 +47,8 @@ class FormerMembers:
     def explain(self, text: str, mesh: str) -> LocalError | None:
         """The error for a command that names a former member; None if there is no such member. `mesh` is the name of
         the mesh."""
-        candidates = (Named(node, node_id(node), (name,)) for node, (name, _) in self._former.items())
-        found = Naming(candidates, MIN_ID_PREFIX).meanings(text)
+        candidates = (Candidate(node, node_id(node), (name,)) for node, (name, _) in self._former.items())
+        found = NameResolver(candidates, MIN_ID_PREFIX).meanings(text)
         if not found:
             return None
         name, reason = self._former[found[-1]]

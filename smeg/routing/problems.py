@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable
 from ipaddress import IPv4Address, IPv4Network, IPv6Network
 
 from smeg.errors import Problem
-from smeg.model.addressing.ipv4 import free_range, unmapped
+from smeg.model.addressing.ipv4 import free_mesh_network, unmapped
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.exits import EXIT_GONE, EXIT_LOOP
 from smeg.problems.routes import (
@@ -65,7 +65,7 @@ def duplicate_mesh_name(name: str, mesh: str) -> Problem:
 
 def ipv4_clash(mesh: IPv4Network, taken: Collection[IPv4Network]) -> Problem:
     message = f"this host has no mesh IPv4 address, because one of its networks overlaps {mesh}"
-    free = free_range(taken) or "RANGE"
+    free = free_mesh_network(taken) or "RANGE"
     return IPV4_CLASH.problem(message, free=free)
 
 

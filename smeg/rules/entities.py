@@ -14,7 +14,7 @@ from smeg.documents.records import Member
 from smeg.model.addressing import ipv4
 from smeg.model.devices.static_clients import spare_of
 from smeg.model.membership.annex_table import Annexes, authors
-from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Named, Naming
+from smeg.model.membership.name_resolution import MIN_ID_PREFIX, Candidate, NameResolver
 from smeg.model.mesh_facts import MeshFacts
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.routes.shares import without_ranges
@@ -81,15 +81,15 @@ class Entity(Struct, frozen=True):
 INTERNET_ENTITY = Entity(Kind.INTERNET, "internet", "internet")
 
 
-def naming_of_hosts(entities: Iterable[Entity], absent: Iterable[str] = ()) -> Naming[Entity | None]:
+def naming_of_hosts(entities: Iterable[Entity], absent: Iterable[str] = ()) -> NameResolver[Entity | None]:
     """The members and phones by name and id. `absent` are ids of other nodes, for which the meaning is None."""
-    hosts: list[Named[Entity | None]] = [
-        Named(each, each.id if each.kind is Kind.MEMBER else "", (each.name, each.alias))
+    hosts: list[Candidate[Entity | None]] = [
+        Candidate(each, each.id if each.kind is Kind.MEMBER else "", (each.name, each.alias))
         for each in entities
         if each.kind in (Kind.MEMBER, Kind.DEVICE)
     ]
     others = {each[:ID_LENGTH] for each in absent} - {host.id for host in hosts}
-    return Naming((*hosts, *(Named(None, each, rank=1) for each in others)), MIN_ID_PREFIX)
+    return NameResolver((*hosts, *(Candidate(None, each, rank=1) for each in others)), MIN_ID_PREFIX)
 
 
 def known_entities(facts: MeshFacts) -> tuple[Entity, ...]:

@@ -21,7 +21,7 @@ from smeg.commands.exits import (
 from smeg.commands.node import STATUS
 from smeg.commands.values import SHORT_ID_LENGTH, Changed, ProblemRow, problem_row
 from smeg.errors import LocalError, Problem
-from smeg.model.membership.name_resolution import Named, Naming
+from smeg.model.membership.name_resolution import Candidate, NameResolver
 from smeg.steps.exit_loops import check_no_loop
 from smeg.steps.granting import grant_hint, try_grant
 from smeg.steps.polling import poll_for
@@ -119,7 +119,7 @@ def _matching_exits(exit_list: ExitList, node: str | None) -> list[ExitRow]:
 def _exit_ids_named(exit_list: ExitList, text: str) -> list[str]:
     """The ids of the exit nodes that match a name or id, including withdrawn ones."""
     rows: list[Advertiser] = [*exit_list["exits"], *exit_list.get("withheld", ())]
-    return Naming(Named(row["node"], row["node"], (row["name"],)) for row in rows).meanings(text)
+    return NameResolver(Candidate(row["node"], row["node"], (row["name"],)) for row in rows).meanings(text)
 
 
 def pause_exit(ask: Ask, seconds: int) -> ExitList:

@@ -6,7 +6,7 @@ from smeg.commands.declaration import Ask
 from smeg.commands.meshes import NEW_MESH, JoinedMesh
 from smeg.edges.netlink.host_routes import routed_ipv4
 from smeg.errors import LocalError
-from smeg.model.addressing.ipv4 import derived_network, free_range
+from smeg.model.addressing.ipv4 import derived_network, free_mesh_network
 from smeg.steps.ipv4 import NO_IPV4, sign_ipv4_range
 
 
@@ -34,4 +34,4 @@ def _unused_range(mesh_id: str) -> str:
     routed = routed_ipv4()
     if not any(map(derived.overlaps, routed)):
         return str(derived)
-    return str(free_range(routed, mesh_id) or NO_IPV4)
+    return str(free_mesh_network(routed, mesh_id) or NO_IPV4)

@@ -39,7 +39,7 @@ def _default_route_warning(network: Network, routes: Collection[ListedRoute]) ->
     """Warn if only a default route (or a full-tunnel VPN) leads to the subnet. In a cloud, that may be intended."""
     outside = (each for each in routes if not each.interface.startswith(MESH_PREFIX) and each.interface != DEAD_END)
     usable = [each for each in outside if each.kind in ("unicast", "local") and not each.is_own]
-    if usable and all(each.is_wide for each in usable):
+    if usable and all(each.is_default_like for each in usable):
         message = f"this machine is not in {network}: only its default route leads there"
         yield Problem("only-default-route", message, "if the network is elsewhere, run `share` on a member in it")
 

@@ -101,7 +101,7 @@ def random_case(random: Random) -> Case:
                 else {}
             ),
             has_older_exit=maybe(),
-            has_dns_stand_in=maybe(),
+            has_dns_fallback=maybe(),
             forwards_between_members=maybe(),
             is_bridged=maybe(),
             forbidden=some(LAN, LAN_6, DEFAULT) if maybe() else (),

@@ -58,10 +58,12 @@ def test_a_mesh_has_the_network_that_an_admin_has_signed(network: IPv4Network) -
 
 
 def test_a_free_range_is_found_even_if_a_company_has_all_of_10() -> None:
-    assert ipv4.free_range([]) == IPv4Network("10.255.0.0/16")
-    assert ipv4.free_range([IPv4Network("10.0.0.0/8"), IPv4Network("172.31.7.0/24")]) == IPv4Network("172.30.0.0/16")
-    assert ipv4.free_range([IPv4Network("0.0.0.0/0")]) is None
-    assert len({ipv4.free_range([IPv4Network("10.0.0.0/8")], f"mesh {number}") for number in range(9)}) > 4
+    assert ipv4.free_mesh_network([]) == IPv4Network("10.255.0.0/16")
+    assert ipv4.free_mesh_network([IPv4Network("10.0.0.0/8"), IPv4Network("172.31.7.0/24")]) == IPv4Network(
+        "172.30.0.0/16"
+    )
+    assert ipv4.free_mesh_network([IPv4Network("0.0.0.0/0")]) is None
+    assert len({ipv4.free_mesh_network([IPv4Network("10.0.0.0/8")], f"mesh {number}") for number in range(9)}) > 4
 
 
 @pytest.mark.parametrize("value", [ipv4.NONE, "", "10.20.1.0/16", "10.0.0.0/8", "100.64.0.0/16", "fd00::/16"])

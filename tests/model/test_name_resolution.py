@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.addresses import node_id
 from smeg.documents.keys import NodeKey
-from smeg.model.membership.name_resolution import Named, Naming, owner_of_id
+from smeg.model.membership.name_resolution import Candidate, NameResolver, owner_of_id
 from tests.helpers.builders import QUICK
 
 KEYS = st.lists(st.binary(min_size=32, max_size=32).map(NodeKey), min_size=2, max_size=6, unique_by=lambda key: key[:2])
@@ -18,7 +18,9 @@ KEYS = st.lists(st.binary(min_size=32, max_size=32).map(NodeKey), min_size=2, ma
 def test_the_length_of_a_text_decides_between_an_id_and_a_name(keys: list[NodeKey], length: int, rank: int) -> None:
     owner, *others = keys
     text = node_id(owner)[:length]
-    naming = Naming([Named(owner, node_id(owner), (), rank), *(Named(key, node_id(key), (text,)) for key in others)])
+    naming = NameResolver(
+        [Candidate(owner, node_id(owner), (), rank), *(Candidate(key, node_id(key), (text,)) for key in others)]
+    )
     if length >= 12:
         assert naming.meanings(text) == [owner]
     else:

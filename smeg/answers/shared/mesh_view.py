@@ -28,8 +28,8 @@ from smeg.membership.former_members import FormerMembers
 from smeg.membership.name_conflicts import name_keepers
 from smeg.model.membership.members import Members
 from smeg.model.membership.name_resolution import (
-    Named,
-    Naming,
+    Candidate,
+    NameResolver,
     ambiguous,
     describe_member,
     named_members,
@@ -332,7 +332,9 @@ class MeshView(Struct):
 def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
     """Find a mesh by its name, its id or a unique prefix of either. Both dicts are by mesh id. Raises `LocalError`."""
     text = label_or_text(text)
-    exact = Naming((Named(mesh, mesh, (name,)) for mesh, name in names.items()), SHORT_ID_LENGTH).meanings(text)
+    exact = NameResolver((Candidate(mesh, mesh, (name,)) for mesh, name in names.items()), SHORT_ID_LENGTH).meanings(
+        text
+    )
     found = exact or [mesh for mesh, name in names.items() if text and (mesh.startswith(text) or name.startswith(text))]
     if not found:
         known = ", ".join(sorted(names.values()))
@@ -357,8 +359,8 @@ def find_memberships(views: Mapping[str, MeshView], text: str) -> list[tuple[Mes
     members = {key: member for view in views.values() for key, member in view.table.items()}
     dead = {key for view in views.values() for key in view.pruned}
     gone = {key for view in views.values() for key in view.former_members.nodes()} - members.keys()
-    former = (Named(key, node_id(key), rank=1) for key in gone)
-    found = Naming((*named_members(members), *former)).meanings(text)
+    former = (Candidate(key, node_id(key), rank=1) for key in gone)
+    found = NameResolver((*named_members(members), *former)).meanings(text)
     matches = {key: members[key] for key in found if key in members}
     if not matches:
         no_mesh = "this node is not in a mesh: join one with `smeg-cli up CODE`"

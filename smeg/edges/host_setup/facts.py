@@ -43,7 +43,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
             addresses[index].append(address)
     resolvers = effective_nameservers()
     routes = routes_to({*networks, *PRIVATE, *ALWAYS_CHECKED, *map(ip_network, resolvers)})
-    wide = [route for route in routes if route.is_wide and route.kind == "unicast" and not route.is_own]
+    wide = [route for route in routes if route.is_default_like and route.kind == "unicast" and not route.is_own]
     defaults = [route for route in wide if not route.prefix.prefixlen]
     links, mesh_addresses, indexes, bridges = [], [], {}, {}
     for index, name in socket.if_nameindex():

@@ -74,7 +74,7 @@ def parse_mesh_network(text: str) -> IPv4Network:
     return network
 
 
-def free_range(taken: Collection[IPv4Network], mesh: str = "") -> IPv4Network | None:
+def free_mesh_network(taken: Collection[IPv4Network], mesh: str = "") -> IPv4Network | None:
     """A private /16 that overlaps none of `taken`. With the id of a mesh, the choice depends on it, so that the meshes
     of one host get different ones."""
     networks = (network for private in PRIVATE for network in reversed(list(private.subnets(new_prefix=MESH_LENGTH))))

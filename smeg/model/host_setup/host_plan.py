@@ -74,7 +74,7 @@ class MeshOnHost(Struct, frozen=True):
     is_bridged: bool = False
     answers_dns: bool = False
     """Whether the daemon serves DNS in this mesh for the users of this exit."""
-    has_dns_stand_in: bool = False
+    has_dns_fallback: bool = False
     """Whether `ANY_DNS_SERVER` leads to another exit, because the daemon of an exit in use is down."""
     mtus: tuple[tuple[IPv4Network, int], ...] = ()
     """The IPv4 destinations whose path MTU is below the MTU of the interface."""

@@ -105,7 +105,7 @@ class ListedRoute(Struct, frozen=True):
     """Whether it has smegmesh's protocol number."""
 
     @property
-    def is_wide(self) -> bool:
+    def is_default_like(self) -> bool:
         """Whether it is a default route, or one of the few parts into which VPNs divide a default route."""
         return self.prefix.prefixlen <= 3
 

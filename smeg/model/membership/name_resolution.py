@@ -36,7 +36,7 @@ _WHOLE_ID = re.compile(r"[a-z2-7]{52}")
 T_co = TypeVar("T_co", covariant=True)
 
 
-class Named(NamedTuple, Generic[T_co]):
+class Candidate(NamedTuple, Generic[T_co]):
     value: T_co
     id: str
     """Empty if it has none. An id that is kept shortened is compared only in that length."""
@@ -45,13 +45,13 @@ class Named(NamedTuple, Generic[T_co]):
     """Unless a text is an id, only the matches with the lowest rank count."""
 
 
-class Naming(Generic[T_co]):
+class NameResolver(Generic[T_co]):
     """Id prefixes with fewer than `shortest` characters never match."""
 
-    def __init__(self, candidates: Iterable[Named[T_co]], shortest: int = 1) -> None:
+    def __init__(self, candidates: Iterable[Candidate[T_co]], shortest: int = 1) -> None:
         self._shortest = shortest
-        self._by_name: defaultdict[str, list[Named[T_co]]] = defaultdict(list)
-        self._by_id: defaultdict[str, list[Named[T_co]]] = defaultdict(list)
+        self._by_name: defaultdict[str, list[Candidate[T_co]]] = defaultdict(list)
+        self._by_id: defaultdict[str, list[Candidate[T_co]]] = defaultdict(list)
         for each in candidates:
             self._by_id[each.id].append(each)
             for name in set(each.names) - {""}:
@@ -74,7 +74,7 @@ class Naming(Generic[T_co]):
         rank = min((each.rank for each in found), default=0)
         return [each.value for each in found if each.rank == rank]
 
-    def _owners(self, text: str) -> Iterator[Named[T_co]]:
+    def _owners(self, text: str) -> Iterator[Candidate[T_co]]:
         if len(text) < self._shortest:
             return
         id_prefix = text[: self._id_length]
@@ -101,8 +101,8 @@ def names_of(member: Member) -> tuple[str, ...]:
     return (member.record.name, alias) if alias else (member.record.name,)
 
 
-def named_members(members: Mapping[NodeKey, Member], rank: int = 0) -> Iterator[Named[NodeKey]]:
-    return (Named(key, node_id(key), names_of(member), rank) for key, member in members.items())
+def named_members(members: Mapping[NodeKey, Member], rank: int = 0) -> Iterator[Candidate[NodeKey]]:
+    return (Candidate(key, node_id(key), names_of(member), rank) for key, member in members.items())
 
 
 def ambiguous(text: str, candidates: Sequence[str]) -> LocalError:

@@ -18,7 +18,7 @@ from smeg.edges.ssh.connection import Connection
 from smeg.edges.ssh.logins import log_in_to_member
 from smeg.edges.ssh.settings import MeshNames, Setting
 from smeg.errors import LocalError, SmegError
-from smeg.model.membership.name_resolution import Named, Naming
+from smeg.model.membership.name_resolution import Candidate, NameResolver
 from smeg.steps.configuring import default_config, load_config
 from smeg.steps.remote.members import address_of
 from smeg.steps.remote.own_node import OwnNode
@@ -52,10 +52,10 @@ class MemberLogins:
 def unambiguous_names(listed: MemberList, records: Sequence[NameRow], zone: str) -> dict[str, str]:
     """The members' names by id, without names that also match another member, a device or a DNS record."""
     rows = listed["members"]
-    naming = Naming([
-        *(Named(row["node"], row["node"], (row["name"], row["alias"])) for row in rows),
-        *(Named("a device", "", (device["name"],)) for device in listed["statics"]),
-        *(Named(row["node"] or "a machine", "", (row["name"].removesuffix(f".{zone}"),)) for row in records),
+    naming = NameResolver([
+        *(Candidate(row["node"], row["node"], (row["name"], row["alias"])) for row in rows),
+        *(Candidate("a device", "", (device["name"],)) for device in listed["statics"]),
+        *(Candidate(row["node"] or "a machine", "", (row["name"].removesuffix(f".{zone}"),)) for row in records),
     ])  # fmt: skip
     labelled = ((row["node"], row["name"]) for row in rows if is_label(row["name"]))
     return {node: name for node, name in labelled if set(naming.meanings(name)) == {node}}

@@ -11,13 +11,13 @@ from smeg.commands.members import MEMBERS, MemberRow
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.documents.addresses import MAX_COLLISION, overlay_address
 from smeg.errors import LocalError
-from smeg.model.membership.name_resolution import Named, Naming, ambiguous, unknown_node
+from smeg.model.membership.name_resolution import Candidate, NameResolver, ambiguous, unknown_node
 from smeg.steps.remote.own_node import OwnNode
 
 
 def find_members(rows: Sequence[MemberRow], texts: Sequence[str]) -> list[MemberRow]:
     """The members with these names, aliases or ids, each of them once. Raises `LocalError`."""
-    naming = Naming(Named(row, row["node"], (row["name"], row["alias"])) for row in rows)
+    naming = NameResolver(Candidate(row, row["node"], (row["name"], row["alias"])) for row in rows)
     chosen = {}
     for text in texts:
         found = naming.meanings(text)
