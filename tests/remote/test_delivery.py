@@ -27,7 +27,7 @@ def connection(monkeypatch, tmp_path):
     (tmp_path / "ssh").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setenv("FOLDER", str(tmp_path))
-    with closing(Connection(ssh_accounts()[-1], "host")) as made:
+    with closing(Connection.open(ssh_accounts()[-1], "host")) as made:
         yield made
 
 
@@ -132,7 +132,7 @@ def test_a_large_input_arrives_completely(connection, tmp_path):
 def test_a_greeting_without_end_is_no_login(connection, tmp_path):
     (tmp_path / "ssh").write_text("#!/bin/sh\nexec head -c 100M /dev/zero\n")
     with pytest.raises(LocalError, match="got no shell") as raised:
-        Connection(connection.account, "host")
+        Connection.open(connection.account, "host")
     assert len(raised.value.problem.message) < 2 * MAX_REASON_CHARACTERS
 
 

@@ -50,7 +50,7 @@ def host_key(folder: Path) -> str:
 
 
 def first_login(alice: SshUser, destination: str, key: Path) -> logins.Login:
-    with closing(Connection(alice.account, destination, as_options([key_file(str(key))]))) as connection:
+    with closing(Connection.open(alice.account, destination, as_options([key_file(str(key))]))) as connection:
         return read_login(connection)
 
 
@@ -75,7 +75,7 @@ def test_the_user_the_port_the_key_and_the_verified_host_key_are_saved(
 def test_a_key_whose_file_is_named_after_the_host_is_found_again(alice: SshUser, key: Path, port: int) -> None:
     (alice.home / "web").symlink_to(key)
     alice.configure(f'IdentityFile "{alice.home}/%n"\nHost web\nHostName ::1')
-    with closing(Connection(alice.account, f"bob@web:{port}")) as connection:
+    with closing(Connection.open(alice.account, f"bob@web:{port}")) as connection:
         remember_login(read_login(connection), NODE, ADDRESS)
     assert f"# identityfile {alice.home}/web\n" in saved_file(alice).read_text()
 
@@ -153,7 +153,9 @@ def test_an_sshd_that_allows_one_session_is_named_and_two_are_enough(alice: SshU
         alice.known_hosts.unlink(missing_ok=True)
         with (
             sshd(tmp_path / str(sessions), key, settings=f"MaxSessions {sessions}") as port,
-            closing(Connection(alice.account, f"admin@[::1]:{port}", as_options([key_file(str(key))]))) as connection,
+            closing(
+                Connection.open(alice.account, f"admin@[::1]:{port}", as_options([key_file(str(key))]))
+            ) as connection,
         ):
             return [connection.run("echo $USER").text for _ in range(10)]
 

@@ -1,6 +1,6 @@
-"""How this host looks up names: its DNS servers, systemd-resolved and `/etc/hosts`.
+"""Integrates with this host's name resolution: resolv.conf, systemd-resolved and `/etc/hosts`.
 
-`resolved.py` and `hosts_file.py` give the host the names of members, and `resolved_fallback.py` finds the hosts on
-which the former would do harm. `nameservers.py` finds the host's own servers, and `dns_forwarder.py` forwards queries
-to them. `upstream.py` finds the servers behind the host's own resolver.
+`resolved.py` and `hosts_file.py` publish members' names, and `short_names.py` checks them for collisions.
+`nameservers.py` and `upstream.py` find the host's DNS servers, and `dns_forwarder.py` forwards queries to them.
+`direct_lookups.py` resolves names while the exit node is down.
 """

@@ -1,4 +1,4 @@
-"""Looks names up as the programs of this host do, and reads the settings on which the result depends."""
+"""Resolves names with getaddrinfo, as applications on this host do, and reads the settings that affect the result."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ HOSTS_FILE = "/etc/hosts"
 """The only hosts file that the C library reads, and the one that dnsmasq serves by default."""
 _NSSWITCH = Path("/etc/nsswitch.conf")
 _RESOLV_CONF = Path("/etc/resolv.conf")
-_LINKS_OF_RESOLVED = "/run/systemd/resolve/netif"
+_RESOLVED_LINKS_FOLDER = "/run/systemd/resolve/netif"
 """systemd-resolved saves the settings of each interface in this folder."""
 _NO_SUCH_NAME = (socket.EAI_NONAME, getattr(socket, "EAI_NODATA", socket.EAI_NONAME))
 
 
 def addresses_of(name: str) -> tuple[IPv4Address | IPv6Address, ...] | None:
-    """The addresses of a name; None if the resolver does not answer. This may block for many seconds."""
+    """Empty if the name does not exist, and None if the resolver fails. May block for many seconds."""
     try:
         # For a `str`, Python would load its IDNA module now, which an upgrade may have replaced.
         found = socket.getaddrinfo(name.encode("ascii"), None, type=socket.SOCK_DGRAM)
@@ -40,10 +40,10 @@ def name_sources(file: Path = _NSSWITCH) -> list[str]:
 
 
 def settings_fingerprint() -> object:
-    """A value that is different after a change of the resolver's settings."""
+    """An opaque value that changes whenever the resolver's settings do."""
     links = None
     with suppress(OSError):
-        links = os.stat(_LINKS_OF_RESOLVED).st_mtime_ns
+        links = os.stat(_RESOLVED_LINKS_FOLDER).st_mtime_ns
     return _read(_NSSWITCH), _read(_RESOLV_CONF), links
 
 

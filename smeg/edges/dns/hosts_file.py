@@ -1,8 +1,7 @@
-"""Writes the names of members into /etc/hosts, or a file like it, and keeps the changes of other programs.
+"""Maintains the members' entries in /etc/hosts (or a file like it), preserving all other lines.
 
-The file is changed in place, because in a container or a sandbox it is mounted by itself and cannot be replaced.
-Meanwhile a lease (see fcntl(2)) keeps other programs from opening it. If a program has the file open already, writing
-has to wait.
+The file is edited in place, because in a container or sandbox it is a bind mount and cannot be replaced. A write lease
+(fcntl(2)) keeps other processes from opening it meanwhile. If one already has it open, the write is postponed.
 """
 
 from __future__ import annotations
@@ -14,37 +13,43 @@ from errno import EAGAIN, EFBIG, ENOSPC, EROFS
 from io import FileIO
 from ipaddress import IPv4Network, IPv6Network
 from signal import SIGURG
+from typing import NamedTuple
 
 from smeg.edges.system import root_helper
 from smeg.edges.system.root_requests import WriteHosts
 from smeg.errors import LocalError
 from smeg.names.hosts_file import HostEntry, LongEntry, MeshZones, Written, own_lines, short_names_in, with_names
-from smeg.problems.kind import USUAL
 from smeg.problems.names import HOSTS_UNWRITTEN
 
 _MAX_BYTES = 64 * 1024 * 1024
 _REPLACED = "another program replaced the file"
 BUSY_TIMEOUT = 10.0
-"""Seconds to wait for programs that have the file open. Some only read it, but keep it open for long."""
+"""Seconds after which the file is written without a lease. Some readers keep it open for a long time."""
 _PAGE = 4096
+
+
+class _Inputs(NamedTuple):
+    names: list[HostEntry]
+    resolvable: frozenset[str]
+    hostname: str
+    long_names: list[LongEntry]
 
 
 class HostsFile:
     def __init__(self, path: str, zone: str = "smeg") -> None:
         self._path = path
         self._zone = zone
-        self._meshes: dict[IPv4Network | IPv6Network, tuple[str, ...]] = {}
+        self._all_meshes: dict[IPv4Network | IPv6Network, tuple[str, ...]] = {}
+        """Every mesh ever passed to `write`, so that lines of meshes that this node has left are recognised."""
         self._busy_since: float | None = None
-        """Since when another program has had the file open."""
-        self._written: object = None
-        """The names that were written last, and the state of the file after that."""
+        self._last_write: tuple[_Inputs, tuple[int, ...]] | None = None
+        """The inputs of the last write and the file's fingerprint after it, for skipping redundant writes."""
         self._own_lines: Written = frozenset()
         self.short_names: frozenset[str] = frozenset()
-        """The short names of members that the file had after the last write."""
+        """The members' single-label names in the file after the last write."""
 
     def fingerprint(self) -> object:
-        """A value that is different after each change of the file or of this host's name. If the file cannot be
-        examined, the value is different each time."""
+        """An opaque value that changes with the file or the hostname, and on every call if stat(2) fails."""
         try:
             return _fingerprint(os.stat(self._path)), os.uname().nodename
         except OSError:
@@ -59,38 +64,41 @@ class HostsFile:
         force: bool = False,
         long_names: Iterable[LongEntry] = (),
     ) -> bool:
-        """Write exactly these names of members into the file: see `with_names`.
+        """Replace the members' entries with `names` and `long_names` (FQDNs without a single-label alias).
 
-        Returns False if another program has the file open. Then call this again later. With `force`, the file is
-        written even then. `now` is in monotonic seconds. Raises `LocalError`.
+        Labels in `resolvable` get no single-label alias, because the host's resolver already knows them. Returns False
+        if another process has the file open, unless `force` is set; then retry later. Raises `LocalError`.
         """
-        self._meshes.update(meshes)
-        long_names = list(long_names)
-        inputs = (list(names), frozenset(resolvable), os.uname().nodename)
+        self._all_meshes.update(meshes)
+        inputs = _Inputs(list(names), frozenset(resolvable), os.uname().nodename, list(long_names))
         try:
-            if self._written == (inputs, long_names, _fingerprint(os.stat(self._path))):
+            if self._last_write == (inputs, _fingerprint(os.stat(self._path))):
                 return True
             with open(self._path, "r+b", buffering=0) as file:
                 if not os.fstat(file.fileno()).st_nlink:
                     raise _failed(self._path, f"{_REPLACED}, and this service still sees the old one")
-                if _take_lease(file):
+                if _try_take_lease(file):
                     self._busy_since = None
                 else:
                     self._busy_since = now if self._busy_since is None else self._busy_since
                     if now < self._busy_since + BUSY_TIMEOUT and not force:
                         return False
-                if os.fstat(file.fileno()).st_size > _MAX_BYTES:
-                    raise OSError(EFBIG, os.strerror(EFBIG))
-                before = file.readall()
-                after = with_names(before, *inputs, self._meshes, self._zone, long_names, self._own_lines)
-                _write_difference(file.fileno(), before, after)
-                self.short_names, self._own_lines = short_names_in(after), own_lines(after)
-                self._written = (inputs, long_names, _fingerprint(os.fstat(file.fileno())))
+                self._rewrite(file, inputs)
         except OSError as error:
             # The systemd unit makes /etc read-only except for this file. A file that replaces it is read-only, too.
-            why = f"{_REPLACED}, or it is read-only" if error.errno == EROFS else error.strerror or str(error)
-            raise _failed(self._path, why, is_full=error.errno == ENOSPC) from error
+            reason = f"{_REPLACED}, or it is read-only" if error.errno == EROFS else error.strerror or str(error)
+            raise _failed(self._path, reason, is_full=error.errno == ENOSPC) from error
         return True
+
+    def _rewrite(self, file: FileIO, inputs: _Inputs) -> None:
+        if os.fstat(file.fileno()).st_size > _MAX_BYTES:
+            raise OSError(EFBIG, os.strerror(EFBIG))
+        names, taken, hostname, long_names = inputs
+        before = file.readall()
+        after = with_names(before, names, taken, hostname, self._all_meshes, self._zone, long_names, self._own_lines)
+        _write_difference(file.fileno(), before, after)
+        self.short_names, self._own_lines = short_names_in(after), own_lines(after)
+        self._last_write = inputs, _fingerprint(os.fstat(file.fileno()))
 
 
 class _HostsFileInHelper(HostsFile):
@@ -100,8 +108,8 @@ class _HostsFileInHelper(HostsFile):
     ) -> bool:  # fmt: skip
         packed = [(label, mesh, [each.packed for each in addresses]) for label, mesh, addresses in names]
         zones = {str(network): zones for network, zones in meshes.items()}
-        long = tuple((name, [each.packed for each in addresses]) for name, addresses in long_names)
-        request = WriteHosts((self._path, self._zone), packed, zones, list(resolvable), force, long)
+        packed_long_names = tuple((name, [each.packed for each in addresses]) for name, addresses in long_names)
+        request = WriteHosts((self._path, self._zone), packed, zones, list(resolvable), force, packed_long_names)
         is_written, self.short_names = root_helper.ask(request, tuple[bool, frozenset[str]])
         return is_written
 
@@ -117,17 +125,14 @@ def has_own_lines(path: str) -> bool:
         return False
 
 
-def _fingerprint(found: os.stat_result) -> tuple[int, ...]:
-    """A value that is different after each change of the file."""
-    return (found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns)
+def _fingerprint(status: os.stat_result) -> tuple[int, ...]:
+    return (status.st_ino, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
 
 
-def _take_lease(file: FileIO) -> bool:
-    """Take a lease, which keeps other programs from opening the file until it is closed. Returns False if a program has
-    it open already."""
+def _try_take_lease(file: FileIO) -> bool:
+    """Take a write lease, which lasts until the file is closed. Returns False if another process has the file open."""
     try:
-        # When another program wants to open the file, the holder of the lease gets a signal. The default, SIGIO, would
-        # end this process. SIGURG does nothing.
+        # A lease break is signalled with SIGIO, which would kill this process. SIGURG is ignored by default.
         fcntl.fcntl(file, fcntl.F_SETSIG, SIGURG)
         fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_WRLCK)
     except OSError as error:
@@ -147,8 +152,8 @@ def _write_difference(file: int, before: bytes, after: bytes) -> None:
             raise
     end = min(len(before), len(after))
     old, new = before[:end], after[:end]
-    same = next((at for at in range(0, end, _PAGE) if old[at : at + _PAGE] != new[at : at + _PAGE]), end)
-    _write(file, new, same)
+    first_difference = next((at for at in range(0, end, _PAGE) if old[at : at + _PAGE] != new[at : at + _PAGE]), end)
+    _write(file, new, first_difference)
     if len(after) < len(before):
         os.ftruncate(file, len(after))
 
@@ -162,6 +167,10 @@ def _write(file: int, content: bytes, start: int) -> None:
         start += written
 
 
-def _failed(path: str, why: str, is_full: bool = False) -> LocalError:
-    remedy = "full" if is_full else USUAL if os.path.exists(path) else "missing"
-    return HOSTS_UNWRITTEN.error(f"cannot write the names of members to {path}: {why}", remedy)
+def _failed(path: str, reason: str, is_full: bool = False) -> LocalError:
+    message = f"cannot write the names of members to {path}: {reason}"
+    if is_full:
+        return HOSTS_UNWRITTEN.error(message, "full")
+    if os.path.exists(path):
+        return HOSTS_UNWRITTEN.error(message)
+    return HOSTS_UNWRITTEN.error(message, "missing")

@@ -1,4 +1,4 @@
-"""Finds the DNS servers that other programs run on this host, by their UDP sockets at port 53."""
+"""Finds other DNS servers that run on this host, by looking for UDP sockets on port 53 in /proc/net."""
 
 from __future__ import annotations
 
@@ -17,30 +17,30 @@ from smeg.edges.system.sysctls import read_kernel_file
 class DnsSocket(Struct, frozen=True):
     address: IPv4Address | IPv6Address
     inode: int
-    """It is different after the server has restarted."""
+    """Changes when the server restarts."""
 
 
 def dns_sockets() -> list[DnsSocket]:
-    """The sockets of all programs, also of this process."""
+    """The sockets of all processes, including this one."""
     tables = (read_kernel_file(f"/proc/net/{table}") for table in ("udp", "udp6"))
     rows = (line.split() for table in tables for line in table.splitlines() if f":{PORT:04X} " in line)
     return [DnsSocket(_address(row[1]), int(row[9])) for row in rows if row[1].endswith(f":{PORT:04X}")]
 
 
 def serves_dns_to_network() -> bool:
-    """Whether another program listens for the queries of other machines. A server that listens only on loopback, in a
-    mesh, or on a bridge for containers or virtual machines does not count."""
+    """Whether another process serves DNS to other machines. A server that listens only on loopback, in a mesh, or on a
+    container or VM bridge does not count."""
     sockets = [each for each in dns_sockets() if not each.address.is_loopback]
     if not sockets:
         return False
     addresses: list[HostAddress[IPv4Address] | HostAddress[IPv6Address]] = [*ipv4_addresses(), *ipv6_addresses()]
-    inside = {each.address for each in addresses if each.in_mesh or is_container_bridge(each.interface)}
-    own = _own_descriptors()
-    return any(each.address not in inside and f"socket:[{each.inode}]" not in own for each in sockets)
+    internal = {each.address for each in addresses if each.in_mesh or is_container_bridge(each.interface)}
+    own_descriptors = _own_descriptors()
+    return any(each.address not in internal and f"socket:[{each.inode}]" not in own_descriptors for each in sockets)
 
 
 def _address(column: str) -> IPv4Address | IPv6Address:
-    """The kernel writes an address as numbers of 32 bits, in the byte order of the processor."""
+    """Parse an address from /proc/net, which prints 32-bit words in host byte order."""
     packed = bytes.fromhex(column.partition(":")[0])
     address = ip_address(b"".join(struct.pack("=I", word) for (word,) in struct.iter_unpack(">I", packed)))
     return (address.ipv4_mapped or address) if address.version == 6 else address

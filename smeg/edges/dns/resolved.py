@@ -1,10 +1,8 @@
-"""Registers this node at systemd-resolved as the DNS server for its names, with `resolvectl` and without blocking.
+"""Registers the daemon with systemd-resolved as the DNS server for the meshes' domains, by running `resolvectl`.
 
-A registration belongs to a mesh interface. resolved loses it when it or the interface ends, and sends no notification.
-So both are checked regularly.
-
-If a registration with outside domains fails, it is repeated without them, so that the mesh's own names still work.
-While a registration would turn off the host's fallback servers (`resolved_fallback.py`), it is reverted instead.
+A registration belongs to a mesh interface. It is silently lost when resolved restarts or the interface is recreated, so
+both are polled. If registering *external* domains (those outside the mesh's zone) fails, it is retried without them.
+While a registration would disable the host's fallback servers (`resolved_fallback.py`), it is reverted instead.
 """
 
 from __future__ import annotations
@@ -45,10 +43,10 @@ WITHDRAW_TIMEOUT = 2.0
 """Seconds for which `withdraw_external_domains` may block."""
 
 Generation = tuple[int, int, int]
-"""Identifies one start of an interface and one start of resolved. It differs after each restart."""
+"""The ifindex, and the inode and ctime of resolved's socket. It changes when either is recreated."""
 
 
-def _has_program() -> bool:
+def _has_resolvectl() -> bool:
     return shutil.which(PROGRAM) is not None
 
 
@@ -62,11 +60,8 @@ def is_running(path: Path = SOCKET) -> bool:
 
 
 def is_system_resolver(configuration: Path = Path("/etc/resolv.conf"), path: Path = SOCKET) -> bool:
-    """Whether the programs of this host use resolved, also for short names, and whether names can be registered there.
-
-    They use it if /etc/resolv.conf is a link to the file that resolved maintains.
-    """
-    return configuration.resolve() == path.parent / "stub-resolv.conf" and _has_program() and is_running(path)
+    """Whether /etc/resolv.conf links to resolved's stub file, resolved runs, and `resolvectl` is installed."""
+    return configuration.resolve() == path.parent / "stub-resolv.conf" and _has_resolvectl() and is_running(path)
 
 
 class _Link(Struct):
@@ -77,8 +72,8 @@ class _Link(Struct):
     problem: Problem | None = None
     retry_at: float = 0.0
     """The time of the next attempt, if there is a problem."""
-    outside: tuple[str, ...] = ()
-    """Accepted domains outside the zone of the mesh."""
+    external: tuple[str, ...] = ()
+    """The external domains that the host's owner has accepted for this mesh."""
 
 
 class ResolvedLinks:
@@ -86,14 +81,14 @@ class ResolvedLinks:
         self._socket = socket
         self._fallback = fallback
         self._is_reverting = False
-        """Whether each `registered` stands for a reverted registration."""
+        """Whether links are being reverted instead of registered, to protect the fallback servers."""
         self._awaits_fallback = False
         self._links: dict[str, _Link] = {}
         """By mesh id."""
         self._running: tuple[CommandSequence | root_helper.CommandsInHelper, _Link] | None = None
         self._check_at = 0.0
-        self._outside_error = ""
-        """Why the running registration is being repeated without the outside domains."""
+        self._external_error = ""
+        """Why the running registration is a retry without the external domains."""
 
     @property
     def problems(self) -> tuple[Problem, ...]:
@@ -106,76 +101,64 @@ class ResolvedLinks:
 
     @property
     def is_avoided(self) -> bool | None:
-        """Whether resolved must not get the domains. None while that is unknown."""
+        """Whether registration is withheld to protect the fallback servers. None while that is unknown."""
         if self._fallback is None or self._fallback.depends_on_fallback is None:
             return None
         return self._is_reverting and bool(self._links)
 
     @property
     def is_up_to_date(self) -> bool:
-        """After `register`: whether resolved has all domains, as far as it runs."""
+        """After `register`: whether nothing is pending or has failed."""
         return self._running is None and not self._awaits_fallback and not self.problems
 
     def has_pending_registration(self) -> bool:
         """Whether resolved runs, and a registration is running or still has to be started."""
         if self._running is not None:
             return True
-        if not (is_running(self._socket) and _has_program()):
+        if not (is_running(self._socket) and _has_resolvectl()):
             return False
         links = self._links.values()
         return any(
             each.registered is None or each.registered != _generation(each.interface, self._socket) for each in links
         )
 
-    def add(self, mesh: str, interface: str, domains: tuple[str, ...], outside: tuple[str, ...] = ()) -> None:
-        """Register these domains for this interface from now on. resolved asks this node only for names under them.
+    def add(self, mesh: str, interface: str, domains: tuple[str, ...], external: tuple[str, ...] = ()) -> None:
+        """Set the routing domains of a mesh's interface, for which resolved will query this daemon.
 
-        A domain that begins with a dot also completes short names: with `._short.smeg`, `web` is `web._short.smeg`.
+        A leading dot also makes a domain a search domain: with `._short.smeg`, `web` is looked up as `web._short.smeg`.
         """
         known = self._links.get(mesh)
-        if known is None or (known.interface, known.domains, known.outside) != (interface, domains, outside):
-            self._links[mesh] = _Link(interface, domains, outside=outside)
+        if known is None or (known.interface, known.domains, known.external) != (interface, domains, external):
+            self._links[mesh] = _Link(interface, domains, external=external)
             self._check_at = 0.0
 
     def remove(self, mesh: str) -> None:
         self._links.pop(mesh, None)
 
     def register(self, server: str, schedule: Schedule) -> Problem | None:
-        """Continue the running registration, or start the next. `server` is `ADDRESS:PORT`. Returns a problem that has
-        just occurred."""
+        """Advance the running registration, or start the next, without blocking. `server` is `ADDRESS:PORT`. Returns
+        the problem of a registration that has just failed."""
         problem = None
         if self._running is not None:
             commands, link = self._running
-            if not commands.poll(schedule.now):
+            if commands.poll(schedule.now):
+                problem = self._handle_result(link, commands.error, server, schedule.now)
+            if self._running is not None:
                 schedule.wake_at(schedule.now + POLL_EVERY)
                 return None
-            if commands.error and link.outside and not (self._outside_error or self._is_reverting):
-                self._outside_error = (
-                    f"only the mesh's own zone is registered, not the accepted domains: {commands.error}"
-                )
-                self._running = _start_registration(link.interface, server, link.domains, schedule.now), link
-                schedule.wake_at(schedule.now + POLL_EVERY)
-                return None
-            error, self._outside_error = commands.error or self._outside_error, ""
-            problem = _failure(link.interface, error) if error else None
-            link.problem = problem
-            link.retry_at = schedule.now + RETRY_AFTER
-            self._running = None
-            # Another mesh may need a registration, too.
-            self._check_at = schedule.now
         if self._links and schedule.is_due(self._check_at):
-            self._follow_fallback(schedule.now)
+            self._poll_fallback(schedule.now)
             self._check_at = schedule.now + (POLL_EVERY if self._awaits_fallback else CHECK_EVERY)
             if not self._awaits_fallback:
                 self._start_next(server, schedule.now)
         return problem
 
     def withdraw_external_domains(self, server: str) -> list[str]:
-        """Give the outside domains back, and return the errors. Otherwise their public names would stay unreachable
-        when this server is turned off. Unlike the other methods, this waits for `resolvectl`."""
+        """Re-register without the external domains, whose public names would otherwise stay unresolvable once this
+        server stops. Blocks for up to `WITHDRAW_TIMEOUT`, and returns the errors."""
         self.close()
         errors, deadline = [], time.monotonic() + WITHDRAW_TIMEOUT
-        for link in (each for each in self._links.values() if each.outside and each.registered and self.is_registered):
+        for link in (each for each in self._links.values() if each.external and each.registered and self.is_registered):
             with closing(_start_registration(link.interface, server, link.domains, time.monotonic())) as commands:
                 while not (has_ended := commands.poll(time.monotonic())) and time.monotonic() < deadline:
                     time.sleep(POLL_EVERY)
@@ -188,10 +171,24 @@ class ResolvedLinks:
         if self._fallback is not None:
             self._fallback.close()
 
-    def _follow_fallback(self, now: float) -> None:
+    def _handle_result(self, link: _Link, error: str, server: str, now: float) -> Problem | None:
+        """Finish a registration and return its problem, or restart it without the external domains."""
+        if error and link.external and not (self._external_error or self._is_reverting):
+            self._external_error = f"only the mesh's own zone is registered, not the accepted domains: {error}"
+            self._running = _start_registration(link.interface, server, link.domains, now), link
+            return None
+        error, self._external_error = error or self._external_error, ""
+        link.problem = _failure(link.interface, error) if error else None
+        link.retry_at = now + RETRY_AFTER
+        self._running = None
+        # Another mesh may need a registration, too.
+        self._check_at = now
+        return link.problem
+
+    def _poll_fallback(self, now: float) -> None:
         if self._fallback is None:
             return
-        self._awaits_fallback = not self._fallback.poll(is_running(self._socket) and _has_program(), now)
+        self._awaits_fallback = not self._fallback.poll(is_running(self._socket) and _has_resolvectl(), now)
         if self._is_reverting != bool(self._fallback.depends_on_fallback):
             self._is_reverting = not self._is_reverting
             for link in self._links.values():
@@ -206,7 +203,7 @@ class ResolvedLinks:
                 link.registered = link.problem = None
             elif generation != link.registered or (link.problem is not None and now >= link.retry_at):
                 link.registered = generation
-                domains = () if self._is_reverting else (*link.domains, *link.outside)
+                domains = () if self._is_reverting else (*link.domains, *link.external)
                 self._running = _start_registration(link.interface, server, domains, now), link
                 return
 
@@ -228,11 +225,10 @@ def _commands(link: _Link, server: str) -> list[list[str]]:
     options = [domain[1:] if domain.startswith(".") else f"~{domain}" for domain in link.domains]
     return [
         [PROGRAM, "dns", link.interface, server],
-        # With `DNSOverTLS=yes` in resolved.conf, resolved would speak TLS to this server, which is on this host.
+        # With `DNSOverTLS=yes` in resolved.conf, resolved would otherwise use TLS to this local server.
         [PROGRAM, "dnsovertls", link.interface, "no"],
         [PROGRAM, "domain", link.interface, *options],
-        # The parent zones have no signatures for these domains (DNSSEC), so a resolver that validates would reject the
-        # answers. This exempts them.
+        # Negative trust anchors: these zones are unsigned, so DNSSEC validation would reject them.
         [PROGRAM, "nta", link.interface, *(domain.removeprefix(".") for domain in link.domains)],
         [PROGRAM, "default-route", link.interface, "false"],
     ]
@@ -250,4 +246,4 @@ def _generation(interface: str, path: Path) -> Generation | None:
         index = socket.if_nametoindex(interface)
     except OSError:
         return None
-    return (index, found.st_ino, found.st_ctime_ns) if is_running(path) and _has_program() else None
+    return (index, found.st_ino, found.st_ctime_ns) if is_running(path) and _has_resolvectl() else None

@@ -1,7 +1,7 @@
-"""Finds out whether a registration at systemd-resolved would leave this host without DNS servers.
+"""Detects whether registering with systemd-resolved would disable the fallback servers on which this host depends.
 
-resolved asks the servers of `FallbackDNS=` only while it knows no other. Before version 257 the server of any link
-counts, even if it is only for a few domains, as that of a mesh is.
+resolved uses `FallbackDNS=` only while it knows no other server. Before version 257, any link's server counts, even one
+that serves only a few domains, as a mesh's does.
 """
 
 from __future__ import annotations
@@ -22,26 +22,26 @@ from smeg.edges.system.commands import run
 
 FIXED_IN = 257
 READ_AGAIN_SECONDS = 60.0
-"""For a host that is at risk. Not every change of its servers shows in a file."""
+"""The polling interval on a host at risk, because not every change of servers touches a file."""
 _FILES = ("/run/systemd/resolve/io.systemd.Resolve", "/run/systemd/resolve/resolv.conf")
 
 
-class _Reading(Struct, frozen=True):
+class _Assessment(Struct, frozen=True):
     is_at_risk: bool = False
     """Whether resolved has fallback servers that a registration would turn off."""
     has_other_servers: bool = False
     error: str = ""
 
 
-def _read(own: Collection[Server]) -> _Reading:
+def _assess(own: Collection[Server]) -> _Assessment:
     try:
         regular, fallback = read_servers()
     except UnknownScopesError as error:
-        return _Reading(error=str(error))
-    # resolved does not tell its version. busctl is built from the same sources.
+        return _Assessment(error=str(error))
+    # resolved does not report its version, but busctl comes from the same systemd release.
     version = re.match(r"systemd (\d+)", run(["busctl", "--version"]).output) if fallback else None
     is_fixed = version is not None and int(version[1]) >= FIXED_IN
-    return _Reading(bool(fallback) and not is_fixed, bool(regular - set(own)))
+    return _Assessment(bool(fallback) and not is_fixed, bool(regular - set(own)))
 
 
 def _fingerprint() -> object:
@@ -53,8 +53,8 @@ def _fingerprint() -> object:
 
 
 class FallbackMonitor:
-    """Asks resolved in the background, after each change of its settings. `own` returns where this daemon answers, and
-    `warn` gets the reason why resolved could not be asked."""
+    """Queries resolved in the background whenever its settings change. `own` returns this daemon's DNS endpoints, and
+    `warn` is called with each new error."""
 
     def __init__(self, own: Callable[[], Collection[Server]], warn: Callable[[str], None]) -> None:
         self.depends_on_fallback: bool | None = None
@@ -63,30 +63,30 @@ class FallbackMonitor:
         self._own = own
         self._warn = warn
         self._error = ""
-        self._thread = ThreadPoolExecutor(1, "fallback DNS servers")
-        self._running: Future[_Reading] | None = None
-        self._read_for: object = None
-        self._read_at = inf
+        self._executor = ThreadPoolExecutor(1, "fallback DNS servers")
+        self._running: Future[_Assessment] | None = None
+        self._last_fingerprint: object = None
+        self._recheck_at = inf
 
     def poll(self, resolved_runs: bool, now: float) -> bool:
         """Returns whether `depends_on_fallback` is up to date. Otherwise call this again soon."""
         if self._running is None:
             if not resolved_runs:
-                self.depends_on_fallback, self._read_for = False, None
-            elif (present := _fingerprint()) != self._read_for or now >= self._read_at:
-                self._read_for, self._running = present, self._thread.submit(_read, self._own())
+                self.depends_on_fallback, self._last_fingerprint = False, None
+            elif (fingerprint := _fingerprint()) != self._last_fingerprint or now >= self._recheck_at:
+                self._last_fingerprint, self._running = fingerprint, self._executor.submit(_assess, self._own())
         elif self._running.done():
-            self._take(self._running.result(), now)
+            self._apply(self._running.result(), now)
             self._running = None
         return self._running is None
 
-    def _take(self, reading: _Reading, now: float) -> None:
-        if reading.error and reading.error != self._error:
-            self._warn(reading.error)
-        self._error = reading.error
-        self._read_at = now + READ_AGAIN_SECONDS if reading.is_at_risk or reading.error else inf
-        if not reading.error or self.depends_on_fallback is None:
-            self.depends_on_fallback = reading.is_at_risk and not reading.has_other_servers
+    def _apply(self, assessment: _Assessment, now: float) -> None:
+        if assessment.error and assessment.error != self._error:
+            self._warn(assessment.error)
+        self._error = assessment.error
+        self._recheck_at = now + READ_AGAIN_SECONDS if assessment.is_at_risk or assessment.error else inf
+        if not assessment.error or self.depends_on_fallback is None:
+            self.depends_on_fallback = assessment.is_at_risk and not assessment.has_other_servers
 
     def close(self) -> None:
-        self._thread.shutdown(wait=False)
+        self._executor.shutdown(wait=False)

@@ -1,6 +1,6 @@
-"""Asks systemd-resolved for its servers and domains, with `busctl` (org.freedesktop.resolve1(5)).
+"""Reads systemd-resolved's DNS scopes (servers with their routing domains) over D-Bus (org.freedesktop.resolve1(5)).
 
-The file `resolv.conf` that resolved writes is not enough: it lacks ports and routing domains.
+The `resolv.conf` that resolved writes is not enough: it lacks ports and routing domains.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _TLS_PORT = 853
 
 
 class UnknownScopesError(Exception):
-    """resolved has not said which servers it asks."""
+    """resolved could not be queried, or its reply could not be parsed."""
 
 
 class _LinkServer(Struct, frozen=True, array_like=True):
@@ -94,13 +94,13 @@ def read_scopes(own: Collection[Server]) -> list[Scope]:
     `UnknownScopesError`."""
     manager = _read(_Manager, _PATH)
     # A host with containers has hundreds of links, so only the links that may have a server are read.
-    named = {each.link for each in manager.servers} | {link for link, _, _ in manager.domains}
-    links = _read_links(named - {_GLOBAL, _LOOPBACK})
+    candidates = {each.link for each in manager.servers} | {link for link, _, _ in manager.domains}
+    links = _read_links(candidates - {_GLOBAL, _LOOPBACK})
     if any(each.link == _LOOPBACK for each in _global_servers(manager, links)):
         links |= _read_links(dict(socket.if_nameindex()).keys() - links.keys())
     interfaces = dict(socket.if_nameindex())
 
-    def ways(servers: list[_ListedServer], current: _ListedServer | _LinkServer) -> dict[Server, str | None]:
+    def server_links(servers: list[_ListedServer], current: _ListedServer | _LinkServer) -> dict[Server, str | None]:
         current_first = sorted(servers, key=lambda each: each.address != current.address)
         found = {_server(each, interfaces): interfaces.get(each.link) for each in current_first}
         return {server: interface for server, interface in found.items() if server not in own}
@@ -108,23 +108,25 @@ def read_scopes(own: Collection[Server]) -> list[Scope]:
     def scope(index: int, servers: list[_ListedServer], state: _Manager | _Link) -> Scope:
         domains = frozenset(name.lower() for link, name, _ in manager.domains if link == index)
         is_default_route = isinstance(state, _Manager) or state.is_default_route
-        return Scope(ways(servers, state.current), domains, is_default_route, state.tls == "yes")
+        return Scope(server_links(servers, state.current), domains, is_default_route, state.tls == "yes")
 
     def delegated(delegate: _Delegate) -> Scope:
         domains = frozenset(name.lower() for name, _ in delegate.domains)
-        return Scope(ways(delegate.servers, delegate.current), domains, delegate.is_default_route, manager.tls == "yes")
+        return Scope(
+            server_links(delegate.servers, delegate.current), domains, delegate.is_default_route, manager.tls == "yes"
+        )
 
-    of_links = {
+    link_scopes = {
         index: scope(index, [_ListedServer(index, each.family, each.address, each.port) for each in link.servers], link)
         for index, link in links.items()
     }
-    of_host = scope(_GLOBAL, _global_servers(manager, links), manager)
+    global_scope = scope(_GLOBAL, _global_servers(manager, links), manager)
     delegates = [delegated(each) for each in _read_delegates()]
-    preferred = (of_host, *of_links.values(), *(each for each in delegates if each.is_default_route))
+    preferred = (global_scope, *link_scopes.values(), *(each for each in delegates if each.is_default_route))
     if not any(each.servers for each in preferred):
-        of_host = scope(_GLOBAL, manager.fallback, manager)
+        global_scope = scope(_GLOBAL, manager.fallback, manager)
     in_use = (index for index, link in links.items() if link.protocols & _UNICAST_DNS and index in interfaces)
-    return [of_host, *(of_links[index] for index in in_use), *delegates]
+    return [global_scope, *(link_scopes[index] for index in in_use), *delegates]
 
 
 def _read_delegates() -> list[_Delegate]:
@@ -141,14 +143,15 @@ def _read_delegates() -> list[_Delegate]:
 
 
 def _global_servers(manager: _Manager, links: dict[int, _Link]) -> list[_ListedServer]:
-    """The index does not tell a global server from a link's server, because `DNS=` can name an interface, too."""
-    left = manager.servers[::-1]
+    """The manager's list minus each link's own servers. The ifindex cannot tell them apart, because a global `DNS=`
+    entry can name an interface too."""
+    remaining = manager.servers[::-1]
     for index, link in links.items():
         for server in link.servers:
             forms = (_ListedServer(each, server.family, server.address, server.port) for each in (index, _LOOPBACK))
-            if (listed := next((form for form in forms if form in left), None)) is not None:
-                left.remove(listed)
-    return left[::-1]
+            if (listed := next((form for form in forms if form in remaining), None)) is not None:
+                remaining.remove(listed)
+    return remaining[::-1]
 
 
 def _server(listed: _ListedServer, interfaces: dict[int, str]) -> Server:
@@ -162,7 +165,7 @@ def _read_links(indexes: Iterable[int]) -> dict[int, _Link]:
     links = {}
     for index in sorted(indexes):
         try:
-            # In a path of D-Bus, a leading digit is written in hexadecimal: link 12 is `_312`.
+            # D-Bus paths escape a leading digit in hexadecimal: link 12 is `_312`.
             links[index] = _read(_Link, f"{_PATH}/link/_3{index}")
         except UnknownScopesError:
             if index in dict(socket.if_nameindex()):
@@ -173,11 +176,11 @@ def _read_links(indexes: Iterable[int]) -> dict[int, _Link]:
 def _read(kind: type[_Properties], path: str) -> _Properties:
     names: list[str] = [each.encode_name for each in msgspec.structs.fields(kind)]
     interface = f"{_SERVICE}.{_INTERFACES[kind]}"
-    shown = run(["busctl", "--json=short", "get-property", _SERVICE, path, interface, *names])
-    if not shown.worked:
-        raise UnknownScopesError(shown.error)
+    result = run(["busctl", "--json=short", "get-property", _SERVICE, path, interface, *names])
+    if not result.worked:
+        raise UnknownScopesError(result.error)
     try:
-        values = [msgspec.json.decode(line, type=_Property).data for line in shown.output.splitlines()]
+        values = [msgspec.json.decode(line, type=_Property).data for line in result.output.splitlines()]
         return msgspec.convert(dict(zip(names, values, strict=False)), kind)
     except msgspec.DecodeError as error:
         raise UnknownScopesError(f"the output of busctl is unreadable: {error}") from None

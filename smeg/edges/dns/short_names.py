@@ -1,7 +1,7 @@
-"""Asks this host's resolver whether it knows the short names of members as names of other hosts.
+"""Checks in the background whether members' single-label names collide with names that the host's resolver knows.
 
-`mail` is such a name if the search domain is example.com and mail.example.com exists. Only full names are looked up. So
-the answers are never the short names that this node itself gives to members.
+For example, `mail` collides if the search domain is example.com and mail.example.com exists. Only absolute names are
+looked up, so the results never include the single-label names that this daemon itself serves.
 """
 
 from __future__ import annotations
@@ -22,77 +22,76 @@ from smeg.names.short_names import Lookup
 from smeg.names.zone_meshes import SHORT
 
 CACHE_TIME = 300.0
-"""Seconds for which an answer is valid. With more names it is valid for longer, so that on average at most one name per
-second is looked up again."""
+"""The TTL of a result, in seconds. It grows with the number of names, to at most one lookup per second on average."""
 RETRY_AFTER = 30.0
-"""Seconds until the next lookup if the resolver gave no clear answer. With more names it is longer, likewise."""
+"""The TTL of an inconclusive result (`Lookup.UNCLEAR`), which grows likewise."""
 METERED_CACHE_TIME = 24 * 3600.0
 METERED_RETRY_AFTER = 3600.0
-"""The same on a metered link. There the time until the next try begins at `RETRY_AFTER`, and doubles up to this."""
+"""On a metered link, the retry delay starts at `RETRY_AFTER` and doubles up to this."""
 MAX_LOOKUPS = 8
-"""The most names that are looked up at the same time. Some resolvers take seconds to report that a name does not
-exist."""
+"""Concurrent lookups. Some resolvers take seconds to return NXDOMAIN."""
 Network = IPv4Network | IPv6Network
 
 
-class _Questions(Struct):
-    """The lookups under one configuration of the resolver."""
+class _Cache(Struct):
+    """The lookups for one version of resolv.conf."""
 
     configuration: str
     waiting: list[str] = field(default_factory=list)
     running: set[str] = field(default_factory=set)
-    answers: dict[str, tuple[Lookup, float]] = field(default_factory=dict)
-    """With the time at which each came."""
+    results: dict[str, tuple[Lookup, float]] = field(default_factory=dict)
+    """The result and its time, by label."""
     unclear_since: dict[str, float] = field(default_factory=dict)
-    """When the first of the unclear answers in a row came."""
+    """The time of the first of a label's consecutive inconclusive results."""
     current_until: float = -inf
-    """Until then, `lookups` has neither new answers nor work for the same names."""
+    """Until then, `lookups` has neither new results nor work for the same labels."""
 
 
 class ShortNames:
-    """Times are monotonic seconds. `changed` is called from another thread when an answer has come."""
+    """Times are monotonic seconds. `changed` is called from a worker thread after each lookup."""
 
     def __init__(
         self, changed: Callable[[], None], configuration: Path = Path("/etc/resolv.conf"), is_metered: bool = False
     ) -> None:
         self._is_metered = is_metered
-        self._changed = changed
+        self._on_result = changed
         self._configuration = configuration
         self._lock = Lock()
-        self._questions = _Questions("")
+        self._cache = _Cache("")
         self._meshes: tuple[Network, ...] = ()
         self._threads = 0
 
     def lookups(self, labels: Collection[str], meshes: Collection[Network], now: float) -> dict[str, Lookup]:
-        """The answers that have come for these names. Missing and old ones are looked up in the background."""
-        configured = self._read_configuration()
+        """Return the cached results for `labels`, evict all others, and start lookups for missing and expired ones.
+        Addresses in `meshes` do not count as collisions."""
+        resolv_conf = self._read_configuration()
         with self._lock:
-            if configured != self._questions.configuration:
-                self._questions = _Questions(configured)
+            if resolv_conf != self._cache.configuration:
+                self._cache = _Cache(resolv_conf)
             self._meshes = tuple(meshes)
-            questions = self._questions
-            answers = questions.answers = {label: each for label, each in questions.answers.items() if label in labels}
-            questions.unclear_since = {label: at for label, at in questions.unclear_since.items() if label in labels}
-            ends = {label: at + max(self._valid_for(label), len(labels)) for label, (_, at) in answers.items()}
-            questions.current_until = min(ends.values(), default=inf)
-            old = [label for label, end in ends.items() if now >= end]
-            new = [label for label in labels if label not in answers]
-            # The last ones are taken first.
-            questions.waiting = [label for label in (*old, *new) if label not in questions.running]
-            for _ in range(min(len(questions.waiting), MAX_LOOKUPS - self._threads)):
+            cache = self._cache
+            results = cache.results = {label: each for label, each in cache.results.items() if label in labels}
+            cache.unclear_since = {label: at for label, at in cache.unclear_since.items() if label in labels}
+            expiry = {label: at + max(self._ttl(label), len(labels)) for label, (_, at) in results.items()}
+            cache.current_until = min(expiry.values(), default=inf)
+            expired = [label for label, expires_at in expiry.items() if now >= expires_at]
+            missing = [label for label in labels if label not in results]
+            # Workers pop from the end, so missing labels go first.
+            cache.waiting = [label for label in (*expired, *missing) if label not in cache.running]
+            for _ in range(min(len(cache.waiting), MAX_LOOKUPS - self._threads)):
                 Thread(target=self._look_up_waiting, name="short names", daemon=True).start()
                 self._threads += 1
-            return {label: answer for label, (answer, _) in answers.items()}
+            return {label: result for label, (result, _) in results.items()}
 
     def is_current(self, now: float) -> bool:
         """Whether another call of `lookups` with the same names would change nothing."""
-        questions = self._questions
-        return now < questions.current_until and self._read_configuration() == questions.configuration
+        cache = self._cache
+        return now < cache.current_until and self._read_configuration() == cache.configuration
 
     def close(self) -> None:
         """Start no further lookups."""
         with self._lock:
-            self._questions = _Questions("")
+            self._cache = _Cache("")
 
     def _read_configuration(self) -> str:
         try:
@@ -100,44 +99,40 @@ class ShortNames:
         except OSError:
             return ""
 
-    def _valid_for(self, label: str) -> float:
-        """Seconds for which the last answer about a name is valid."""
-        answer, at = self._questions.answers[label]
-        if answer is not Lookup.UNCLEAR:
+    def _ttl(self, label: str) -> float:
+        result, at = self._cache.results[label]
+        if result is not Lookup.UNCLEAR:
             return METERED_CACHE_TIME if self._is_metered else CACHE_TIME
-        unclear_for = at - self._questions.unclear_since[label]
+        unclear_for = at - self._cache.unclear_since[label]
         return min(RETRY_AFTER + unclear_for, METERED_RETRY_AFTER) if self._is_metered else RETRY_AFTER
 
     def _look_up_waiting(self) -> None:
         while True:
             with self._lock:
-                questions, meshes = self._questions, self._meshes
-                if not questions.waiting:
+                cache, meshes = self._cache, self._meshes
+                if not cache.waiting:
                     self._threads -= 1
                     return
-                label = questions.waiting.pop()
-                questions.running.add(label)
-            answer = _look_up(label, search_domains(questions.configuration), meshes)
+                label = cache.waiting.pop()
+                cache.running.add(label)
+            result = _look_up(label, search_domains(cache.configuration), meshes)
             with self._lock:
-                # If the configuration has changed meanwhile, these questions are no longer in use.
-                questions.running.discard(label)
+                # If resolv.conf has changed meanwhile, this updates a discarded cache.
+                cache.running.discard(label)
                 now = time.monotonic()
-                questions.answers[label], questions.current_until = (answer, now), -inf
-                if answer is Lookup.UNCLEAR:
-                    questions.unclear_since.setdefault(label, now)
+                cache.results[label], cache.current_until = (result, now), -inf
+                if result is Lookup.UNCLEAR:
+                    cache.unclear_since.setdefault(label, now)
                 else:
-                    questions.unclear_since.pop(label, None)
-            self._changed()
+                    cache.unclear_since.pop(label, None)
+            self._on_result()
 
 
-def search_domains(configured: str) -> tuple[str, ...]:
-    """The domains that complete short names, by resolv.conf(5): those of the last `search` or `domain` line, or else
-    this host's own domain.
-
-    The domain under which this node itself serves short names is left out.
-    """
+def search_domains(resolv_conf: str) -> tuple[str, ...]:
+    """The search list by resolv.conf(5): the last `search` or `domain` line, or else the hostname's domain. The
+    daemon's own search domain is omitted."""
     found = socket.gethostname().partition(".")[2].split()
-    for line in configured.splitlines():
+    for line in resolv_conf.splitlines():
         word, *domains = line.split() or [""]
         found = domains if word in ("search", "domain") else found
     return tuple(domain.rstrip(".") for domain in found if domain.strip(".") and not domain.startswith(SHORT))
@@ -147,12 +142,13 @@ def _look_up(label: str, domains: tuple[str, ...], meshes: tuple[Network, ...]) 
     result = Lookup.FREE
     for suffix in (*(f".{domain}." for domain in domains), "."):
         found = addresses_of(label + suffix)
-        if outside := {address for address in found or () if not any(address in mesh for mesh in meshes)}:
-            made_up = f"smeg-{secrets.token_hex(6)}"
-            if not outside <= set(addresses_of(made_up + suffix) or ()):
+        if foreign := {address for address in found or () if not any(address in mesh for mesh in meshes)}:
+            # A random label detects resolvers that answer every name, such as wildcard zones and captive portals.
+            random_label = f"smeg-{secrets.token_hex(6)}"
+            if not foreign <= set(addresses_of(random_label + suffix) or ()):
                 return Lookup.KNOWN
             result = Lookup.UNCLEAR
         elif found is None and suffix != ".":
-            # Some resolvers know names without a domain. Others return an error for them, which says nothing.
+            # An error for the bare label is ignored, because many resolvers fail on single-label queries.
             result = Lookup.UNCLEAR
     return result

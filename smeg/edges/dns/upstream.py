@@ -1,7 +1,7 @@
-"""Finds the DNS servers behind this host's own resolver, for queries that the resolver has sent to the daemon.
+"""Finds the upstream DNS servers of this host's resolver, for queries that the resolver has routed to the daemon.
 
-Such a query has to go where the resolver would have sent it without smegmesh. If that is not known, no server is
-guessed. Nor may the query go back to the resolver, which would send it to the daemon again.
+Such a query must go where the resolver would have sent it without smegmesh. If that is unknown, no server is guessed.
+The query must not go back to the resolver, which would loop.
 """
 
 from __future__ import annotations
@@ -27,14 +27,14 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 VALID_FOR = 1.0
-"""Seconds for which the servers are not read again. resolved announces no change, such as the start of a VPN."""
+"""The cache time in seconds. It is short, because resolved does not announce changes, such as a VPN starting."""
 POLL_EVERY = 0.01
 
 
 class Upstream(Struct, frozen=True):
     scopes: tuple[Scope, ...] = ()
     for_endpoints: tuple[Scope, ...] = ()
-    """The scopes for the host names of members, without which this node could lose its meshes for good."""
+    """More lenient scopes for resolving members' host names, without which this node could lose its meshes for good."""
     error: str | None = None
     """Why systemd-resolved could not be asked."""
 
@@ -47,15 +47,15 @@ def is_on_this_host(server: Server) -> bool:
 
 
 def is_upstream_known() -> bool:
-    """Whether the upstream servers can be found without the key `dnsUpstream`, at least while the host is online."""
+    """Whether the upstream servers can be found without the setting `dnsUpstream`, at least while online."""
     return resolved.is_running() or not has_resolver() or _listed_servers() is not None
 
 
 def read_upstream(own: Collection[Server]) -> Upstream:
-    """`own` is where this daemon answers. This can take seconds."""
+    """`own` are this daemon's DNS endpoints, which are excluded. May block for seconds."""
     if not resolved.is_running():
-        listed = _plain(_listed_servers() or ())
-        return Upstream((listed,), (listed if listed.servers else _plain(_elsewhere(announced_servers())),))
+        listed = _default_scope(_listed_servers() or ())
+        return Upstream((listed,), (listed if listed.servers else _default_scope(_remote_only(announced_servers())),))
     try:
         scopes = tuple(read_scopes(own))
     except UnknownScopesError as error:
@@ -64,43 +64,42 @@ def read_upstream(own: Collection[Server]) -> Upstream:
 
 
 def _listed_servers() -> list[Server] | None:
-    """None if the programs first ask a resolver on this host whose servers are in no known file."""
-    asked = libc_resolvers()
-    servers = network_manager_upstreams() if is_on_this_host(asked[0]) else asked
-    return None if servers is None else _elsewhere(servers)
+    """The upstream servers in resolv.conf files. None if a local resolver with unknown upstreams comes first."""
+    resolvers = libc_resolvers()
+    servers = network_manager_upstreams() if is_on_this_host(resolvers[0]) else resolvers
+    return None if servers is None else _remote_only(servers)
 
 
-def _elsewhere(servers: Iterable[Server]) -> list[Server]:
+def _remote_only(servers: Iterable[Server]) -> list[Server]:
     return [server for server in servers if not is_on_this_host(server)]
 
 
-def _plain(servers: Iterable[Server]) -> Scope:
+def _default_scope(servers: Iterable[Server]) -> Scope:
     return Scope(dict.fromkeys(servers))
 
 
 class UpstreamReader:
-    """Runs `read_upstream` in the background, and only when a query depends on the result. The `configured` servers
-    take the place of all others."""
+    """Runs `read_upstream` on demand in a worker thread, and caches it. `configured` servers override the result."""
 
     def __init__(self, configured: Collection[Server], own: Callable[[], Collection[Server]]) -> None:
         self._configured = configured
         self._own = own
         self._latest = Upstream()
         self._valid_until: float | None = None
-        self._thread = ThreadPoolExecutor(1, "upstream DNS servers")
+        self._executor = ThreadPoolExecutor(1, "upstream DNS servers")
         self._running: Future[Upstream] | None = None
         self._waiting: list[Callable[[Upstream, float], None]] = []
 
-    def when_known(self, proceed: Callable[[Upstream, float], None], now: float) -> None:
-        """Call `proceed` with the current servers and the time. The caller limits how many calls wait."""
+    def when_known(self, callback: Callable[[Upstream, float], None], now: float) -> None:
+        """Call `callback` with the servers and the time, now or from a later `act`. The caller must bound the queue."""
         if self._configured:
-            scopes = (_plain(self._configured).without(self._own()),)
-            proceed(Upstream(scopes, scopes), now)
+            scopes = (_default_scope(self._configured).without(self._own()),)
+            callback(Upstream(scopes, scopes), now)
         elif self._valid_until is not None and now < self._valid_until:
-            proceed(self._latest, now)
+            callback(self._latest, now)
         else:
-            self._waiting.append(proceed)
-            self._running = self._running or self._thread.submit(read_upstream, self._own())
+            self._waiting.append(callback)
+            self._running = self._running or self._executor.submit(read_upstream, self._own())
 
     def forget(self) -> None:
         self._valid_until = None
@@ -113,8 +112,8 @@ class UpstreamReader:
             return
         self._latest, self._valid_until = self._running.result(), schedule.now + VALID_FOR
         waiting, self._waiting, self._running = self._waiting, [], None
-        for proceed in waiting:
-            proceed(self._latest, schedule.now)
+        for callback in waiting:
+            callback(self._latest, schedule.now)
 
     def close(self) -> None:
-        self._thread.shutdown(wait=False)
+        self._executor.shutdown(wait=False)

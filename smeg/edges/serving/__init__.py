@@ -1,6 +1,6 @@
-"""The sockets on which the daemon answers requests: the control socket, DNS and metrics.
+"""Implements the daemon's non-blocking servers, and the command line's clients of local services.
 
-A program asks for `web.home.smeg`. The socket becomes readable, and the DNS actor calls `serve` of `dns_server.py`.
-That reads the waiting queries, drops those from outsiders, has `smeg/names` make each answer, and sends it. Then it
-returns, even if a TCP client has sent only half a query: none of the daemon's servers ever waits.
+`control*.py` are the control socket, with `callers.py` for peer credentials. `dns_server.py`, `exit_dns.py` and
+`metrics_server.py` build on `tcp_server.py`, and are polled by actors. `code_*.py` exchange a short invitation code for
+a join token, in a separate process.
 """

@@ -1,4 +1,4 @@
-"""Sends a request with the API token to `smeg-api` on loopback, for `smeg-cli web`."""
+"""Sends authenticated requests to `smeg-api` on loopback, for `smeg-cli web`."""
 
 from __future__ import annotations
 
@@ -28,44 +28,47 @@ class ApiClient:
     timeout: float
 
     def request(self, method: str, path: str) -> Any:
-        """The answer of the operation at this path below `/api/v2`. Raises `LocalError`."""
+        """The decoded JSON response for `path`, which is relative to `/api/v2`. Raises `LocalError`."""
         headers = {"Authorization": f"Bearer {self._token()}"}
         connection = HTTPConnection(str(_LOOPBACK), self.port, timeout=self.timeout)
         try:
             connection.request(method, f"/api/v2{path}", headers=headers)
             response = connection.getresponse()
-            answer = orjson.loads(response.read())
+            body = orjson.loads(response.read())
         except (OSError, HTTPException, orjson.JSONDecodeError) as error:
             message = f"smeg-api gave no valid answer: {error}"
             raise LocalError("api-failed", message, "`journalctl --unit smeg-api` shows its log") from None
         except ValueError:
-            # The text of this exception contains the header.
+            # The token is not a valid header value. Do not chain the exception: its text contains the token.
             raise LocalError("token-file-damaged", f"{self.token_file} contains no API token", _START_HINT) from None
         finally:
             connection.close()
         if response.status >= 400:
-            raise LocalError(*(answer["error"].get(field, "") for field in ("code", "message", "hint")))
-        return answer
+            raise LocalError(*(body["error"].get(field, "") for field in ("code", "message", "hint")))
+        return body
 
     def _token(self) -> str:
-        """The API token. Any user can listen on a free port, so only root or the file's owner gets the token."""
-        if (listener := _listening_user(self.port)) is None:
+        """Read the API token, but only if the listener is root or the token file's owner. Any user can bind a free
+        port."""
+        if (listener_uid := _listening_uid(self.port)) is None:
             raise LocalError("api-not-running", f"smeg-api does not listen on {_LOOPBACK}:{self.port}", _START_HINT)
         try:
             with open(os.open(self.token_file, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb") as file:
-                owner, token = os.fstat(file.fileno()).st_uid, file.read(1024)
+                owner_uid, token = os.fstat(file.fileno()).st_uid, file.read(1024)
         except OSError as error:
             hint = "run this as root" if isinstance(error, PermissionError) else _START_HINT
             message = f"cannot read {self.token_file}: {error.strerror}"
             raise LocalError("token-file-unreadable", message, hint) from None
-        if listener not in (0, owner):
-            message = f"user {listener} listens on port {self.port}, but {self.token_file} belongs to user {owner}"
+        if listener_uid not in (0, owner_uid):
+            message = (
+                f"user {listener_uid} listens on port {self.port}, but {self.token_file} belongs to user {owner_uid}"
+            )
             raise LocalError("api-of-another-user", message, _START_HINT)
         return token.decode("ascii", "replace").strip()
 
 
-def _listening_user(port: int) -> int | None:
-    """The user whose socket listens at this port of 127.0.0.1. Source: proc_net_tcp in the kernel's documentation."""
+def _listening_uid(port: int) -> int | None:
+    """The owner of the socket that listens on 127.0.0.1:`port` (the kernel's Documentation, proc_net_tcp)."""
     local = f"{int.from_bytes(_LOOPBACK.packed, sys.byteorder):08X}:{port:04X}"
     rows = (line.split() for line in read_kernel_file("/proc/net/tcp").splitlines()[1:])
     return next((int(row[7]) for row in rows if row[1] == local and row[3] == _LISTENING), None)

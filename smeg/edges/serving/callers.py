@@ -1,9 +1,8 @@
-"""Identifies the process at the other end of a local connection, and says whether it is in a group.
+"""Gets the peer credentials of Unix socket clients, and checks their group membership.
 
-A message can wait in libzmq until its connection has ended, and the descriptor that it names (`SRCFD`) may by then
-belong to another connection. So the user and the primary group of a message come from its `Peer-Address`, which libzmq
-records when it accepts the connection. The descriptor only tells the other groups, and only while the same process is
-at its other end. `User-Id` is not used, because a client can set it.
+A message can wait in libzmq until its connection has closed, and its descriptor (`SRCFD`) may have been reused by then.
+So the uid and gid come from its `Peer-Address`, which libzmq records on accept. The descriptor provides only the
+supplementary groups, and only if it still leads to the same process. `User-Id` is not used, because clients can set it.
 """
 
 from __future__ import annotations
@@ -19,13 +18,13 @@ import zmq
 from msgspec import Struct
 
 _CREDENTIALS = struct.Struct("iII")
-"""The process, the user and the primary group: `SO_PEERCRED` in unix(7)."""
+"""pid, uid and gid: `SO_PEERCRED` in unix(7)."""
 _PEER_ADDRESS = re.compile(r"[^:]*:(\d+):(\d+):(\d+)")
-"""The host, the user, the primary group and the process."""
+"""host:uid:gid:pid."""
 _SO_PEERGROUPS = 59
 """From Linux 4.13, see unix(7). Python has no name for it."""
 _MAX_OPTION_SIZE = 1024
-"""Bytes that Python reads of a socket option. That is enough for 256 groups."""
+"""Python's limit for `getsockopt`, enough for 256 groups."""
 
 
 class Caller(Struct, frozen=True):
@@ -33,19 +32,19 @@ class Caller(Struct, frozen=True):
     user: int
     primary_group: int
     other_groups: frozenset[int] | None = frozenset()
-    """None if the process has too many to be listed."""
+    """The supplementary groups. None if there are too many to read."""
 
     def is_in(self, group: int | None, user: int | None = None, if_unknown: bool = False) -> bool:
-        """Whether the process runs as this daemon's user or root, or is in the group. `user` is let in instead of the
-        daemon's user. The answer is `if_unknown` if the process has too many groups."""
+        """Whether the caller is root, is `user` (default: this process's user), or is in `group`. Returns `if_unknown`
+        if that depends on supplementary groups that could not be read."""
         if self.user in (0, os.geteuid() if user is None else user) or self.primary_group == group:
             return True
         return group is not None and (if_unknown if self.other_groups is None else group in self.other_groups)
 
 
 def caller_of_message(frame: zmq.Frame) -> Caller | None:
-    """The process that has sent a message over `ipc://`. It has no other groups if it has hung up since. None if libzmq
-    has not recorded it, as for a client that speaks ZMTP 1 or 2."""
+    """The sender of an `ipc://` message, without supplementary groups if it has disconnected since. None if libzmq has
+    no credentials, as for a ZMTP 1 or 2 client."""
     try:
         recorded, descriptor = _PEER_ADDRESS.fullmatch(str(frame.get("Peer-Address"))), int(frame.get(zmq.SRCFD))
     except zmq.ZMQError:
@@ -60,7 +59,7 @@ def caller_of_message(frame: zmq.Frame) -> Caller | None:
 
 
 def caller_of_connection(descriptor: int) -> Caller | None:
-    """None if the descriptor is not a socket. It is duplicated first, so all answers are about one connection."""
+    """None if the descriptor is not a socket. It is duplicated first, so that all queries see the same connection."""
     with suppress(OSError), socket.fromfd(descriptor, socket.AF_UNIX, socket.SOCK_STREAM) as connection:
         credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size)
         process, user, group = _CREDENTIALS.unpack(credentials)

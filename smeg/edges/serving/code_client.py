@@ -1,4 +1,5 @@
-"""On the machine that joins: fetches the token for a short code from `code_server.py` on the machine that invites."""
+"""Fetches the join token for a short invitation code from `code_server.py` on the inviting machine (SPAKE2 over
+TCP)."""
 
 from __future__ import annotations
 
@@ -16,26 +17,25 @@ from smeg.ports import in_words, inviter_ports
 
 _TIMEOUT = 10.0
 _FIRST_ROUND_TIMEOUT = 3.0
-"""Seconds to connect to each address of a code that names two. If both fail, the likelier address gets more time, and
-the error is about that address."""
+"""The connect timeout for each address of a code that has both a public and a LAN (`inner`) address. If both fail, the
+likelier one is retried with `_TIMEOUT`, and its error is reported."""
 _NEW_CODE_HINT = "run `smeg-cli invite --code` on that machine for a new code"
 
 
 def fetch_token(code: Code) -> tuple[str, Endpoint]:
-    """Fetch the token for a code from the machine that the code names. Returns it with the endpoint that answered.
-    Raises `LocalError`."""
+    """Returns the token and the endpoint that provided it. Raises `LocalError`."""
     if code.inner is not None:
-        # If both machines are behind the same router, its own address may not work.
+        # If both machines are behind the same NAT, its public address may not work (no hairpinning).
         for endpoint in code.dial_endpoints:
             with suppress(OSError):
                 return _fetch_from(code, endpoint, connect(endpoint, _FIRST_ROUND_TIMEOUT)), endpoint
     is_in_same_network = code.inner is not None and read_local_networks().is_on_link(code.inner.host)
     likeliest = code.inner if code.inner is not None and is_in_same_network else code.endpoint
-    return _fetch_from(code, likeliest, _connect_remote(likeliest)), likeliest
+    return _fetch_from(code, likeliest, _connect_or_explain(likeliest)), likeliest
 
 
-def _connect_remote(endpoint: Endpoint) -> socket.socket:
-    """Raises `LocalError`."""
+def _connect_or_explain(endpoint: Endpoint) -> socket.socket:
+    """Connect, or raise a `LocalError` with troubleshooting hints."""
     host, port = endpoint.host, endpoint.port
     forward = f"if {host} belongs to a router or a cloud, it has to forward {{}} to that machine"
     ports = f"{in_words(inviter_ports(wireguard=port))} (with the default gossipPort)"
@@ -82,10 +82,10 @@ def _fetch_from(code: Code, endpoint: Endpoint, connection: socket.socket) -> st
 
 def _exchange(connection: socket.socket, joiner: Joiner, host: str) -> str:
     connection.sendall(joiner.opening)
-    with connection.makefile("rb") as answers:
+    with connection.makefile("rb") as stream:
 
         def read(count: int) -> bytes:
-            received = answers.read(count)
+            received = stream.read(count)
             if len(received) != count:
                 raise EOFError
             return received
@@ -96,8 +96,12 @@ def _exchange(connection: socket.socket, joiner: Joiner, host: str) -> str:
             )
         connection.sendall(joiner.prove(read(MESSAGE_BYTES)))
         if read(1) != STATUS_OK:
-            (left,) = read(1)
-            hint = f"type it again: {left} more attempts" if left else f"the code no longer works; {_NEW_CODE_HINT}"
+            (attempts_left,) = read(1)
+            hint = (
+                f"type it again: {attempts_left} more attempts"
+                if attempts_left
+                else f"the code no longer works; {_NEW_CODE_HINT}"
+            )
             raise LocalError("code-wrong", "these are not the words of the code", hint)
         token = joiner.decrypt(read(*LENGTH.unpack(read(LENGTH.size))))
         connection.sendall(joiner.receipt())

@@ -1,5 +1,5 @@
-"""On the machine that invites: hands a token to the process that serves short codes (`code_server.py`), and starts that
-process if necessary."""
+"""Registers a join token with the process that serves short invitation codes (`code_server.py`), starting it if
+needed."""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ from smeg.errors import LocalError
 
 _TIMEOUT = 10.0
 _ROUTER_TIMEOUT = 30.0
-"""Seconds to wait for a router. It may have to be asked in several ways."""
+"""Seconds to wait for a port mapping. Several protocols may have to be tried."""
 
 
 def local_address(port: int) -> str:
-    """The address at which `smeg-cli` finds the process for this port. It is an abstract name, not a file (unix(7))."""
+    """The abstract Unix socket name (unix(7)) of the code server for this TCP port."""
     return f"\0smegmesh/codes/{port}"
 
 
 def offer_token(token: str, seconds: float, port: int, group: int | None = None) -> tuple[int, str]:
-    """Offer a token for so many seconds on this TCP port of this machine. Returns the number and the words of its new
-    code. The processes of a group may share the port. Raises `LocalError`."""
-    with _server(port, group) as connection:
+    """Serve `token` on this TCP port for `seconds`. Returns the number and the words of its new code. An existing
+    server is trusted only if it runs as this user, as root, or in `group`. Raises `LocalError`."""
+    with _connect_or_spawn(port, group) as connection:
         if not is_in_group(connection.fileno(), group, if_unknown=False):
             raise LocalError(
                 "code-failed",
@@ -46,8 +46,7 @@ def offer_token(token: str, seconds: float, port: int, group: int | None = None)
 
 
 def open_at_router(port: int) -> Endpoint | None:
-    """Have the router forward this TCP port while codes are served there. Returns the endpoint that it opened, or None
-    if it does not forward the port."""
+    """Have the code server map its TCP port on the NAT router. Returns the external endpoint, or None on failure."""
     with suppress(OSError), _connect_local(port) as connection:
         connection.settimeout(_ROUTER_TIMEOUT)
         match _request(connection, {"router": True}):
@@ -58,13 +57,12 @@ def open_at_router(port: int) -> Endpoint | None:
 
 def _request(connection: socket.socket, request: Mapping[str, Any]) -> Mapping[str, Any]:
     connection.sendall(orjson.dumps(request) + b"\n")
-    with connection.makefile("rb") as answers:
-        answer: Mapping[str, Any] = orjson.loads(answers.readline() or b"{}")
-    return answer
+    with connection.makefile("rb") as stream:
+        response: Mapping[str, Any] = orjson.loads(stream.readline() or b"{}")
+    return response
 
 
-def _server(port: int, group: int | None) -> socket.socket:
-    """A connection to the process that serves codes on this port. The process is started if it does not run."""
+def _connect_or_spawn(port: int, group: int | None) -> socket.socket:
     with suppress(OSError):
         return _connect_local(port)
     command = [sys.executable, "-P", "-m", "smeg.edges.serving.code_server", str(port)]

@@ -1,11 +1,10 @@
-"""The process that gives out tokens for short codes: `python -m smeg.edges.serving.code_server PORT [GROUP]`.
+"""Exchanges short invitation codes for join tokens: `python -m smeg.edges.serving.code_server PORT [GROUP]`.
 
-It runs only while a code is valid. It is separate from smeg-node, so strangers connect to a process that has no rights
-on this machine and no keys of the mesh. Codes and tokens are only in the memory of this process.
+The process runs only while a code is valid, and keeps codes and tokens only in memory. It is separate from smeg-node,
+so that unauthenticated clients talk to a process without privileges or mesh keys. The exchange is SPAKE2.
 
-`smeg-cli` and `smeg-api` hand tokens to it over a local socket. The name of this socket is valid in this network
-namespace, like the port. One line of JSON goes each way. Root, the user who started the process, and the group of the
-daemon's control socket may use it.
+`smeg-cli` and `smeg-api` register tokens over an abstract Unix socket, with one line of JSON each way. Root, the user
+who started the process, and the group of the daemon's control socket may use it.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ from smeg.untrusted_json import parse_json
 
 LENGTH = struct.Struct(">H")
 """The length before the encrypted token."""
-# The first byte of an answer.
+# The first byte of a response.
 STATUS_OK = b"\0"
 STATUS_UNKNOWN_CODE = b"\1"
 STATUS_WRONG_WORDS = b"\2"
@@ -50,26 +49,26 @@ _EXCHANGE_TIMEOUT = 15.0
 MAX_SILENT = 256
 """Connections on which nothing has arrived yet."""
 _LEASE = 600
-"""Seconds after which a router closes the port that it has opened, in case this process is killed."""
+"""The port mapping's lifetime in seconds. It is short, in case this process is killed."""
 _NOBODY = 65534
 
 
 class _Offer(msgspec.Struct):
-    """The request to give out a token for so many seconds."""
+    """A request to serve `token` for `seconds`."""
 
     token: str
     seconds: float
 
 
 class SilentConnections:
-    """The connections on which nothing has arrived yet. When there are too many, the oldest one of the host that has
-    the most is closed. So a host that holds thousands open keeps nobody else out."""
+    """The connections that have not sent their first message. Beyond `MAX_SILENT`, the oldest one of the host with the
+    most is closed, so that one host cannot lock out the others."""
 
     def __init__(self) -> None:
         self._hosts: dict[asyncio.StreamWriter, bytes] = {}
 
     def add(self, writer: asyncio.StreamWriter) -> None:
-        self._hosts[writer] = _network(writer.get_extra_info("peername"))
+        self._hosts[writer] = _source_prefix(writer.get_extra_info("peername"))
         if len(self._hosts) > MAX_SILENT:
             (busiest, _), *_ = Counter(self._hosts.values()).most_common(1)
             oldest = next(each for each, host in self._hosts.items() if host == busiest)
@@ -80,9 +79,8 @@ class SilentConnections:
         self._hosts.pop(writer, None)
 
 
-def _network(peer: tuple[str, int] | None) -> bytes:
-    """The part that all addresses of one host have in common: an IPv4 address, or the first 64 bits of an IPv6
-    address."""
+def _source_prefix(peer: tuple[str, int] | None) -> bytes:
+    """Identifies a remote host: its IPv4 address or IPv6 /64."""
     if peer is None:
         return b""
     address = IPv6Address(peer[0].partition("%")[0]) if ":" in peer[0] else None
@@ -92,18 +90,16 @@ def _network(peer: tuple[str, int] | None) -> bytes:
 
 
 class RouterPort:
-    """Has the router forward the port for codes, from the first `open` until `close`."""
+    """Keeps a NAT port mapping for the TCP port `number`, from the first `open` until `close`."""
 
     def __init__(self, number: int) -> None:
-        """`number` is the TCP port of this host."""
-        self._own = "TCP", number
+        self._port = "TCP", number
         self._mappings = PortMappings(os.urandom(12), _LEASE)
-        self._thread = ThreadPoolExecutor(1, "router-port")
+        self._executor = ThreadPoolExecutor(1, "router-port")
         self._renewal: asyncio.Task[None] | None = None
 
     async def open(self) -> Endpoint | None:
-        """Ask the router to open the port, and wait for its answer. Returns the endpoint, or None if the router does
-        not open it."""
+        """Request the mapping, and start renewing it. Returns the external endpoint, or None on failure."""
         endpoint = await self._renew()
         if self._renewal is None:
             self._renewal = asyncio.create_task(self._keep_open())
@@ -112,8 +108,8 @@ class RouterPort:
     async def close(self) -> None:
         if self._renewal is not None:
             self._renewal.cancel()
-        await asyncio.get_running_loop().run_in_executor(self._thread, self._mappings.close)
-        self._thread.shutdown()
+        await asyncio.get_running_loop().run_in_executor(self._executor, self._mappings.close)
+        self._executor.shutdown()
 
     async def _keep_open(self) -> None:
         while True:
@@ -121,9 +117,9 @@ class RouterPort:
             await self._renew()
 
     async def _renew(self) -> Endpoint | None:
-        request = asyncio.get_running_loop().run_in_executor(self._thread, self._mappings.keep_open, [self._own])
+        request = asyncio.get_running_loop().run_in_executor(self._executor, self._mappings.keep_open, [self._port])
         with suppress(LocalError):
-            return (await request)[self._own]
+            return (await request)[self._port]
         return None
 
 
@@ -137,14 +133,14 @@ class CodeServer:
         self._silent = SilentConnections()
         self._changed = asyncio.Event()
         self._router: RouterPort | None = None
-        self._first_offer_by: float | None = time.monotonic() + _EXCHANGE_TIMEOUT
-        """Until when this process waits for the token of the user who has started it. None once there was one."""
+        self._startup_deadline: float | None = time.monotonic() + _EXCHANGE_TIMEOUT
+        """When to exit if no token has been registered yet. None afterwards."""
 
     async def run(self, public: socket.socket, local: socket.socket) -> None:
         """Serve until no code is valid any more."""
         local_task = asyncio.create_task(self._accept_local(local, public.getsockname()[1]))
         async with await asyncio.start_server(self._serve_remote, sock=public):
-            while (seconds := self._seconds_until_next_expiry()) is not None:
+            while (seconds := self._expire()) is not None:
                 self._changed.clear()
                 with suppress(TimeoutError):
                     async with asyncio.timeout(seconds):
@@ -153,17 +149,16 @@ class CodeServer:
         if self._router is not None:
             await self._router.close()
 
-    def _seconds_until_next_expiry(self) -> float | None:
-        """None if there is nothing left to serve or to wait for."""
+    def _expire(self) -> float | None:
+        """Remove expired codes. Returns the seconds until the next expiry, or None if the process should exit."""
         schedule = Schedule(time.monotonic())
         self._codes.remove_expired(schedule)
-        if schedule.is_due(self._first_offer_by):
-            self._first_offer_by = None
+        if schedule.is_due(self._startup_deadline):
+            self._startup_deadline = None
         return None if schedule.deadline is None else schedule.deadline - schedule.now
 
     async def _accept_local(self, local: socket.socket, port: int) -> None:
-        # asyncio's own server would call `listen` again. Then clients would see the user that this process has become
-        # by now.
+        # asyncio's server would call listen(2) again, and clients' SO_PEERCRED would then show the user `nobody`.
         while True:
             connection, _ = await asyncio.get_running_loop().sock_accept(local)
             await self._serve_local(
@@ -171,26 +166,25 @@ class CodeServer:
             )
 
     async def _serve_local(self, port: int, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Answer one request of `smeg-cli`.
+        """Handle one request on the local socket.
 
-        - `{"token", "seconds"}` offers a token. The answer is `{"number", "words"}` or `{"error"}`.
-        - `{"router": true}` asks the router to forward this port. The answer is `{"opened"}` with the endpoint, or with
-          null if the router does not forward it.
+        - `{"token", "seconds"}` registers a token. The response is `{"number", "words"}` or `{"error"}`.
+        - `{"router": true}` requests a port mapping. The response is `{"opened"}` with the endpoint, or null.
         """
         if is_in_group(writer.get_extra_info("socket").fileno(), self._group, self._owner, if_unknown=False):
             with suppress(OSError, ValueError, TimeoutError):
                 async with asyncio.timeout(_EXCHANGE_TIMEOUT):
                     request = parse_json(await reader.readline())
                 if request == {"router": True}:
-                    answer = await self._open_at_router(port)
+                    response = await self._open_at_router(port)
                 else:
-                    answer = self._add_code(msgspec.convert(request, _Offer))
-                writer.write(orjson.dumps(answer) + b"\n")
+                    response = self._add_code(msgspec.convert(request, _Offer))
+                writer.write(orjson.dumps(response) + b"\n")
                 self._changed.set()
         await _close(writer)
 
     def _add_code(self, offer: _Offer) -> dict[str, Any]:
-        self._first_offer_by = None
+        self._startup_deadline = None
         try:
             number, words = self._codes.add(offer.token.encode(), time.monotonic() + offer.seconds)
         except LocalError as error:
@@ -203,7 +197,7 @@ class CodeServer:
         return {"opened": str(endpoint) if endpoint is not None else None}
 
     async def _serve_remote(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """A stranger asks for a token."""
+        """Handle an unauthenticated TCP client that wants to redeem a code."""
         with suppress(OSError, EOFError, TimeoutError, RemoteError):
             async with asyncio.timeout(_EXCHANGE_TIMEOUT):
                 await self._exchange(reader, writer)
@@ -247,8 +241,7 @@ def listen(port: int) -> socket.socket:
 
 
 def main() -> None:
-    """Print `ready` once the sockets are open, or the reason why they are not. Then give up root's rights and the
-    standard streams, and serve."""
+    """Bind the sockets, drop root privileges, and print `ready` or the error. Then detach from stdio and serve."""
     port, owner = int(sys.argv[1]), os.geteuid()
     group = int(sys.argv[2]) if len(sys.argv) > 2 else None
     local = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
@@ -267,7 +260,7 @@ def main() -> None:
             os.setresgid(_NOBODY, _NOBODY, _NOBODY)
             os.setresuid(_NOBODY, _NOBODY, _NOBODY)
     print("ready", flush=True)
-    # A program that reads the output to its end need not wait for this process.
+    # Close the inherited pipes, so that a reader waiting for EOF does not wait for this process.
     null = os.open(os.devnull, os.O_RDWR)
     for descriptor in (0, 1, 2):
         os.dup2(null, descriptor)

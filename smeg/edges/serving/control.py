@@ -1,12 +1,10 @@
-"""The control socket, on which users of this machine send requests to the daemon over `ipc://`.
+"""Serves the daemon's control socket, a ZeroMQ ROUTER on `ipc://`, without blocking. `control_client.py` is the client.
 
-Access is decided before a byte is read. The folder and the socket are private (`control_file.py`), and libzmq closes
-every connection whose process (`SO_PEERCRED`, see unix(7)) runs as another user, except root. If the configuration
-names a group, its members may pass through the folder and connect, too. Members of the group `VIEWERS` get
-read-only access. If there is such a group, each request is judged by its sender instead (`callers.py`).
+File permissions decide who can connect (`control_file.py`). Peer credentials are checked too, in one of two ways:
 
-`ControlServer` is the daemon's end, and never waits. `control_client.py` has the other end, whose `call` is
-offered here, too.
+- If no group has access, libzmq closes the connections of all users except root and the daemon's own.
+- Otherwise each request is authorised by its sender (`callers.py`): the control group has full access, and the group
+  `VIEWERS` may run only read-only commands.
 """
 
 from __future__ import annotations
@@ -29,36 +27,34 @@ from smeg.control_protocol import (
     encode_reply,
 )
 from smeg.edges.serving.callers import caller_of_message
-from smeg.edges.serving.control_client import call as call
+from smeg.edges.serving.control_client import call as call  # The documented Python API imports it from here.
 from smeg.edges.serving.control_client import socket_address
 from smeg.edges.serving.control_file import bound_control_socket
-from smeg.edges.serving.control_group import (
-    VIEWERS,
-)
+from smeg.edges.serving.control_group import VIEWERS
 from smeg.errors import LocalError, Problem, RemoteError
 
-_LINGER = 250
-"""Milliseconds that `close` may wait until answers have been delivered."""
-_HANDSHAKE = 3000
-"""Milliseconds after which a connection that sends nothing is closed."""
+_LINGER_MS = 250
+"""How long `close` may wait for queued replies."""
+_HANDSHAKE_TIMEOUT_MS = 3000
 
 
 class ControlServer:
-    """Listens from construction to `close`. Belongs to one thread, like every ZeroMQ socket.
+    """Listens from construction until `close`. Not thread-safe.
 
-    Raises `LocalError`: `already-running` if another daemon holds the folder, `folder-exposed` if others can get into
-    it, `no-such-group`, `socket-path-too-long`, `socket-path-unusable`, `socket-unguarded`, `store-failed`.
+    Raises `LocalError`: `already-running` if another daemon has locked the folder, `folder-exposed` if other users can
+    access it, `no-such-group`, `socket-path-too-long`, `socket-path-unusable`, `socket-unguarded`, `store-failed`.
     """
 
     def __init__(self, path: Path, group: str = "", viewers: str = VIEWERS) -> None:
-        """`group` is the name of a group whose members may send requests, too. If it is empty, the group is `smeg-api`,
-        if this host has it. The members of the group `viewers` get read-only access."""
+        """`group` names the control group (default: `smeg-api`, if it exists), and `viewers` the read-only group."""
         address = socket_address(path)
-        self._file = ExitStack()
-        bound, (self._group, self._viewers) = self._file.enter_context(bound_control_socket(path, group, viewers))
+        self._socket_file = ExitStack()
+        bound, (self._group, self._viewers) = self._socket_file.enter_context(
+            bound_control_socket(path, group, viewers)
+        )
         self._context = zmq.Context()
         self.dropped = 0
-        """Answers that were dropped because the client had gone or did not read."""
+        """Replies that were dropped because the client had disconnected or was not reading."""
         self.socket: zmq.Socket[bytes] = self._context.socket(zmq.ROUTER)
         """For polling only."""
         try:
@@ -74,12 +70,11 @@ class ControlServer:
 
     def _listen(self, bound: UnixSocket, address: str) -> None:
         self.socket.setsockopt(zmq.MAXMSGSIZE, MAX_REQUEST)
-        self.socket.setsockopt(zmq.HANDSHAKE_IVL, _HANDSHAKE)
-        self.socket.setsockopt(zmq.LINGER, _LINGER)
+        self.socket.setsockopt(zmq.HANDSHAKE_IVL, _HANDSHAKE_TIMEOUT_MS)
+        self.socket.setsockopt(zmq.LINGER, _LINGER_MS)
         self.socket.setsockopt(zmq.ROUTER_MANDATORY, 1)
         try:
-            # Each call adds one user to the filter. A filter for a group would only know the members that /etc/group
-            # names.
+            # Each call adds one user. IPC_FILTER_GID is no option for groups: it knows only members in /etc/group.
             if self._is_private:
                 for user in (os.geteuid(), 0):
                     self.socket.setsockopt(zmq.IPC_FILTER_UID, user)
@@ -93,13 +88,13 @@ class ControlServer:
 
     @property
     def descriptor(self) -> int:
-        """Readable when there may be a request. It does not report those that came before the last `reply`, so call
-        `receive` after that until there is none."""
+        """Edge-triggered, and `reply` may consume the edge. So after a `reply`, call `receive` until it returns
+        None."""
         return int(self.socket.getsockopt(zmq.FD))
 
     def receive(self) -> tuple[bytes, Command] | None:
-        """The next request with the routing id of its client, or None if there is none now. Malformed requests are
-        answered here."""
+        """The next (client routing id, command), or None. Malformed and unauthorised requests get an error reply
+        here."""
         while True:
             try:
                 head, *other_frames = self.socket.recv_multipart(zmq.NOBLOCK, copy=False)
@@ -121,13 +116,13 @@ class ControlServer:
                 self.reply(client, error.problem)
 
     def _is_read_only(self, head: zmq.Frame) -> bool:
-        """Whether the sender of a message has read-only access. Raises `RemoteError` if it has none."""
+        """Whether the sender has only read-only access. Raises `RemoteError` if it has no access at all."""
         if self._is_private:
             return False
         caller = caller_of_message(head)
         if caller is None:
             raise RemoteError("no-permission", "libzmq does not say which user has sent this request")
-        # Without viewers, the file permissions let in only those that have full access.
+        # Without a viewers group, file permissions admit only callers with full access.
         if caller.is_in(self._group, if_unknown=self._viewers is None):
             return False
         if not caller.is_in(self._viewers):
@@ -136,7 +131,7 @@ class ControlServer:
 
     @with_former_keyword("asker", "client")
     def reply(self, client: bytes, answer: Mapping[str, Any] | Problem) -> None:
-        """Answer a request. If the answer cannot be sent as it is, the client gets the problem with it instead."""
+        """Send a result or a problem. If the result cannot be encoded, the client gets that error instead."""
         try:
             data = encode_reply(answer)
         except LocalError as error:
@@ -147,10 +142,10 @@ class ControlServer:
             self.dropped += 1
 
     def close(self) -> None:
-        """Stop listening. Afterwards the socket file and the lock file are gone. May be called again."""
+        """Stop listening, and remove the socket file and the lock file. Idempotent."""
         if self._context.closed:
             return
         self.socket.close()
         # This waits until libzmq has released the path.
         self._context.term()
-        self._file.close()
+        self._socket_file.close()

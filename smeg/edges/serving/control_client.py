@@ -1,4 +1,4 @@
-"""The other end of the control socket (`control.py`). It notices at once if no daemon is there."""
+"""Sends requests to the daemon's control socket (`control.py`), and fails at once if no daemon is listening."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ MAX_PATH = zmq.IPC_PATH_MAX_LEN
 """In bytes. A longer path does not fit into a socket address."""
 _IF_HUNG = "allow more time with --timeout; if smeg-node still does not answer, run `smeg-cli service restart`"
 _POLL_INTERVAL = 0.5
-"""Seconds between two checks that the daemon still runs, while its answer is awaited."""
+"""Seconds between liveness checks of the daemon while waiting for a reply."""
 
 
 def socket_address(path: Path) -> str:
@@ -45,16 +45,14 @@ def socket_address(path: Path) -> str:
 
 
 def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float) -> dict[str, Any]:
-    """Send a command to the daemon behind `path`, and return the result that it answers within `timeout` seconds.
+    """Send a command to the daemon at `path`, and return its result, waiting at most `timeout` seconds.
 
-    Raises `LocalError`:
+    Raises `RemoteError` if the reply is malformed, and otherwise `LocalError`:
 
-    - `daemon-not-running`, `down` and `no-permission`, all at once
+    - `daemon-not-running`, `down` and `no-permission`, without waiting
     - `daemon-stopped` and `timeout`
     - the errors of `encode_request`
-    - every problem that the daemon answers, with its own code
-
-    Raises `RemoteError` if the reply is malformed.
+    - any problem that the daemon replies with, under its own code
     """
     deadline = time.monotonic() + timeout
     request = encode_request(Command(command, arguments))
@@ -66,41 +64,41 @@ def call(path: Path, command: str, arguments: Mapping[str, Any], timeout: float)
         requester.setsockopt(zmq.MAXMSGSIZE, MAX_REPLY)
         requester.connect(address)
         requester.send(request, zmq.NOBLOCK)
-        while not requester.poll(_milliseconds(deadline - time.monotonic())):
+        while not requester.poll(_poll_timeout_ms(deadline - time.monotonic())):
             if time.monotonic() >= deadline:
                 message = f"smeg-node did not answer {command} within {timeout:g} s, but may still complete it"
                 hint = _IF_HUNG if command == "status" else "see `smeg-cli status`, or allow more time with --timeout"
                 raise LocalError("timeout", message, hint)
             _check_still_running(path)
-        answer = decode_reply(requester.recv())
+        reply = decode_reply(requester.recv())
     except zmq.ZMQError as error:
         message = f"cannot talk to smeg-node: {error.strerror}"
         raise LocalError("control-failed", message, "try again") from error
     finally:
         context.destroy(linger=0)
-    if isinstance(answer, Problem):
-        raise LocalError(answer.code, answer.message, answer.hint)
-    return answer
+    if isinstance(reply, Problem):
+        raise LocalError(reply.code, reply.message, reply.hint)
+    return reply
 
 
 def send(path: Path, request: Call[R], timeout: float) -> R:
-    """The same as `call`, with the types of a declared command."""
-    answer = cast("R", call(path, request.name, request.arguments, timeout))
-    request.complete(answer)
-    return answer
+    """A typed `call`, for a command declared in `smeg/commands`."""
+    reply = cast("R", call(path, request.name, request.arguments, timeout))
+    request.complete(reply)
+    return reply
 
 
 def default_socket() -> Path:
     """The socket of this user's daemon, or of root's daemon if only that exists."""
-    if (named := os.environ.get("SMEG_RUNTIME_DIR", "")).startswith("/"):
-        return control_socket(Path(named))
-    own = control_socket(default_folders(os.geteuid() == 0, os.environ)[1])
-    of_root = control_socket(default_folders(True, {})[1])
-    return of_root if not own.exists() and (of_root.parent.exists() or is_down()) else own
+    if (runtime_dir := os.environ.get("SMEG_RUNTIME_DIR", "")).startswith("/"):
+        return control_socket(Path(runtime_dir))
+    own_socket = control_socket(default_folders(os.geteuid() == 0, os.environ)[1])
+    root_socket = control_socket(default_folders(True, {})[1])
+    return root_socket if not own_socket.exists() and (root_socket.parent.exists() or is_down()) else own_socket
 
 
-def _milliseconds(left: float) -> int:
-    return math.ceil(1000 * min(_POLL_INTERVAL, max(left, 0.0)))
+def _poll_timeout_ms(seconds_left: float) -> int:
+    return math.ceil(1000 * min(_POLL_INTERVAL, max(seconds_left, 0.0)))
 
 
 def _check_still_running(path: Path) -> None:
@@ -112,8 +110,8 @@ def _check_still_running(path: Path) -> None:
 
 
 def _check_listening(path: Path) -> None:
-    """Check that a daemon listens at this path and lets this user in. A plain connection shows it at once, but ZeroMQ
-    would try for ever."""
+    """Raise `LocalError` unless a trusted daemon listens at `path` and this user may connect. A plain connect(2) shows
+    that at once, whereas ZeroMQ would retry forever."""
     try:
         status = path.stat()
         if not stat.S_ISSOCK(status.st_mode):
@@ -124,7 +122,7 @@ def _check_listening(path: Path) -> None:
             probe.setblocking(False)
             probe.connect(str(path))
     except BlockingIOError:
-        # The queue of the socket is full, so a daemon is there.
+        # The listen backlog is full, so a daemon is there.
         return
     except PermissionError:
         raise _no_permission(path) from None
@@ -137,11 +135,11 @@ def _check_listening(path: Path) -> None:
         raise LocalError("control-failed", message, "check the path") from error
 
 
-def _not_running(path: Path, why: str) -> LocalError:
+def _not_running(path: Path, reason: str) -> LocalError:
     if path == SOCKET and is_down():
         return down_error()
     hint = "start it with `smeg-cli up`, or give the socket of a running one with --socket"
-    return LocalError("daemon-not-running", f"smeg-node is not running: {path} {why}", hint)
+    return LocalError("daemon-not-running", f"smeg-node is not running: {path} {reason}", hint)
 
 
 def _no_permission(path: Path) -> LocalError:
@@ -155,5 +153,5 @@ def _no_permission(path: Path) -> LocalError:
 
 
 def _is_open_to_own_group(status: os.stat_result) -> bool:
-    """Whether a socket was given to a group of this process, and to nobody else."""
+    """Whether the socket has mode 0660 and belongs to one of this process's groups."""
     return stat.S_IMODE(status.st_mode) == SOCKET_MODE and status.st_gid in {os.getegid(), *os.getgroups()}

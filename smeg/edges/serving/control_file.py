@@ -1,6 +1,6 @@
-"""The file of the control socket, with its folder, its lock and the groups that may use it.
+"""Creates the control socket's file and folder, locks the folder, and grants groups access.
 
-A daemon with a user of its own gets the socket from its root helper. So the file is root's, and clients trust it.
+An unprivileged daemon gets the socket from its root helper. The file then belongs to root, so clients trust it.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class ControlGroups(NamedTuple):
 
 
 @contextmanager
-def _bound_by_helper(path: Path, group: str, viewers: str = VIEWERS) -> Iterator[tuple[socket.socket, ControlGroups]]:
+def _bind_via_helper(path: Path, group: str, viewers: str = VIEWERS) -> Iterator[tuple[socket.socket, ControlGroups]]:
     with closing(root_helper.Call(BindControlSocket())) as call:
         groups = call.answer(ControlGroups)
         with socket.socket(fileno=call.descriptors[0]) as bound:
@@ -44,7 +44,7 @@ def _bound_by_helper(path: Path, group: str, viewers: str = VIEWERS) -> Iterator
 
 
 @contextmanager
-def _bound_here(path: Path, group: str, viewers: str = VIEWERS) -> Iterator[tuple[socket.socket, ControlGroups]]:
+def _bind_locally(path: Path, group: str, viewers: str = VIEWERS) -> Iterator[tuple[socket.socket, ControlGroups]]:
     groups = _prepare_folder(path.parent, group, viewers)
     # The lock comes first, because `_bind` would take the path away from a running daemon.
     with closing(StateLock(path.parent)), socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as bound:
@@ -56,14 +56,15 @@ def _bound_here(path: Path, group: str, viewers: str = VIEWERS) -> Iterator[tupl
                 let_group_connect(path, groups.viewers)
             yield bound, groups
         finally:
-            # systemd removes the folder with its lock when the service stops. So another daemon may have the path now.
+            # systemd removes the folder and its lock when the service stops, so another daemon may own the path now.
             with suppress(OSError):
                 if os.path.samestat(path.lstat(), own_file):
                     path.unlink()
 
 
-bound_control_socket = root_helper.here_or_in_helper(_bound_here, _bound_by_helper)
-"""A socket that does not listen yet. `ControlServer` describes the arguments and the errors."""
+bound_control_socket = root_helper.here_or_in_helper(_bind_locally, _bind_via_helper)
+"""A context manager that yields a bound, not yet listening socket and its groups. See `ControlServer` for the
+errors."""
 
 
 def _prepare_folder(folder: Path, group: str, viewers: str) -> ControlGroups:
@@ -72,7 +73,7 @@ def _prepare_folder(folder: Path, group: str, viewers: str) -> ControlGroups:
         try:
             open_to_group(folder, full_access)
         except LocalError:
-            # The configuration does not name the default group, so the daemon can do without it.
+            # The default group is optional, unlike a configured one.
             if group:
                 raise
             full_access = None
@@ -85,7 +86,7 @@ def _prepare_folder(folder: Path, group: str, viewers: str) -> ControlGroups:
 
 
 def _bind(unbound: socket.socket, path: Path) -> os.stat_result:
-    """Returns the status of the new file."""
+    """Replace any stale socket file and bind. Returns the stat result of the new file."""
     try:
         with suppress(FileNotFoundError):
             if not stat.S_ISSOCK(path.lstat().st_mode):

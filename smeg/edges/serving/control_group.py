@@ -1,12 +1,10 @@
-"""Lets a group of this host use the control socket. This is for services without privileges, like `smeg-api`. The
-members of another group, `VIEWERS`, get read-only access.
+"""Grants Unix groups access to the control socket: full access for unprivileged services like `smeg-api`, and read-only
+access for `VIEWERS`.
 
-Members of the group may pass through the folder of the socket, but not list it, and may connect. The daemon needs no
-capability for that. The owner of a file may give it to a group that its process is in (chown(2)), and may let in any
-other group by an access list (acl(5)).
+Group members may traverse the socket's folder, but not list it, and may connect. This needs no capability: a file's
+owner may chown(2) it to one of its own groups, and may admit any other group with a POSIX ACL (acl(5)).
 
-As with files, a process is a member if it runs in the group. A service manager may start a process in a group although
-/etc/group does not say so.
+Membership is that of the running process, which a service manager may grant without an entry in /etc/group.
 """
 
 from __future__ import annotations
@@ -31,8 +29,8 @@ VIEWERS = "smegmesh"
 """The group with read-only access to root's daemon, if this host has it."""
 SOCKET_MODE = 0o660
 _FOLDER_MODE = 0o710
-_ACCESS_LIST = "system.posix_acl_access"
-"""The extended attribute of a file that has its access list, in the format of linux/posix_acl_xattr.h."""
+_ACL_XATTR = "system.posix_acl_access"
+"""Its format is in linux/posix_acl_xattr.h."""
 _HEADER = struct.pack("<I", 2)
 _ENTRY = struct.Struct("<HHI")
 _NO_ID = 0xFFFFFFFF
@@ -50,15 +48,13 @@ class _Tag(IntEnum):
 
 
 class _Entry(NamedTuple):
-    """One entry of an access list."""
-
     tag: int
-    rights: int
+    permissions: int
     id: int = _NO_ID
 
 
 def find_group(name: str) -> int:
-    """The number of a group. Raises `LocalError` (`no-such-group`)."""
+    """The gid of a group. Raises `LocalError` (`no-such-group`)."""
     try:
         return grp.getgrnam(name).gr_gid
     except KeyError:
@@ -67,8 +63,7 @@ def find_group(name: str) -> int:
 
 
 def default_group(name: str = API_GROUP) -> int | None:
-    """The number of a group that root's daemon lets in without being asked to. None if this host does not have it, or
-    if this is not root."""
+    """The gid of a group that gets access without being configured. None if it is missing, or if this is not root."""
     try:
         return None if os.geteuid() else grp.getgrnam(name).gr_gid
     except KeyError:
@@ -76,8 +71,7 @@ def default_group(name: str = API_GROUP) -> int | None:
 
 
 def open_to_group(folder: Path, group: int) -> None:
-    """Make a folder of mode 0710, or check that an existing one belongs to this user or root and is no more open than
-    that.
+    """Create the folder or check an existing one's owner and mode. Then give it to `group`, with mode 0710.
 
     Raises `LocalError`: `folder-exposed`, `store-failed`, `not-in-group`.
     """
@@ -98,7 +92,7 @@ def open_to_group(folder: Path, group: int) -> None:
 
 
 def close_to_groups(folder: Path) -> None:
-    """Take back what an earlier daemon has given to groups. Does nothing to a folder that is open in another way."""
+    """Revoke the group access that an earlier daemon granted. A folder with any mode but 0710 is left alone."""
     with suppress(OSError):
         status = folder.stat()
         if status.st_uid == os.geteuid() and stat.S_IMODE(status.st_mode) == _FOLDER_MODE:
@@ -106,24 +100,24 @@ def close_to_groups(folder: Path) -> None:
 
 
 def let_group_enter(folder: Path, group: int) -> bool:
-    """Let a group pass through a folder. Returns whether that works: not every file system has access lists."""
-    return _add_to_access_list(folder, group, _EXECUTE)
+    """Let a group traverse a folder. Returns False on failure, such as on a file system without ACLs."""
+    return _add_acl_entry(folder, group, _EXECUTE)
 
 
 def let_group_connect(control: Path, group: int) -> None:
-    _add_to_access_list(control, group, _WRITE)
+    _add_acl_entry(control, group, _WRITE)
 
 
-def _add_to_access_list(path: Path, group: int, rights: int) -> bool:
+def _add_acl_entry(path: Path, group: int, permissions: int) -> bool:
     try:
         entries = [
             entry
-            for entry in _read_access_list(path)
+            for entry in _read_acl(path)
             if entry.tag != _Tag.MASK and (entry.tag, entry.id) != (_Tag.NAMED_GROUP, group)
         ]
-        entries.append(_Entry(_Tag.NAMED_GROUP, rights, group))
-        mask = reduce(or_, (entry.rights for entry in entries if entry.tag in (_Tag.GROUP, _Tag.NAMED_GROUP)))
-        _write_access_list(path, [*entries, _Entry(_Tag.MASK, mask)])
+        entries.append(_Entry(_Tag.NAMED_GROUP, permissions, group))
+        mask = reduce(or_, (entry.permissions for entry in entries if entry.tag in (_Tag.GROUP, _Tag.NAMED_GROUP)))
+        _write_acl(path, [*entries, _Entry(_Tag.MASK, mask)])
     except OSError:
         return False
     return True
@@ -140,7 +134,7 @@ def group_of(path: Path) -> int | None:
         status = path.stat()
     except OSError:
         return None
-    # The socket of another user may be open to a group by an access list. Then this is not its owning group.
+    # Only root's socket counts. Another user's may grant access by an ACL, to a group other than the owning one.
     return status.st_gid if status.st_uid == 0 and stat.S_IMODE(status.st_mode) == SOCKET_MODE else None
 
 
@@ -149,11 +143,10 @@ def _set_group(path: Path, group: int, mode: int) -> None:
         try:
             os.chown(path, -1, group)
         except PermissionError:
-            # With an access list, clients cannot see that the socket is open to their group. So they trust it only if
-            # it is root's.
+            # Clients cannot tell from stat(2) that an ACL admits their group, so they trust only a socket of root's.
             if os.geteuid():
                 raise
-            _write_access_list(path, _access_list(group, mode))
+            _write_acl(path, _acl_for_group(group, mode))
         path.chmod(mode)
     except OSError as error:
         name = grp.getgrgid(group).gr_name
@@ -161,35 +154,35 @@ def _set_group(path: Path, group: int, mode: int) -> None:
         raise LocalError("not-in-group", f"cannot give {path} to the group {name}: {error.strerror}", hint) from error
 
 
-def _access_list(group: int, mode: int) -> list[_Entry]:
-    """The access list that gives the group's rights in `mode` to a group that does not own the file."""
-    rights = mode >> 3 & 7
+def _acl_for_group(group: int, mode: int) -> list[_Entry]:
+    """An ACL that grants the group bits of `mode` to `group` instead of the owning group."""
+    permissions = mode >> 3 & 7
     return [
         _Entry(_Tag.OWNER, mode >> 6),
         _Entry(_Tag.GROUP, 0),
-        _Entry(_Tag.NAMED_GROUP, rights, group),
-        _Entry(_Tag.MASK, rights),
+        _Entry(_Tag.NAMED_GROUP, permissions, group),
+        _Entry(_Tag.MASK, permissions),
         _Entry(_Tag.OTHERS, 0),
     ]
 
 
-def _read_access_list(path: Path) -> list[_Entry]:
-    """If the file has none, the list that is equivalent to its mode."""
+def _read_acl(path: Path) -> list[_Entry]:
+    """If the file has no ACL, returns the equivalent of its mode."""
     try:
-        packed = os.getxattr(path, _ACCESS_LIST)
+        packed = os.getxattr(path, _ACL_XATTR)
     except OSError:
         mode = path.stat().st_mode
         return [_Entry(_Tag.OWNER, mode >> 6 & 7), _Entry(_Tag.GROUP, mode >> 3 & 7), _Entry(_Tag.OTHERS, mode & 7)]
     return [_Entry(*fields) for fields in _ENTRY.iter_unpack(packed[len(_HEADER) :])]
 
 
-def _write_access_list(path: Path, entries: list[_Entry]) -> None:
+def _write_acl(path: Path, entries: list[_Entry]) -> None:
     ordered = sorted(entries, key=lambda entry: (entry.tag, entry.id))
-    os.setxattr(path, _ACCESS_LIST, _HEADER + b"".join(_ENTRY.pack(*entry) for entry in ordered))
+    os.setxattr(path, _ACL_XATTR, _HEADER + b"".join(_ENTRY.pack(*entry) for entry in ordered))
 
 
 def is_listed(user: str, group: str) -> bool:
-    """Whether a group exists, and names this user as a member."""
+    """Whether the group database lists `user` as a member of `group`."""
     try:
         return user in grp.getgrnam(group).gr_mem
     except KeyError:

@@ -1,8 +1,7 @@
-"""The sockets of the DNS server at one address: UDP, and TCP by RFC 7766. They never wait, and do not interpret queries
-or answers.
+"""Receives DNS queries on one address, over UDP and TCP (RFC 7766), without blocking. It does not parse them.
 
-Clients are checked by their source addresses. It is not enough to listen on an address of the mesh, because a host
-answers for each of its addresses on all its interfaces. So another host on the same link could reach the server, too.
+Clients are filtered by source address. Binding to a mesh address is not enough: under Linux's weak host model, any host
+on the same link could reach that address.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, family
 from smeg.problems.names import DNS_UNUSABLE
 
 MAX_CONNECTIONS = 64
-"""TCP connections. One more ends the one that has been quiet for the longest."""
+"""Beyond this, the TCP connection that has been idle longest is closed."""
 IDLE_TIMEOUT = 10.0
 """Seconds within which a complete query has to arrive on a connection."""
 MAX_QUERY_BYTES = 4096
@@ -33,11 +32,11 @@ class ReceivedQuery(Struct, frozen=True):
     client: Address
     tcp: bool
     reply: Callable[[bytes | None], None]
-    """Sends the answer. It has to be called once, now or later; with None if the query gets no answer."""
+    """Sends the response. Must be called exactly once, now or later; with None to send nothing."""
 
 
 class DnsServer(TcpServer):
-    """Raises `LocalError`: `dns-unusable`."""
+    """Listens from construction until `close`. Raises `LocalError` (`dns-unusable`)."""
 
     def __init__(self, address: Address, port: int) -> None:
         self.address = address
@@ -56,7 +55,7 @@ class DnsServer(TcpServer):
         self._epoll.register(self._udp, select.EPOLLIN)
 
     def receive(self, is_allowed: Callable[[Address], bool], now: float) -> list[ReceivedQuery]:
-        """The queries that have arrived. Their number is limited, so that the actor's other messages get their turn."""
+        """Read a bounded batch of queries, so that the calling actor's other messages are not starved."""
         queries = [each for each in self._receive_udp() if is_allowed(each.client)]
         self._poll(lambda connection: queries.extend(tcp_queries(self, connection, now)), is_allowed, now)
         return queries
@@ -73,21 +72,21 @@ class DnsServer(TcpServer):
                 queries.append(ReceivedQuery(raw, source_address(source[0]), False, partial(self._reply_udp, source)))
         return queries
 
-    def _reply_udp(self, source: tuple[str, int], answer: bytes | None) -> None:
-        if answer is not None:
-            # If the answer cannot be sent, the client will ask again.
+    def _reply_udp(self, source: tuple[str, int], response: bytes | None) -> None:
+        if response is not None:
+            # If sending fails, the client retries.
             with suppress(OSError):
-                self._udp.sendto(answer, source)
+                self._udp.sendto(response, source)
 
 
 def tcp_queries(server: TcpServer, connection: Connection, now: float) -> list[ReceivedQuery]:
-    """Take the complete queries that a connection has received. Each begins with its length."""
+    """Consume the complete, length-prefixed queries in a connection's input buffer."""
 
-    def reply(answer: bytes | None) -> None:
-        if answer is None:
-            # Otherwise the client would wait for an answer.
+    def reply(response: bytes | None) -> None:
+        if response is None:
+            # Close the connection, or the client would keep waiting.
             connection.ended = True
-        server.send(connection, b"" if answer is None else len(answer).to_bytes(2) + answer)
+        server.send(connection, b"" if response is None else len(response).to_bytes(2) + response)
 
     queries, unread = [], connection.unread
     while len(unread) >= 2:

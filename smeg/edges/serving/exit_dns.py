@@ -1,8 +1,7 @@
-"""The sockets at which the daemon gets redirected DNS queries: UDP and TCP of both families, at one interface.
+"""Receives the DNS queries that nftables redirects to the daemon from an exit node's users or from containers.
 
-They are bound to the interface, not to an address. So only the members or containers behind that interface reach them,
-even without a packet filter, and they work for addresses that the interface gets later. They never wait, and do not
-interpret queries or answers.
+The dual-stack UDP and TCP sockets are bound to an interface, not to an address. So only hosts behind that interface can
+reach them, even without a firewall, and they cover addresses added later. They never block or parse messages.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ from smeg.edges.serving.dns_server import (
 from smeg.edges.serving.tcp_server import Address, Connection, TcpServer, bind_to_interface, source_address
 
 MAX_PENDING, MAX_PENDING_OF_CLIENT = 512, 192
-"""Queries that wait for another server: in all, and from one address."""
+"""Limits on queries that await an upstream server: in total, and per client address."""
 _ANY = IPv6Address("::")
 _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
 """Bytes of a `struct in6_pktinfo` as ancillary data."""
@@ -35,29 +34,29 @@ _PACKET_INFO_SIZE = socket.CMSG_SPACE(20)
 
 class RedirectedQuery(ReceivedQuery, frozen=True):
     named_server: Callable[[], Address]
-    """Finds the address to which the client has sent the query. Raises `OSError`."""
+    """Looks up the query's original destination in conntrack. Raises `OSError`."""
 
 
 class PendingQueries:
-    """Counts the queries that wait for another server, so that no client can crowd out the others."""
+    """Counts the queries that await an upstream server, so that no client can starve the others."""
 
     def __init__(self) -> None:
         self._by_client: Counter[Address] = Counter()
 
     def admit(self, query: ReceivedQuery) -> bool:
-        """False if too many queries wait. Otherwise the query counts until `reply`."""
+        """Reserve a slot for the query until `reply`. Returns False if a limit is reached."""
         if self._by_client.total() >= MAX_PENDING or self._by_client[query.client] >= MAX_PENDING_OF_CLIENT:
             return False
         self._by_client[query.client] += 1
         return True
 
-    def reply(self, query: ReceivedQuery, answer: bytes) -> None:
+    def reply(self, query: ReceivedQuery, response: bytes) -> None:
         self._by_client -= Counter([query.client])
-        query.reply(answer)
+        query.reply(response)
 
 
 class ExitDnsListener(TcpServer):
-    """Raises `OSError`."""
+    """Listens from construction until `close`. Raises `OSError`."""
 
     def __init__(self, interface: str, port: int) -> None:
         self._udp = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
@@ -72,9 +71,9 @@ class ExitDnsListener(TcpServer):
         self._epoll.register(self._udp, select.EPOLLIN)
 
     def receive(self, now: float) -> list[RedirectedQuery]:
-        """The queries that have arrived. Their number is limited, so that the actor's other messages get their turn."""
+        """Read a bounded batch of queries, so that the calling actor's other messages are not starved."""
         queries = self._receive_udp()
-        self._poll(lambda connection: queries.extend(self._split(connection, now)), lambda _: True, now)
+        self._poll(lambda connection: queries.extend(self._take_tcp_queries(connection, now)), lambda _: True, now)
         return queries
 
     def close(self) -> None:
@@ -85,29 +84,31 @@ class ExitDnsListener(TcpServer):
         queries = []
         with suppress(BlockingIOError):
             for _ in range(UDP_BATCH):
-                raw, arrival, _, source = self._udp.recvmsg(MAX_QUERY_BYTES, _PACKET_INFO_SIZE)
-                reply = partial(self._reply_udp, arrival, source)
-                named_server = partial(self._named_by_udp, arrival, source)
+                raw, ancillary, _, source = self._udp.recvmsg(MAX_QUERY_BYTES, _PACKET_INFO_SIZE)
+                reply = partial(self._reply_udp, ancillary, source)
+                named_server = partial(self._udp_destination, ancillary, source)
                 queries.append(RedirectedQuery(raw, source_address(source[0]), False, reply, named_server))
         return queries
 
-    def _reply_udp(self, arrival: list[tuple[int, int, bytes]], source: tuple[str, int], answer: bytes | None) -> None:
-        """`arrival` has the address to which the query was sent. The answer has to come from there."""
-        if answer is not None:
-            # If the answer cannot be sent, the client will ask again.
+    def _reply_udp(
+        self, ancillary: list[tuple[int, int, bytes]], source: tuple[str, int], response: bytes | None
+    ) -> None:
+        """`ancillary` has the query's destination address, which must be the response's source."""
+        if response is not None:
+            # If sending fails, the client retries.
             with suppress(OSError):
-                self._udp.sendmsg([answer], arrival, 0, source)
+                self._udp.sendmsg([response], ancillary, 0, source)
 
-    def _split(self, connection: Connection, now: float) -> list[RedirectedQuery]:
-        named_server = partial(self._named_by_tcp, connection)
+    def _take_tcp_queries(self, connection: Connection, now: float) -> list[RedirectedQuery]:
+        named_server = partial(self._tcp_destination, connection)
         queries = tcp_queries(self, connection, now)
         return [RedirectedQuery(each.raw, each.client, True, each.reply, named_server) for each in queries]
 
-    def _named_by_udp(self, arrival: list[tuple[int, int, bytes]], source: tuple[str, int]) -> Address:
-        ((_, _, packet_info),) = arrival
-        own = IPv6Address(packet_info[:16])
-        return original_destination(socket.IPPROTO_UDP, (own, self.port), (source_address(source[0]), source[1]))
+    def _udp_destination(self, ancillary: list[tuple[int, int, bytes]], source: tuple[str, int]) -> Address:
+        ((_, _, packet_info),) = ancillary
+        local = IPv6Address(packet_info[:16])
+        return original_destination(socket.IPPROTO_UDP, (local, self.port), (source_address(source[0]), source[1]))
 
-    def _named_by_tcp(self, connection: Connection) -> Address:
-        own, client_port = source_address(connection.socket.getsockname()[0]), connection.socket.getpeername()[1]
-        return original_destination(socket.IPPROTO_TCP, (own, self.port), (connection.client, client_port))
+    def _tcp_destination(self, connection: Connection) -> Address:
+        local, client_port = source_address(connection.socket.getsockname()[0]), connection.socket.getpeername()[1]
+        return original_destination(socket.IPPROTO_TCP, (local, self.port), (connection.client, client_port))

@@ -1,4 +1,4 @@
-"""The meshes that this host's node is in, for checking a configuration that names meshes."""
+"""Asks the running daemon for its meshes, so that a configuration that names meshes can be validated."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from smeg.edges.serving.control_client import send
 from smeg.errors import SmegError
 
 TIMEOUT = 1.0
-"""Seconds for the daemon to answer."""
+"""In seconds."""
 
 
 def known_meshes(socket: Path) -> dict[str, str] | None:
-    """The names of the meshes by id. None if no daemon answers on its control socket."""
+    """The mesh names by id. None if no daemon replies on the control socket."""
     try:
         rows = send(socket, LIST_MESHES({}), TIMEOUT)["meshes"]
     except SmegError:

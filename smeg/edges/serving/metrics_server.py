@@ -1,8 +1,7 @@
-"""Serves the metrics page by HTTP/1.1 at one address. There is only `GET /metrics`, with one request per connection.
+"""Serves Prometheus metrics over HTTP/1.1, without blocking: only `/metrics`, with one request per connection.
 
-The server never waits. Its owner makes the page when `serve` returns that a client wants it. At a loopback address,
-only requests to a loopback name are answered. Otherwise a web page could make a browser read the metrics (DNS
-rebinding).
+When `serve` reports a waiting client, the owner renders the page and calls `answer`. On a loopback address, the `Host`
+header must be a loopback name, so that a web page cannot read the metrics by DNS rebinding.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from smeg.edges.serving.tcp_server import Address, Connection, TcpServer
 from smeg.problems.daemon import METRICS_UNUSABLE
 
 MAX_CONNECTIONS = 16
-"""One more connection ends the oldest."""
+"""Beyond this, the oldest connection is closed."""
 CONNECTION_TIMEOUT = 10.0
 """Seconds that a connection may last in total."""
 MAX_REQUEST_BYTES = 8 * 1024
@@ -25,7 +24,7 @@ _HOST = re.compile(r"\[(?P<v6>[0-9a-fA-F:.]+)\](:[0-9]*)?|(?P<name>[^:\[\]]+)(:[
 
 
 class MetricsServer(TcpServer):
-    """Raises `LocalError`: `metrics-unusable`."""
+    """Listens from construction until `close`. Raises `LocalError` (`metrics-unusable`)."""
 
     def __init__(self, address: Address, port: int) -> None:
         try:
@@ -37,11 +36,11 @@ class MetricsServer(TcpServer):
 
     def serve(self, now: float) -> bool:
         """Read and write as much as is possible now. Returns whether a client waits for the page."""
-        self._poll(self._check_request, lambda source: True, now)
+        self._poll(self._reject_if_invalid, lambda source: True, now)
         return any(map(_awaits_page, self.connections))
 
     def answer(self, page: str | None) -> None:
-        """Send the page to all clients that wait for it. If there is none, they get an error."""
+        """Send the page to all waiting clients, or status 503 if it is None."""
         for connection in filter(_awaits_page, self.connections):
             if page is None:
                 _respond(connection, HTTPStatus.SERVICE_UNAVAILABLE, "the daemon is not ready\n")
@@ -49,22 +48,22 @@ class MetricsServer(TcpServer):
                 _respond(connection, HTTPStatus.OK, page)
             self._write(connection)
 
-    def _check_request(self, connection: Connection) -> None:
-        """Refuse a request that is not for the page."""
+    def _reject_if_invalid(self, connection: Connection) -> None:
+        """Queue an error response unless the request is incomplete or a valid request for the page."""
         head, complete, _ = connection.unread.partition(_END_OF_HEAD)
-        first, *fields = head.decode("latin-1").split("\r\n")
-        words = first.split(" ")
+        request_line, *headers = head.decode("latin-1").split("\r\n")
+        parts = request_line.split(" ")
         if len(connection.unread) > MAX_REQUEST_BYTES:
             _respond(connection, HTTPStatus.BAD_REQUEST, "the request is too long\n")
         elif not complete:
             return
-        elif len(words) != 3 or not words[2].startswith("HTTP/1."):
+        elif len(parts) != 3 or not parts[2].startswith("HTTP/1."):
             _respond(connection, HTTPStatus.BAD_REQUEST, "this is not an HTTP/1.1 request\n")
-        elif words[0] not in ("GET", "HEAD"):
+        elif parts[0] not in ("GET", "HEAD"):
             _respond(connection, HTTPStatus.METHOD_NOT_ALLOWED, "only GET\n")
-        elif self._loopback and not _is_loopback(fields):
+        elif self._loopback and not _has_loopback_host(headers):
             _respond(connection, HTTPStatus.FORBIDDEN, "use the name localhost, or the address itself\n")
-        elif words[1].partition("?")[0] != "/metrics":
+        elif parts[1].partition("?")[0] != "/metrics":
             _respond(connection, HTTPStatus.NOT_FOUND, "there is only /metrics\n")
 
 
@@ -74,17 +73,19 @@ def _awaits_page(connection: Connection) -> bool:
 
 def _respond(connection: Connection, status: HTTPStatus, text: str) -> None:
     content = text.encode()
-    kind = CONTENT_TYPE if status is HTTPStatus.OK else "text/plain; charset=utf-8"
-    head = f"HTTP/1.1 {status.value} {status.phrase}\r\nContent-Type: {kind}\r\nContent-Length: {len(content)}\r\n"
+    content_type = CONTENT_TYPE if status is HTTPStatus.OK else "text/plain; charset=utf-8"
+    head = (
+        f"HTTP/1.1 {status.value} {status.phrase}\r\nContent-Type: {content_type}\r\nContent-Length: {len(content)}\r\n"
+    )
     extra = "Allow: GET, HEAD\r\n" if status is HTTPStatus.METHOD_NOT_ALLOWED else ""
     connection.unsent += f"{head}{extra}Connection: close\r\n\r\n".encode()
     connection.unsent += b"" if connection.unread.startswith(b"HEAD ") else content
     connection.ended = True
 
 
-def _is_loopback(fields: list[str]) -> bool:
-    """Whether the request has a `Host` field, and every such field names a loopback address or localhost."""
-    hosts = [value.strip() for name, _, value in (each.partition(":") for each in fields) if name.lower() == "host"]
+def _has_loopback_host(headers: list[str]) -> bool:
+    """Whether there is a `Host` header, and each one names a loopback address or localhost."""
+    hosts = [value.strip() for name, _, value in (each.partition(":") for each in headers) if name.lower() == "host"]
     return bool(hosts) and all(map(_names_loopback, hosts))
 
 

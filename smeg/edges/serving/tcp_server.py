@@ -1,5 +1,4 @@
-"""Accepts TCP connections and moves their bytes, without ever blocking. The DNS and metrics servers interpret the
-bytes."""
+"""Provides a non-blocking, epoll-based TCP server with buffers and timeouts, for the DNS and metrics servers."""
 
 from __future__ import annotations
 
@@ -13,9 +12,9 @@ from msgspec import Struct, field
 from smeg.schedule import Schedule
 
 MAX_UNSENT = 64 * 1024
-"""Bytes that a client has not read yet. Above this number no more of its requests are read."""
+"""Backpressure: while more bytes than this are queued for a client, its requests are not read."""
 READ_SIZE = 1024
-"""Bytes per read. A connection exceeds `MAX_UNSENT` only by the answers to the requests in one read."""
+"""Kept small, because the responses to one read may overshoot `MAX_UNSENT`."""
 ACCEPT_BATCH = 64
 """New connections that are accepted in a row."""
 ACCEPT_PAUSE = 1.0
@@ -29,13 +28,13 @@ class Connection(Struct):
     socket: socket.socket
     client: Address
     since: float
-    """When its timeout began."""
+    """When the connection's timeout started."""
     unread: bytearray = field(default_factory=bytearray)
     unsent: bytearray = field(default_factory=bytearray)
     ended: bool = False
-    """Whether nothing more is read. The connection is closed when everything has been sent."""
+    """Whether reading has stopped. The connection closes once all responses are sent."""
     awaited: int = 0
-    """The number of requests that are still to be answered with `TcpServer.send`."""
+    """Requests whose response is still to be passed to `TcpServer.send`."""
 
     @property
     def is_reading(self) -> bool:
@@ -48,10 +47,11 @@ class Connection(Struct):
 
 
 class TcpServer:
-    """Listens from construction to `close`. With `port` 0 a free port is taken. Raises `OSError`.
+    """Listens from construction until `close`. Port 0 picks a free one. Raises `OSError`.
 
     A connection is closed `timeout` seconds after its `since`. Beyond `max_connections`, the one with the oldest
-    `since` is closed. With an `interface`, only connections that arrive there are accepted, of both families."""
+    `since` is closed. With `interface`, the socket is dual-stack, and bound to that interface.
+    """
 
     def __init__(self, address: Address, port: int, max_connections: int, timeout: float, interface: str = "") -> None:
         self._max_connections = max_connections
@@ -91,11 +91,11 @@ class TcpServer:
             self._paused_until = None
             self._epoll.register(self._listener, select.EPOLLIN)
 
-    def send(self, connection: Connection, answer: bytes) -> None:
-        """Send an answer that was `awaited`, unless the connection is closed by now."""
+    def send(self, connection: Connection, response: bytes) -> None:
+        """Send an `awaited` response, unless the connection has closed."""
         if self._connections.get(connection.socket.fileno()) is connection:
             connection.awaited -= 1
-            connection.unsent += answer
+            connection.unsent += response
             self._write(connection)
 
     def close(self) -> None:
@@ -104,14 +104,16 @@ class TcpServer:
         self._listener.close()
         self._epoll.close()
 
-    def _poll(self, received: Callable[[Connection], None], is_allowed: Callable[[Address], bool], now: float) -> None:
-        """Accept, read and write as much as is possible now. `received` gets each connection that has new bytes."""
+    def _poll(self, on_data: Callable[[Connection], None], is_allowed: Callable[[Address], bool], now: float) -> None:
+        """Accept, read and write whatever is ready. `on_data` is called for each connection with new input."""
         for descriptor, events in self._epoll.poll(0):
             if descriptor == self._listener.fileno():
                 self._accept(is_allowed, now)
             elif (connection := self._connections.get(descriptor)) is not None:
-                if events & ~select.EPOLLOUT and connection.is_reading and _read(connection):
-                    received(connection)
+                may_read = events & ~select.EPOLLOUT and connection.is_reading
+                got_data = _read(connection) if may_read else False
+                if got_data:
+                    on_data(connection)
                 elif events & (select.EPOLLERR | select.EPOLLHUP):
                     connection.abort()
                 self._write(connection)
@@ -170,10 +172,10 @@ def _read(connection: Connection) -> bool:
     return bool(data)
 
 
-def bind_to_interface(one: socket.socket, interface: str) -> None:
-    """Let an IPv6 socket take the packets of both families that arrive at this interface, and no others."""
-    one.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-    one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
+def bind_to_interface(sock: socket.socket, interface: str) -> None:
+    """Make an IPv6 socket dual-stack, and restrict it to one interface."""
+    sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, interface.encode())
 
 
 def family_of(address: Address) -> socket.AddressFamily:

@@ -1,4 +1,4 @@
-"""The local users who run ssh. Under `sudo`, the keys, the agent and `~/.ssh/config` of the caller are wanted."""
+"""Chooses the local account that runs ssh. Under `sudo`, the invoking user's keys, agent and ssh config come first."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Account:
     environment: Mapping[str, str] = field(repr=False)
 
     def process_options(self) -> dict[str, Any]:
-        """The arguments with which `subprocess` starts a program as this user."""
+        """The `subprocess` keyword arguments for running a command as this user."""
         if self.user.pw_uid == os.geteuid():
             return {"env": self.environment}
         groups = os.getgrouplist(self.user.pw_name, self.user.pw_gid)

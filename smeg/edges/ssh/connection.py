@@ -1,7 +1,7 @@
-"""One login by ssh, over which any number of commands run (`ControlMaster` in ssh_config(5)).
+"""Multiplexes remote commands over one ssh login (`ControlMaster` in ssh_config(5)).
 
-ssh asks for passphrases and about host keys at the terminal, as always. The login runs `cat` on a pipe from this
-process, so it ends when this process does, even after SIGKILL.
+ssh prompts for passphrases and host keys at the terminal, as usual. The master runs `cat` on a pipe from this process,
+so it exits when this process does, even after SIGKILL.
 """
 
 from __future__ import annotations
@@ -31,24 +31,25 @@ COMMAND_SECONDS = 60.0
 UPLOAD_SECONDS = 3600.0
 _SSH_FAILED = 255
 """The exit status of ssh for its own errors."""
-_MAX_GREETING_LINES = 1000
-_MAX_GREETING_LINE_BYTES = 4096
+_MAX_BANNER_LINES = 1000
+_MAX_BANNER_LINE_BYTES = 4096
 """A longer line counts as several."""
 _MAX_ERROR_LINES = 12
 MAX_REASON_CHARACTERS = 4000
-"""The most text of the other machine in an error message."""
+"""The limit on remote output quoted in an error message."""
 _MARK = "smegmesh-output-begins"
 """Printed before each command, because the start-up files of a shell may print something too."""
 _AUTHENTICATED = re.compile(r"^Authenticated to \S+ \(\[(?P<host>[0-9a-f.:]+)\]:(?P<port>\d+)\)", re.MULTILINE)
 _HOST_KEY = re.compile(r"^debug1: Server host (?:key|certificate): \S+ (SHA256:[A-Za-z0-9+/]+)", re.MULTILINE)
-_NO_ERRORS = ("debug1: ", "Authenticated ", "Allocated port ", "Transferred: ", "Bytes per second: ")
+_INFO_PREFIXES = ("debug1: ", "Authenticated ", "Allocated port ", "Transferred: ", "Bytes per second: ")
 _SESSION_REFUSED = "Session open refused by peer"
 _LOGIN_OPTIONS = (
     "-oControlMaster=yes", "-oControlPersist=no", "-oClearAllForwardings=yes", "-oRemoteCommand=none",
     "-oForwardAgent=no", "-oForwardX11=no", "-oRequestTTY=no", "-oLogLevel=DEBUG1", "-oServerAliveInterval=15",
 )  # fmt: skip
 _SESSION_OPTIONS = ("-F", "/dev/null", "-T", "-oProxyCommand=false")
-"""With this `ProxyCommand`, ssh fails if the login has ended, and does not log in again."""
+"""With this `ProxyCommand`, a session fails if the master has exited, instead of logging in again. Sessions use the
+placeholder destination `host`, because the control socket determines the real one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,38 +60,52 @@ class Output:
 
     @property
     def reason(self) -> str:
-        """Why the command has failed, in its own words."""
+        """The end of the command's standard error, or else its exit status."""
         return _last_lines(self.errors) or f"exit status {self.status}"
 
 
 class Connection:
-    """Logs in when it is created. Raises `LocalError`: `no-ssh`, `ssh-denied`, `ssh-failed`."""
+    """An ssh control master. Create one with `open`, and `close` it afterwards."""
 
-    def __init__(
-        self, account: Account, destination: str, options: Sequence[str] = (), label: str | None = None
-    ) -> None:
+    _socket: str
+    _log: IO[str]
+    _master: subprocess.Popen[bytes]
+    _resources: ExitStack
+
+    def __init__(self, account: Account, destination: str, options: Sequence[str], label: str | None) -> None:
         self.account = account
         self.destination = destination
         self.options = tuple(options)
         self.label = label or destination
-        """The name of the machine in a prompt for a password."""
+        """The name of the machine in a password prompt."""
         self.fingerprint: str | None = None
         """The fingerprint of the host key that ssh has verified."""
         self.dialled: Endpoint | None = None
         """The address and port to which ssh has connected. None with a jump host or another proxy."""
         self.accepted_at: Endpoint | None = None
-        """The address and port of the server as the server sees them, if it tells."""
+        """The server's own view of its address and port, from `SSH_CONNECTION`."""
+
+    @classmethod
+    def open(
+        cls, account: Account, destination: str, options: Sequence[str] = (), label: str | None = None
+    ) -> Connection:
+        """Log in. Raises `LocalError`: `no-ssh`, `ssh-denied`, `ssh-failed`."""
+        connection = cls(account, destination, options, label)
+        connection._log_in()
+        return connection
+
+    def _log_in(self) -> None:
         with ExitStack() as resources:
             # The path of a socket must be short, and the account may have no access to root's TMPDIR.
             folder = Path(resources.enter_context(TemporaryDirectory(prefix="smeg-ssh-", dir="/tmp")))
             self._socket = str(folder / "socket")
-            # The log is opened before the folder is given away, so root never follows a link of another user.
+            # Open the log before the chown, so that root never follows another user's symlink.
             # ssh ends each entry with CR LF, and an entry may have several lines.
             self._log = resources.enter_context((folder / "log").open("w+", errors="replace", newline="\r\n"))
             for path in (folder / "log", folder):
-                os.chown(path, account.user.pw_uid, -1)
-            self._login = resources.enter_context(self._start([*options, "-E", self._log.name]))
-            resources.callback(self._login.terminate)
+                os.chown(path, self.account.user.pw_uid, -1)
+            self._master = resources.enter_context(self._start([*self.options, "-E", self._log.name]))
+            resources.callback(self._master.terminate)
             self._await_login()
             self._resources = resources.pop_all()
 
@@ -107,10 +122,10 @@ class Connection:
             raise LocalError("no-ssh", "the program ssh is not installed", hint) from None
 
     def _await_login(self) -> None:
-        assert self._login.stdout is not None
-        greeting = ""
-        lines = iter(partial(self._login.stdout.readline, _MAX_GREETING_LINE_BYTES), b"")
-        for _, line in zip(range(_MAX_GREETING_LINES), lines, strict=False):
+        assert self._master.stdout is not None
+        banner = ""
+        lines = iter(partial(self._master.stdout.readline, _MAX_BANNER_LINE_BYTES), b"")
+        for _, line in zip(range(_MAX_BANNER_LINES), lines, strict=False):
             before, mark, addresses = line.decode(errors="replace").partition(_MARK)
             if mark:
                 self.accepted_at = _endpoint(addresses.split()[2:])
@@ -120,19 +135,19 @@ class Connection:
                 if found := _HOST_KEY.search(log):
                     self.fingerprint = found[1]
                 return
-            greeting += before
-        # Some cloud images answer root only with the name of the user to log in as.
-        said = _last_lines(greeting + self._new_log_lines())
+            banner += before
+        # The banner matters: some cloud images reject root with a message that names the right user.
+        details = _last_lines(banner + self._read_log_errors())
         user = self.account.user.pw_name
-        typed = " ".join(Destination.parse(self.destination).arguments())
+        arguments = " ".join(Destination.parse(self.destination).arguments())
         raise LocalError(
-            "ssh-denied" if "Permission denied (" in said else "ssh-failed",
-            f"ssh, run by {user}, got no shell" + (f": {said}" if said else ""),
-            f"check that `ssh {typed}` works for {user}",
+            "ssh-denied" if "Permission denied (" in details else "ssh-failed",
+            f"ssh, run by {user}, got no shell" + (f": {details}" if details else ""),
+            f"check that `ssh {arguments}` works for {user}",
         )
 
-    def _new_log_lines(self) -> str:
-        return "".join(deque((line for line in self._log if not line.startswith(_NO_ERRORS)), _MAX_ERROR_LINES))
+    def _read_log_errors(self) -> str:
+        return "".join(deque((line for line in self._log if not line.startswith(_INFO_PREFIXES)), _MAX_ERROR_LINES))
 
     def run(self, script: str, stdin: bytes | IO[bytes] = b"", seconds: float = COMMAND_SECONDS) -> Output:
         """Run one line of POSIX shell on the other machine. Raises `LocalError`: `ssh-lost`, `ssh-failed`, and those of
@@ -140,21 +155,21 @@ class Connection:
         with self._session(_marked(script), stdin, seconds) as pipes:
             return self._result(pipes)
 
-    def run_streaming(self, script: str, stdin: bytes, seconds: float, watch: Callable[[str], None]) -> Output:
-        """Like `run`. `watch` gets each line of the output as soon as the line arrives."""
+    def run_streaming(self, script: str, stdin: bytes, seconds: float, on_line: Callable[[str], None]) -> Output:
+        """Like `run`. `on_line` gets each line of the output as soon as the line arrives."""
         with self._session(_marked(script), stdin, seconds) as pipes:
             pipes.end_input()
             has_begun = False
             for line in pipes.lines():
                 if has_begun:
-                    watch(line)
+                    on_line(line)
                 has_begun = has_begun or line.endswith(_MARK)
             return self._result(pipes)
 
     def run_paced(self, script: str, file: Path) -> Output:
-        """Like `run`, with a file as the input of a script that prints nothing before the input ends.
+        """Like `run`, but upload `file` as the input of a script that prints nothing before its input ends.
 
-        Each block is sent when the block before has arrived. That takes a round trip for each, but fills no queue.
+        It uses stop-and-wait, one block per round trip, so that the upload does not fill any queue on the path.
         """
         blocks = math.ceil(file.stat().st_size / BLOCK_BYTES)
         receive = f"echo {_MARK} >&3; dd bs={BLOCK_BYTES} count=1 iflag=fullblock status=none || exit"
@@ -164,32 +179,31 @@ class Connection:
             for _ in zip(range(blocks), requests, strict=False):
                 pipes.write(content.read(BLOCK_BYTES))
             status, text, errors = pipes.finish()
-        return self._checked(Output(status, text.rpartition(f"{_MARK}\n")[2], errors))
+        return self._raise_for_ssh_error(Output(status, text.rpartition(f"{_MARK}\n")[2], errors))
 
     def _result(self, pipes: Pipes) -> Output:
         status, text, errors = pipes.finish()
-        return self._checked(Output(status, text.partition(f"{_MARK}\n")[2], errors))
+        return self._raise_for_ssh_error(Output(status, text.partition(f"{_MARK}\n")[2], errors))
 
-    def _checked(self, output: Output) -> Output:
+    def _raise_for_ssh_error(self, output: Output) -> Output:
         if output.status == _SSH_FAILED and _SESSION_REFUSED in output.errors:
             message = "its sshd refuses a second session on one connection, as it does with `MaxSessions 1`"
             hint = "on that machine: set `MaxSessions` to 2 or more in /etc/ssh/sshd_config, and reload sshd"
             raise LocalError("ssh-failed", message, hint)
         if output.status == _SSH_FAILED or output.status < 0:
-            said = _last_lines(self._new_log_lines() or output.errors)
-            raise LocalError("ssh-lost", "the ssh session has ended early" + (f": {said}" if said else ""))
+            details = _last_lines(self._read_log_errors() or output.errors)
+            raise LocalError("ssh-lost", "the ssh session has ended early" + (f": {details}" if details else ""))
         return output
 
     def forward_to(self, target: Endpoint) -> Endpoint | None:
-        """Have sshd pass connections from a loopback port of the other machine to `target` on this side. Returns that
-        port's endpoint, or None if sshd refuses."""
+        """Forward a remote loopback port to the local `target` (`ssh -R`). Returns it, or None if sshd refuses."""
         with self._session(["-O", "forward", "-R", f"127.0.0.1:0:{target}", "host"], b"", COMMAND_SECONDS) as pipes:
             status, port, _ = pipes.finish()
         return None if status else _endpoint(["127.0.0.1", port.strip()])
 
     @contextmanager
     def _session(self, arguments: Sequence[str], stdin: bytes | IO[bytes], seconds: float) -> Iterator[Pipes]:
-        """Run ssh over the login until the block ends. After bytes, its input stays open."""
+        """Run one multiplexed session, killing it when the block exits. If `stdin` is bytes, the pipe stays open."""
         with subprocess.Popen(
             ["ssh", *_SESSION_OPTIONS, "-S", self._socket, *arguments],
             stdin=subprocess.PIPE if isinstance(stdin, bytes) else stdin,
@@ -209,21 +223,21 @@ class Connection:
 
     def interrupt(self) -> None:
         """Make running and later commands fail. Any thread may call this."""
-        self._login.terminate()
+        self._master.terminate()
 
     def close(self) -> None:
-        """End the login with its forwarded ports, and wait for that."""
+        """Stop the master and its port forwardings, and wait for it to exit."""
         self._resources.close()
 
 
 def log_in(accounts: Sequence[Account], destination: str, options: Sequence[str] = ()) -> Connection:
     """Raises `LocalError`."""
-    return first_accepted(accounts, lambda account: Connection(account, destination, options))
+    return first_accepted(accounts, lambda account: Connection.open(account, destination, options))
 
 
 def first_accepted(accounts: Sequence[Account], connect: Callable[[Account], Connection]) -> Connection:
-    """Log in as the first account whose keys the server accepts. No other failure, such as a wrong host key, leads to
-    the next account. Raises `LocalError`."""
+    """Try each local account until the server accepts its keys. Any other failure, such as a wrong host key, stops the
+    search. Raises `LocalError`."""
     problems = []
     for account in accounts:
         try:

@@ -1,7 +1,7 @@
-"""Reads the destinations that people type: `[USER@]HOST[:PORT]`, or `ssh://[USER@]HOST[:PORT]`.
+"""Parses ssh destinations: `[USER@]HOST[:PORT]`, or `ssh://[USER@]HOST[:PORT]`.
 
-An IPv6 address needs brackets if a port follows. ssh gets the port as an option, because it knows no `HOST:PORT`, and
-some of its versions refuse an IPv6 address after `ssh://`.
+An IPv6 address needs brackets if a port follows. The port is passed to ssh as an option, because ssh does not accept
+`HOST:PORT`, and some versions reject an IPv6 address after `ssh://`.
 """
 
 from __future__ import annotations
@@ -28,12 +28,12 @@ class Destination(NamedTuple):
     def parse(cls, text: str) -> Destination:
         """Refuses anything that ssh would take for an option, or that a `ProxyCommand` would pass to a shell. Raises
         `LocalError`."""
-        found = _DESTINATION.fullmatch(text)
-        port = int(found["port"]) if found and found["port"] else None
-        if found is None or (port is not None and not 1 <= port <= MAX_PORT):
+        match = _DESTINATION.fullmatch(text)
+        port = int(match["port"]) if match and match["port"] else None
+        if match is None or (port is not None and not 1 <= port <= MAX_PORT):
             hint = "write [USER@]HOST[:PORT], or [USER@][IPV6-ADDRESS]:PORT"
             raise LocalError("bad-argument", f"{text!r} is not a destination for ssh", hint)
-        return cls(found["user"], found["ipv6"] or found["name"] or found["bracketed"], port)
+        return cls(match["user"], match["ipv6"] or match["name"] or match["bracketed"], port)
 
     def __str__(self) -> str:
         if self.port is None:

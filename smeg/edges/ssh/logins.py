@@ -1,14 +1,14 @@
-"""Remembers how ssh has reached a member, and logs in the same way at the member's address in the mesh.
+"""Saves the ssh login details of each member, and reuses them to log in at the member's mesh address.
 
-Each member has a file `~/.ssh/smegmesh/NODE-ID` of the user who ran ssh. It has the format of `known_hosts`:
+Each member has a file `~/.ssh/smegmesh/NODE-ID` in the home of the user who ran ssh, in `known_hosts` format:
 
     # admin@web.example.org port 22
     # user admin
     # identityfile ~/.ssh/servers
     NODE-ID ssh-ed25519 AAAA…
 
-The first line has the destination and the port of sshd. Files of release 5 have no further comments. The daemon cannot
-write there. The file is read and written only by processes of its user, also under `sudo`.
+The first line has the destination and sshd's port. Files from release 5 have no further comments. The daemon cannot
+write there, and the file is only ever accessed as its owner, even under `sudo`.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from smeg.edges.ssh.settings import (
 )
 from smeg.errors import LocalError
 
-_HEAD = re.compile(r"# (?P<destination>\S+) port (?P<port>[0-9]{1,5})\s")
+_FIRST_LINE = re.compile(r"# (?P<destination>\S+) port (?P<port>[0-9]{1,5})\s")
 _SETTING = re.compile(rf"^# (user|{'|'.join(IDENTITY_KEYWORDS)}) (.+)$", re.MULTILINE)
 _HOST_KEY = re.compile(r"^[^#\s]+ ((?:ssh|ecdsa)-[a-z0-9-]+ [A-Za-z0-9+/=]+)", re.MULTILINE)
 _READ = '[ ! -e "$1" ] || cat "$1"'
@@ -52,7 +52,7 @@ _THROUGH_MESH = (
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """How ssh has reached a machine."""
+    """The details of a successful login."""
 
     account: Account
     destination: str
@@ -69,24 +69,24 @@ def read_login(connection: Connection) -> Login:
 
 
 def remember_login(login: Login, node: str, address: IPv6Address) -> None:
-    """Save a login for the member that the machine claims to be. `address` is that member's address in the mesh.
+    """Save a login for the member that the machine claims to be. `address` is that member's mesh address.
 
-    Any machine can make that claim, and a clone makes it in good faith. So a login for another host is never replaced,
-    and the member's address has to show the host key that ssh has verified. Raises `LocalError`.
+    The claim is unverified, and a cloned machine makes it in good faith. So a saved login for another host is never
+    replaced, and the mesh address must present the host key that ssh has verified. Raises `LocalError`.
     """
     for account in ssh_accounts():
-        saved = _HEAD.match(_access(account, node, _READ))
+        saved = _FIRST_LINE.match(_run_on_file(account, node, _READ))
         if saved and _host_and_port(saved["destination"]) != _host_and_port(login.destination):
             message = f"{_path(account, node)} has the login {saved['destination']} for this member"
             raise LocalError("other-login", message, "if that is this machine, delete the file and run `add` again")
     settings = login_settings(login.account, Destination.parse(login.destination), login.options)
-    values, old_text = dict(settings), _access(login.account, node, _READ)
+    values, old_text = dict(settings), _run_on_file(login.account, node, _READ)
     port, key = _find_sshd(login, address, int(values["port"]), old_text)
     comments = [f"{login.destination} port {port}", f"user {values['user']}"]
     comments += [f"{keyword} {value}" for keyword, value in chosen_keys(login.account, settings)]
     text = "".join(f"# {comment}\n" for comment in comments) + f"{node} {key}\n"
     if text != old_text:
-        _access(login.account, node, _WRITE, text)
+        _run_on_file(login.account, node, _WRITE, text)
 
 
 def _host_and_port(text: str) -> tuple[str, int]:
@@ -95,11 +95,11 @@ def _host_and_port(text: str) -> tuple[str, int]:
 
 
 def _find_sshd(login: Login, address: IPv6Address, dialled_port: int, saved_text: str) -> tuple[int, str]:
-    """The port at which the member's address shows the verified host key, and that key. Raises `LocalError`."""
+    """The port on which the mesh address presents the verified host key, and that key. Raises `LocalError`."""
     if login.fingerprint is None:
         raise LocalError("ssh-failed", "ssh does not say which host key it has verified")
     ports = list(dict.fromkeys([login.accepted_port or dialled_port, dialled_port]))
-    saved = _HEAD.match(saved_text)
+    saved = _FIRST_LINE.match(saved_text)
     if saved and int(saved["port"]) == ports[0] and (key := _host_keys(saved_text).get(login.fingerprint)):
         return ports[0], key
     shows_other_keys = False
@@ -118,7 +118,7 @@ def _find_sshd(login: Login, address: IPv6Address, dialled_port: int, saved_text
 
 
 def _host_keys(known_hosts: str) -> dict[str, str]:
-    """The keys in a text by their fingerprints, as ssh writes them."""
+    """The keys in `known_hosts` text, by OpenSSH's SHA256 fingerprint."""
     keys = {}
     for key in _HOST_KEY.findall(known_hosts):
         with suppress(ValueError):
@@ -135,10 +135,10 @@ def log_in_to_member(
     given: Sequence[Setting] = (),
     names: MeshNames | None = None,
 ) -> Connection:
-    """Log in at a member's address: as saved, or else as ssh would under the member's `names`. `user` and the `given`
-    settings take precedence. Raises `LocalError`."""
+    """Log in at a member's mesh address, with its saved login, or else with the ssh config for its `names`. `user` and
+    the `given` settings take precedence. Raises `LocalError`."""
     if user:
-        Destination.parse(f"{user}@{address}")  # Refuses a user with characters that a shell would interpret.
+        _check_user(user, address)
         given = [Setting("user", user), *given]
 
     def connect(account: Account, destination: str, settings: Sequence[Setting], has_saved_key: bool) -> Connection:
@@ -146,29 +146,34 @@ def log_in_to_member(
         if has_saved_key:
             options += as_options([Setting("userknownhostsfile", _path(account, node).replace("%", "%%"))])
             options += ["-oStrictHostKeyChecking=yes", "-oUpdateHostKeys=no"]
-        # Release 5 had ssh store other host keys under the address. A new name would hide a change of such a key.
+        # Release 5 let ssh store host keys under the address. An alias would hide a change of such a key.
         if has_saved_key or not knows_host_key(account, Destination.parse(destination), options):
             options.append(f"-oHostKeyAlias={node}")
         users = [value for keyword, value in settings if keyword == "user"]
-        return Connection(account, destination, options, label=f"{users[0]}@{node}" if users else node)
+        return Connection.open(account, destination, options, label=f"{users[0]}@{node}" if users else node)
 
     def connect_unsaved(account: Account) -> Connection:
         settings = member_settings(account, names) if names else []
         return connect(account, str(address), [*given, *settings], has_saved_key=False)
 
     for account in accounts:
-        text = _access(account, node, _READ)
+        text = _run_on_file(account, node, _READ)
         if not text:
             continue
-        head = _HEAD.match(text)
-        if head is None:
+        first_line = _FIRST_LINE.match(text)
+        if first_line is None:
             message = f"the first line of {_path(account, node)} is not `# [USER@]HOST port PORT`"
             raise LocalError("file-failed", message, "delete the file, and give --user")
-        rest = text[head.end() :]
-        saved = [Setting("port", head["port"]), *(Setting(*each) for each in _SETTING.findall(rest))]
+        rest = text[first_line.end() :]
+        saved = [Setting("port", first_line["port"]), *(Setting(*each) for each in _SETTING.findall(rest))]
         # The user has typed the destination, so it may select a section of ~/.ssh/config.
-        return connect(account, head["destination"], [*given, *saved], bool(_SETTING.sub("", rest).strip()))
+        return connect(account, first_line["destination"], [*given, *saved], bool(_SETTING.sub("", rest).strip()))
     return first_accepted(accounts, connect_unsaved)
+
+
+def _check_user(user: str, address: IPv6Address) -> None:
+    """Raises `LocalError` if the name has characters that a shell would interpret."""
+    Destination.parse(f"{user}@{address}")
 
 
 def _path(account: Account, node: str) -> str:
@@ -177,12 +182,12 @@ def _path(account: Account, node: str) -> str:
     return f"{account.user.pw_dir}/.ssh/smegmesh/{node}"
 
 
-def _access(account: Account, node: str, script: str, text: str = "") -> str:
+def _run_on_file(account: Account, node: str, script: str, text: str = "") -> str:
     """Run a script on a member's file, as the file's user."""
     path = _path(account, node)
     command = ["/bin/sh", "-ec", script, "sh", path]
-    done = subprocess.run(command, input=text.encode(), capture_output=True, check=False, **account.process_options())
-    if done.returncode:
-        message = f"cannot use {path}: {done.stderr.decode(errors='replace').strip()}"
+    result = subprocess.run(command, input=text.encode(), capture_output=True, check=False, **account.process_options())
+    if result.returncode:
+        message = f"cannot use {path}: {result.stderr.decode(errors='replace').strip()}"
         raise LocalError("file-failed", message, f"let {account.user.pw_name} read and write it")
-    return str(done.stdout.decode(errors="replace"))
+    return str(result.stdout.decode(errors="replace"))

@@ -1,4 +1,4 @@
-"""Writes the input of a command on another machine and reads its output, within limits of time and size."""
+"""Writes a remote command's input and reads its output, with a deadline and size limits."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from smeg.errors import LocalError
 
 MAX_OUTPUT_BYTES = 2 * 2**20
-"""The limit for standard output. The longest answer, that of `smeg-cli status`, needs a fraction of it."""
+"""The limit for standard output. The largest expected output, of `smeg-cli status`, is a fraction of it."""
 MAX_ERROR_BYTES = 64 * 2**20
 """The limit for standard error, where a failed compiler prints much. Only the last block is kept."""
 BLOCK_BYTES = 64 * 1024
@@ -33,7 +33,7 @@ class Pipes:
         self._error_bytes = 0
 
     def write(self, data: bytes) -> None:
-        """If the command has ended early, the rest is dropped. Its status and its errors then say why."""
+        """Write to standard input. If the command has exited, the rest is dropped; `finish` then reports why."""
         assert self._process.stdin is not None
         stdin, unsent = self._process.stdin.fileno(), memoryview(data)
         os.set_blocking(stdin, False)

@@ -1,4 +1,4 @@
-"""Asks ssh with which user, port and keys it would log in somewhere (`ssh -G`). Only ssh reads its configuration."""
+"""Gets the effective user, port and keys for a destination from `ssh -G`, so that only ssh parses its configuration."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class MeshNames(NamedTuple):
 
 
 def as_options(settings: Iterable[Setting]) -> list[str]:
-    """Of several values for a keyword, ssh takes the first. But it tries all key files."""
+    """Format settings as `-o` options. For a repeated keyword, ssh uses the first value, but tries all key files."""
     quoted = ((keyword, value.replace("\\", "\\\\").replace('"', '\\"')) for keyword, value in settings)
     return [f'-o{keyword}="{value}"' for keyword, value in quoted]
 
@@ -45,10 +45,10 @@ def key_file(path: str) -> Setting:
 
 
 def login_settings(account: Account, destination: Destination, options: Sequence[str] = ()) -> list[Setting]:
-    """The settings for a login at a destination, in a form that means the same for another host. Raises
-    `LocalError`."""
-    printed = _printed(account, destination, options)
-    values = dict(printed)
+    """The login settings for a destination, with `%` tokens expanded so that they apply unchanged to another host.
+    Raises `LocalError`."""
+    config = _effective_config(account, destination, options)
+    values = dict(config)
     tokens = {"%h": values["hostname"], "%n": destination.host, "%p": values["port"], "%r": values["user"]}
     tokens["%k"] = values.get("hostkeyalias", destination.host)
 
@@ -57,42 +57,44 @@ def login_settings(account: Account, destination: Destination, options: Sequence
 
     return [
         Setting(keyword, re.sub("%.", expanded, value) if keyword in IDENTITY_KEYWORDS else value)
-        for keyword, value in printed
+        for keyword, value in config
         if keyword in _LOGIN
     ]
 
 
 def chosen_keys(account: Account, settings: Sequence[Setting]) -> list[Setting]:
-    """The settings for keys, without the keywords that have their default. Raises `LocalError`."""
+    """The `IDENTITY_KEYWORDS` settings that differ from ssh's defaults. Raises `LocalError`."""
     defaults = login_settings(account, Destination(None, "host.invalid", None), ["-F", "/dev/null"])
     return [each for each in _differing(settings, defaults) if each.keyword in IDENTITY_KEYWORDS]
 
 
 def member_settings(account: Account, names: MeshNames) -> list[Setting]:
-    """The settings that the user has written for a member, or for its mesh. Raises `LocalError`.
+    """The settings in the user's ssh config that are specific to a member or its mesh. Raises `LocalError`.
 
-    A member chooses its name, and could choose one that fits a pattern for other hosts, such as `Host prod-*`. So a
-    setting counts only if the name does not get it outside the mesh, too. Settings for all hosts are left out, so that
-    they do not override a section for the member's address.
+    A member chooses its own name, and could match a pattern meant for other hosts, such as `Host prod-*`. So a setting
+    counts only if the same name under `.invalid` does not get it too. Settings for all hosts are omitted, so that they
+    do not override a section for the member's address.
     """
 
     def settings_of(host: str) -> list[Setting]:
         return login_settings(account, Destination(None, host, None), ["-oCanonicalizeHostname=no"])
 
-    common, chosen = settings_of(f"{names.node}.invalid"), settings_of(f"{names.node}.{names.zone}")
+    global_settings, effective = settings_of(f"{names.node}.invalid"), settings_of(f"{names.node}.{names.zone}")
     if names.name is not None:
-        foreign = set(_differing(settings_of(f"{names.name}.invalid"), common))
+        foreign = set(_differing(settings_of(f"{names.name}.invalid"), global_settings))
         by_name = [each for each in settings_of(f"{names.name}.{names.zone}") if each not in foreign]
-        chosen = by_name + [each for each in chosen if each.keyword not in dict(by_name)]
-    own = _differing(chosen, common)
-    # The host key is stored under the id, where it is new at first. A changed host key is never accepted.
-    accepts_new = [Setting(_STRICTNESS, "accept-new")] if dict(own).get(_STRICTNESS) in ("accept-new", "false") else []
-    return [each for each in own if each.keyword != _STRICTNESS] + accepts_new
+        effective = by_name + [each for each in effective if each.keyword not in dict(by_name)]
+    specific = _differing(effective, global_settings)
+    # The host key is stored under the node id, so it is unknown at first. A changed key is never accepted.
+    accepts_new = (
+        [Setting(_STRICTNESS, "accept-new")] if dict(specific).get(_STRICTNESS) in ("accept-new", "false") else []
+    )
+    return [each for each in specific if each.keyword != _STRICTNESS] + accepts_new
 
 
 def knows_host_key(account: Account, destination: Destination, options: Sequence[str]) -> bool:
     """Whether a `known_hosts` file has a key for the destination. Raises `LocalError`."""
-    values = dict(_printed(account, destination, options))
+    values = dict(_effective_config(account, destination, options))
     host = values["hostname"] if values["port"] == "22" else f"[{values['hostname']}]:{values['port']}"
     # ssh separates the files by spaces, and does not quote them.
     files = re.split(" (?=[/~])", " ".join(values.get(f"{whose}knownhostsfile", "") for whose in ("user", "global")))
@@ -102,7 +104,7 @@ def knows_host_key(account: Account, destination: Destination, options: Sequence
 
 
 def run_client(account: Account, command: Sequence[str]) -> subprocess.CompletedProcess[str]:
-    """Run a program of OpenSSH that needs no input. Raises `LocalError`."""
+    """Run an OpenSSH tool that needs no input. Raises `LocalError`."""
     try:
         return subprocess.run(
             command, input="", capture_output=True, text=True, errors="replace", timeout=_SECONDS, check=False,
@@ -121,10 +123,10 @@ def _differing(settings: Sequence[Setting], others: Sequence[Setting]) -> list[S
     return [each for each in settings if each.keyword in keywords]
 
 
-def _printed(account: Account, destination: Destination, options: Sequence[str]) -> list[Setting]:
-    done = run_client(account, ["ssh", "-G", "-T", *options, *destination.arguments()])
-    printed = [Setting(*line.partition(" ")[::2]) for line in done.stdout.splitlines()]
-    if done.returncode or not dict(printed).keys() >= {"hostname", "port", "user"}:
-        message = f"ssh, run by {account.user.pw_name}, does not show its settings: {done.stderr.strip()}"
+def _effective_config(account: Account, destination: Destination, options: Sequence[str]) -> list[Setting]:
+    result = run_client(account, ["ssh", "-G", "-T", *options, *destination.arguments()])
+    config = [Setting(*line.partition(" ")[::2]) for line in result.stdout.splitlines()]
+    if result.returncode or not dict(config).keys() >= {"hostname", "port", "user"}:
+        message = f"ssh, run by {account.user.pw_name}, does not show its settings: {result.stderr.strip()}"
         raise LocalError("ssh-failed", message, f"check that `ssh -G {destination.host}` works")
-    return printed
+    return config
