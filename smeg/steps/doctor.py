@@ -148,6 +148,8 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
     dns_addresses, zones = (tuple(dns["served"]), dns.get("zones", [])) if dns else ((), [])
     others = (row for row in members if not row.get("self"))
     ports = {endpoint.rpartition(":")[2] for row in others for endpoint in row.get("endpoints", ())}
+    lan_only = (lan_only_warning(str(mesh.get("name")), rows, config) for mesh, rows in by_mesh)
+    non_admin = (mesh for mesh in meshes if not _may_invite(ask, mesh.get("id", "")))
     daemon = DaemonFacts(
         version=str(status.get("version", "")),
         gossip_port=status["gossip"]["port"] if "gossip" in status else 0,
@@ -164,12 +166,8 @@ def _daemon_facts(ask: Ask, config: Config) -> tuple[DaemonFacts | None, Problem
         meshes={str(mesh.get("interface")): str(mesh.get("id", "")) for mesh in meshes},
         rights=status.get("rights"),
         wireguard_versions=tuple(str(found) for mesh in meshes if (found := mesh.get("wireguard_version"))),
-        lan_only_warnings=tuple(
-            filter(None, (lan_only_warning(str(mesh.get("name")), rows, config) for mesh, rows in by_mesh))
-        ),
-        non_admin_interfaces=frozenset(
-            str(mesh.get("interface")) for mesh in meshes if not _may_invite(ask, mesh.get("id", ""))
-        ),
+        lan_only_warnings=tuple(filter(None, lan_only)),
+        non_admin_interfaces=frozenset(str(mesh.get("interface")) for mesh in non_admin),
     )
     hosts = (endpoint.rpartition(":")[0] for row in members for endpoint in row.get("endpoints", ()))
     return daemon, None, [host for host in hosts if host and not host.startswith("[")]

@@ -44,7 +44,7 @@ class DaemonFacts(Struct, frozen=True):
     is_client: bool = False
     """Whether it is a client in all of its meshes."""
     has_public_peers: bool = False
-    """Whether each of its meshes has another living peer with a public address."""
+    """Whether each of its meshes has another live peer with a public address."""
     has_devices: bool = False
     """Whether it is the primary or backup peer of any device."""
     member_ports: tuple[int, ...] = ()

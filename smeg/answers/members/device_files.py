@@ -54,7 +54,7 @@ class DeviceFiles:
             "port": plan.listen_port,
         }
 
-    def stale_reasons(self, peer: NodeKey, device: StaticClient, has_ipv4: bool) -> list[str]:
+    def stale_reasons(self, peer: NodeKey, device: StaticClient, *, has_ipv4: bool) -> list[str]:
         """The reasons why a device needs a new file. `peer` is the peer that added the device."""
         details = device.details
         if details is None:
@@ -71,7 +71,7 @@ class DeviceFiles:
             yield f"its file has no route to {', '.join(map(str, missing))}"
         if not options.endpoint:
             yield from self._endpoint_change(peer, file.endpoint)
-        if spare := NodeKey(details.spare):
+        if spare := NodeKey(details.spare):  # The backup peer, for which the device has a second file.
             if spare not in view.table:
                 yield "its spare peer is no longer a member"
                 return
@@ -92,10 +92,8 @@ class DeviceFiles:
             endpoints = tuple(endpoint.host for endpoint in self._view.table[peer].record.wireguard)
         elif RANGES not in file.options.networks:
             wanted += (*self._unmapped_subnets, *self._ipv4_shared_by(peer))
-        allowed_ips = parse_networks(file.networks)
-        return merged(
-            [each for each in apart_from(wanted, parse_networks(endpoints)) if not is_within(each, allowed_ips)]
-        )
+        routable, allowed_ips = apart_from(wanted, parse_networks(endpoints)), parse_networks(file.networks)
+        return merged([each for each in routable if not is_within(each, allowed_ips)])
 
     def _always_routed(self, peer: NodeKey) -> list[Network]:
         """The mapped subnets and the IPv6 prefixes, without those inside the overlay's own networks."""

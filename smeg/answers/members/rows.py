@@ -163,7 +163,7 @@ def device_rows(view: MeshView, own: NodeKey, wall: int, zone: str, names: DnsNa
             "expires": device.expires,
             "added_here": (device.first_peer or peer) == own,
             "uses_exit": device.details is not None and device.details.exit,
-            "outdated": files.stale_reasons(device.first_peer or peer, device, address in ipv4),
+            "outdated": files.stale_reasons(device.first_peer or peer, device, has_ipv4=address in ipv4),
             **_traffic(view.peer_stats.get(device.wireguard)),
         }
         for address, (peer, device) in facts.devices.items()

@@ -135,10 +135,7 @@ class PathReport:
             fields["relay"] = view.display_name(path.next_hop)
         if reason:
             fields["reason"] = reason
-        silence = (
-            self._mesh.state_of(path.next_hop).silence if path.kind == "none" and path.next_hop is not None else None
-        )
-        if silence is not None:
+        if path.kind == "none" and path.next_hop and (silence := self._mesh.state_of(path.next_hop).silence):
             fields["silent"] = round(self._now - silence.since, 1)
             fields["tried"] = [str(endpoint) for endpoint in silence.tried]
         elif member in view.history.changed_at:

@@ -52,23 +52,25 @@ def _is_expected(view: MeshView, own: Member, member: Member) -> bool:
 
 
 def _dependency_notes(view: MeshView, absent: list[Member]) -> Iterator[Problem]:
-    has_public_peer = any(_is_public_peer(each) for each in view.table.values() if view.state_of(each.key) == "alive")
-    missing = {member.key: list(_provided_services(view, member)) for member in absent}
-    servers = [member for member in absent if not has_public_peer and _is_public_peer(member)]
-    for member in servers:
-        missing[member.key].append("routing between meshes")
-    online = {each.record.name for each in view.table.values() if view.state_of(each.key) == "alive"}
+    """Notes about the absent members that provide something. The last public peer is needed as a relay."""
+    online = [each for each in view.table.values() if view.state_of(each.key) == "alive"]
+    online_names = {each.record.name for each in online}
+    servers = [] if any(map(_is_public_peer, online)) else [each.key for each in absent if _is_public_peer(each)]
+    provided: dict[NodeKey, list[str]] = {}
     for member in absent:
-        if member.key in view.pruned and member.record.name in online and missing[member.key]:
-            yield _replaced_note(view, member, missing.pop(member.key))
-    server = next((member.record.name for member in servers if member.key in view.pruned and member.key in missing), "")
+        services = [*_provided_services(view, member), *(["routing between meshes"] if member.key in servers else [])]
+        if services and member.key in view.pruned and member.record.name in online_names:
+            yield _replaced_note(view, member, services)
+        elif services:
+            provided[member.key] = services
+    server = next((view.display_name(key) for key in servers if key in view.pruned and key in provided), "")
     for keys, fact in ((view.pruned, "no answer from"), (view.down, "smeg-node does not answer on")):
-        if needed := [key for key in missing if key in keys and missing[key]]:
-            purposes = with_and(sorted({purpose for key in needed for purpose in missing[key]}))
-            names, need = first_few(map(view.display_name, needed)), "are" if len(needed) > 1 else "is"
-            message = f"{fact} {names} in {view.name}, which {need} needed for {purposes}"
-            host_hint = "internet" if server else USUAL
-            variant = host_hint if needed[0] in view.pruned else "daemon"
+        if needed := [key for key in provided if key in keys]:
+            purposes = with_and(sorted({purpose for key in needed for purpose in provided[key]}))
+            names, verb = first_few(map(view.display_name, needed)), "are" if len(needed) > 1 else "is"
+            message = f"{fact} {names} in {view.name}, which {verb} needed for {purposes}"
+            pruned_variant = "internet" if server else USUAL
+            variant = pruned_variant if needed[0] in view.pruned else "daemon"
             yield NOT_ALIVE.problem(message, variant, names=names, server=server)
 
 

@@ -1,4 +1,4 @@
-"""Computes the hops of a packet from this node to a destination, each with its reason, for `smeg-cli why`.
+"""Computes the hops ("steps") of a packet from this node to a destination, each with its reason, for `smeg-cli why`.
 
 Within a mesh, the hops follow the path to a member (`smeg/answers/paths/path_reports.py`). Beyond it they follow a
 route (`smeg/answers/routes/route_reports.py`). No packet is sent: this is the intended path, which
@@ -58,10 +58,7 @@ class Tracer:
         trace = _empty_trace(str(to), name)
         view = next((view for view in self._views.values() if to in overlay_prefix(view.id)), None)
         try:
-            if view is not None:
-                trace["steps"] = self._steps_within(view, to)
-            else:
-                trace["steps"] = self._steps_beyond(to)
+            trace["steps"] = self._steps_within(view, to) if view is not None else self._steps_beyond(to)
             self._check_first_hop(trace["steps"], to)
         except _Unreachable as error:
             return {**trace, "reached": False, "problem": str(error)}
@@ -85,12 +82,12 @@ class Tracer:
         return []
 
     def _why_ipv4(self, to: IPv4Address) -> Trace:
-        """The hops to a member or a device, to a host in a shared subnet, or through an exit node."""
+        """The steps to a member or a device, to a host in a shared subnet, or through an exit node."""
         for view in self._views.values():
             for owner, address in self._ipv4_addresses(view).items():
                 if address == to:
                     return self._why_ipv6(owner, self._name_at(owner))
-        routes = [
+        routes = [  # These tuples sort the longest prefix first.
             (-network.prefixlen, view.id, network, route.via)
             for view in self._views.values()
             for route in (view.routes.all_ipv4() if view.routes is not None else ())
@@ -111,7 +108,7 @@ class Tracer:
         elif not network.prefixlen:
             role = "is this node's exit node"
         else:
-            return found
+            return found  # The address is the member's own.
         if found["reached"]:
             found["steps"].append(_step("", view.display_name(via), str(to), f"{view.display_name(via)} {role}"))
         return found
@@ -123,7 +120,7 @@ class Tracer:
         return {**trace, "destination": str(to), "addresses": [str(to)], "notes": notes}
 
     def _steps_to_own_share(self, to: Address, routed: Iterable[Network]) -> list[Step]:
-        """One hop if this node shares a subnet with this address, and no network in `routed` is more specific."""
+        """One step if this node shares a subnet with this address, and no network in `routed` is more specific."""
         longest = max((each.prefixlen for each in routed), default=0)
         for each in subnet_routers_for(self._views.values(), to):
             if each.node == self._own and each.prefix_with(to).prefixlen >= longest:
@@ -137,8 +134,7 @@ class Tracer:
             if owner is None:
                 continue
             paths = PathReport(view, self._own)
-            path = paths.path(owner)
-            if path.kind == "none":
+            if paths.path(owner).kind == "none":
                 raise _Unreachable(paths.reason(owner))
 
     def _destination(self, text: str) -> tuple[IPv6Address, str]:
@@ -172,12 +168,13 @@ class Tracer:
         return self._steps_to_member(view, to, key, f"{view.display_name(key)} has the address {to}")
 
     def _steps_to_device(self, view: MeshView, to: IPv6Address) -> list[Step]:
-        """The hops to a device, through the peer that serves it."""
+        """The steps to a device, through the peer that serves it."""
         first_peer, device = view.facts.at(self._wall).devices.get(to, (self._own, None))
         if device is not None and device.details is not None and device.details.disabled:
             raise _Unreachable(f"the device {device.name} is disabled on {view.display_name(first_peer)}")
         prefix = host_prefix(to)
         peers = view.plan.peers.values() if view.plan is not None else ()
+        # A device of this node is a WireGuard peer whose only IPv6 AllowedIP is its own address.
         if any([each for each in peer.allowed_ips if not each.subnet_of(ALL_IPV4)] == [prefix] for peer in peers):
             return [_step(view.name, "here", str(to), "the device with this address connects to this node")]
         via = next((route.via for route in view.chosen_routes if route.prefix == prefix), None)
@@ -189,7 +186,7 @@ class Tracer:
         steps = self._steps_to_member(view, to, via, f"the device with the address {to} connects to {name}")
         return [*steps, _step(view.name, name, str(to), f"its tunnel leads to {name}")]
 
-    def _steps_to_member(self, view: MeshView, to: IPv6Address, key: NodeKey, rule: str) -> list[Step]:
+    def _steps_to_member(self, view: MeshView, to: IPv6Address, key: NodeKey, last_reason: str) -> list[Step]:
         """The steps to a member: one if there is a tunnel to it, more if other peers relay."""
         if key not in view.table:
             # The snapshot of the routes lags slightly behind that of the members.
@@ -199,7 +196,7 @@ class Tracer:
         if first is None and view.plan is not None and own is not None and own.role is Role.CLIENT:
             raise _Unreachable(no_relay_reason(view))
         if first is None or first == key:
-            return [_step(view.name, "here", view.display_name(key), rule)]
+            return [_step(view.name, "here", view.display_name(key), last_reason)]
         reason = f"there is no direct tunnel to {view.display_name(key)}, so {view.display_name(first)} relays"
         steps = [_step(view.name, "here", view.display_name(first), reason)]
         at = first
@@ -209,7 +206,7 @@ class Tracer:
             reason = f"{view.display_name(key)} is a client, and {view.display_name(relays.relay)} is its relay"
             steps.append(_step(view.name, view.display_name(at), view.display_name(relays.relay), reason))
             at = relays.relay
-        return [*steps, _step(view.name, view.display_name(at), view.display_name(key), rule)]
+        return [*steps, _step(view.name, view.display_name(at), view.display_name(key), last_reason)]
 
     def _tunnel_owner(self, view: MeshView, to: IPv6Address) -> NodeKey | None:
         """The member whose AllowedIPs have the longest match for an address. None while there is no interface."""
@@ -223,7 +220,7 @@ class Tracer:
         return next((key for key, member in view.table.items() if member.certified.wireguard == longest[1]), None)
 
     def _steps_beyond(self, to: IPv6Address) -> list[Step]:
-        """The hops to an address in another mesh, or in a prefix that a member advertises."""
+        """The steps to an address in another mesh, or in a prefix that a member advertises."""
         routes = [
             (route.prefix.prefixlen, view.id, route)
             for view in self._views.values()
@@ -263,9 +260,8 @@ class Tracer:
         for prefix in sorted(self._routes.forecast.table.path_vector.prefixes(), key=lambda prefix: -prefix.prefixlen):
             if prefix == DEFAULT or route.prefix.subnet_of(prefix):
                 candidates = self._routes.ranked(prefix)
-                same_next_hop = [
-                    candidate for candidate in candidates if candidate.mesh == view.id and candidate.via == route.via
-                ]
+                same_next_hop = [each for each in candidates if (each.mesh, each.via) == (view.id, route.via)]
+                # A route that a bridge forwards covers only the load-balancing buckets in its `mask`.
                 for candidate in sorted(same_next_hop, key=lambda candidate: len(candidate.route.hops)):
                     if candidate.is_originator or not candidate.route.hops[0].mesh or candidate.mask >> part_of(to) & 1:
                         return candidate, candidates
@@ -283,8 +279,8 @@ class _Unreachable(Exception):
     """Raised with the reason why a packet does not arrive, in words."""
 
 
-def _step(mesh: str, at: str, to: str, rule: str) -> Step:
-    return {"mesh": mesh, "from": at, "to": to, "rule": rule}
+def _step(mesh: str, at: str, to: str, reason: str) -> Step:
+    return {"mesh": mesh, "from": at, "to": to, "rule": reason}
 
 
 def _empty_trace(destination: str, name: str) -> Trace:
