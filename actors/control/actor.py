@@ -204,7 +204,7 @@ class ControlActor(Actor):
     def _naming_admins(self, problem: Problem, command: Command) -> Problem:
         with suppress(LocalError):
             if mesh := command.arguments.get("mesh"):
-                return self._dashboard.find(str(mesh)).naming_admins(problem)
+                return self._dashboard.find(str(mesh)).with_admin_hint(problem)
         return problem
 
     def _reply(self, client: bytes, answer: Mapping[str, object] | Problem) -> None:

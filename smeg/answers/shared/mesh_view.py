@@ -12,7 +12,7 @@ from msgspec import Struct, field
 
 from smeg import messages as m
 from smeg.answers.shared.path_history import PathHistory
-from smeg.answers.shared.wording import with_admin_hint
+from smeg.answers.shared.wording import naming_admins
 from smeg.commands.exits import Advertiser
 from smeg.commands.members import MemberState
 from smeg.commands.values import MeshName, NodeName
@@ -321,7 +321,7 @@ class MeshView(Struct):
         """The problem, with the names of this mesh's admins inserted into its hint."""
         if "an admin" not in problem.hint:
             return problem
-        return replace(problem, hint=with_admin_hint(problem.hint, self.admin_names))
+        return replace(problem, hint=naming_admins(problem.hint, self.admin_names))
 
     def display_name(self, key: NodeKey) -> str:
         """The name of a member, or the short id of any other node."""
