@@ -115,9 +115,8 @@ class Config(FileConfig):
     @property
     def hooks(self) -> HookPolicy:
         """The commands to run when an interface is created or removed: the defaults, and those of each mesh."""
-        return HookPolicy(
-            _hooks(self), {mesh: _hooks(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
-        )
+        by_mesh = {mesh: _hooks(replace(self, **overrides)) for mesh, overrides in self.meshes.items()}
+        return HookPolicy(_hooks(self), by_mesh)
 
     @property
     def routes(self) -> RoutePolicy:

@@ -85,9 +85,8 @@ class ParsedFile(YamlReader):
                 self.add_mistake(line, path, str(error), "a mesh's name or id")
                 continue
             if name in self.mesh_lines:
-                self.add_mistake(
-                    line, path, f"is set twice; the first is on line {self.mesh_lines[name]}", "each mesh once"
-                )
+                first = self.mesh_lines[name]
+                self.add_mistake(line, path, f"is set twice; the first is on line {first}", "each mesh once")
                 continue
             self.mesh_lines[name] = line
             if isinstance(item, MappingNode):

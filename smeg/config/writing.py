@@ -98,9 +98,8 @@ def with_mesh_key(text: str, mesh: str, name: str, value: Any) -> str:
     keys = parsed.lines_in_mesh.get(mesh, {})
 
     def indent(siblings: Mapping[str, int], otherwise: str) -> str:
-        return " " * next(
-            (len(lines[at - 1]) - len(lines[at - 1].lstrip()) for at in siblings.values()), len(otherwise)
-        )
+        widths = (len(lines[at - 1]) - len(lines[at - 1].lstrip()) for at in siblings.values())
+        return " " * next(widths, len(otherwise))
 
     outer = indent(parsed.mesh_lines, "  ")
     inner = indent(keys, outer + "  ")

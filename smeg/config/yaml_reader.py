@@ -69,10 +69,8 @@ class YamlReader:
             if not isinstance(name, ScalarNode):
                 self.add_mistake(line, path, "has a key that is not text", ONE_A_LINE)
             elif name.value in found:
-                first = found[name.value][0]
-                self.add_mistake(
-                    line, shown_key(name.value), f"is set twice; the first is on line {first}", "each key once"
-                )
+                mistake = f"is set twice; the first is on line {found[name.value][0]}"
+                self.add_mistake(line, shown_key(name.value), mistake, "each key once")
             else:
                 found[name.value] = line, value
         return found

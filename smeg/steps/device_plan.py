@@ -115,21 +115,17 @@ class FilePlan(Struct, frozen=True, dict=True):
 
     @cached_property
     def _mesh_networks(self) -> list[Network]:
-        """The overlay prefixes, with which AllowedIPs begins."""
-        everywhere = (
-            [] if RANGES in self.options.networks else apart_from([ip_network(ALL_MESHES)], self.endpoint_addresses)
-        )
+        """The overlay prefixes: that of all meshes if possible, or else only this mesh's, and its IPv4 network."""
+        candidates = [] if RANGES in self.options.networks else [ip_network(ALL_MESHES)]
+        all_meshes = apart_from(candidates, self.endpoint_addresses)
         own = [each for each in self.requested_networks if is_within(ip_network(self.peer["address"]), [each])]
-        return [*(everywhere or merged(own)), ip_network(self.peer["ipv4_network"])]
+        return [*(all_meshes or merged(own)), ip_network(self.peer["ipv4_network"])]
 
     @cached_property
     def extra_networks(self) -> list[Network]:
         """The requested networks outside the overlay prefixes, aggregated and cut to `MAX_NETWORKS`."""
-        usable = [
-            each
-            for each in apart_from(self.requested_networks, self.endpoint_addresses)
-            if not is_within(each, self._mesh_networks)
-        ]
+        loop_free = apart_from(self.requested_networks, self.endpoint_addresses)
+        usable = [each for each in loop_free if not is_within(each, self._mesh_networks)]
         while len(merged(usable)) > MAX_NETWORKS:
             usable.pop()
         return merged(usable)

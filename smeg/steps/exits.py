@@ -82,8 +82,7 @@ def _wait_until_it_works(ask: Ask, seconds: float) -> ExitTest:
             result = ask(EXIT_CHECK({}))
         except LocalError as error:
             if error.problem.code == "unknown-command":
-                # A daemon of release 3 has no such check.
-                break
+                break  # A daemon of release 3 has no such check.
             if error.problem.code != "timeout":
                 raise
             result = {"works": False, "problem": problem_row(_NOT_IN_TIME), "notes": []}
@@ -141,9 +140,8 @@ def offer_exit(ask: Ask) -> bool:
     if not meshes:
         raise LocalError("no-mesh", "this node is not in a mesh", "join one with `smeg-cli up CODE`")
     node = str(ask(STATUS({}))["node"])
-    check_no_loop(
-        exit_list, node, exit_list.get("uses_exits", ()), "run `smeg-cli exit off` here or on one of these first"
-    )
+    hint = "run `smeg-cli exit off` here or on one of these first"
+    check_no_loop(exit_list, node, exit_list.get("uses_exits", ()), hint)
     grant_results = [try_grant(ask, mesh["id"], node, exit_=True) for mesh in meshes if not mesh["may_offer"]]
     if not any(grant_results) and not any(mesh["may_offer"] for mesh in meshes):
         hint = grant_hint(ask, meshes[0]["id"], meshes[0]["name"], node, "--exit")

@@ -43,21 +43,16 @@ class ConnectionCheck:
         except ValueError as error:
             raise LocalError("bad-argument", f"the port {error}", "give one such as 443, 53/udp or ssh") from error
         keywords = {ALL, INTERNET, *self._access.groups}
-        names = [
-            self._without_zone(text if _canonical(text) in keywords else resolve(text))
-            for text in (source, destination)
-        ]
-        judge = Evaluator(self._access, names)
-        sender, receiver = self._find(judge, names[0], is_source=True), self._find(judge, names[1], is_source=False)
-        verdict = judge.verdict(sender, receiver, services)
-        missing = dict.fromkeys(each.entity.id for each in (sender, receiver) if judge.is_stand_in(each))
+        texts = (text if _canonical(text) in keywords else resolve(text) for text in (source, destination))
+        names = [self._without_zone(text) for text in texts]
+        evaluator = Evaluator(self._access, names)
+        sender = self._find(evaluator, names[0], is_source=True)
+        receiver = self._find(evaluator, names[1], is_source=False)
+        verdict = evaluator.verdict(sender, receiver, services)
+        missing = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_stand_in(each))
         rule = verdict.rule
         lines = LINE_BREAK.split(self._signed.text or "")[rule.line - 1 : rule.last] if rule is not None else []
-        replaced = (
-            ()
-            if verdict.allowed
-            else filter(None, (self._stale_binding_note(each.entity) for each in (sender, receiver)))
-        )
+        stale = [] if verdict.allowed else [self._stale_binding_note(each.entity) for each in (sender, receiver)]
         return {
             "from": self._shown(sender),
             "to": self._shown(receiver),
@@ -66,7 +61,7 @@ class ConnectionCheck:
             "rule": " ".join(map(str.strip, lines)),
             "services": listed(verdict.reached),
             "reason": verdict.reason,
-            "notes": [*(f"nobody has {each} now" for each in missing), *filter(None, [verdict.note]), *replaced],
+            "notes": [*(f"nobody has {each} now" for each in missing), *filter(None, [verdict.note, *stale])],
         }
 
     def _stale_binding_note(self, host: Entity) -> str:
@@ -93,17 +88,16 @@ class ConnectionCheck:
             text = ".".join(labels[: 1 + zone.index(self._mesh)])
         return _canonical(text)
 
-    def _find(self, judge: Evaluator, name: str, is_source: bool) -> Side:
+    def _find(self, evaluator: Evaluator, name: str, is_source: bool) -> Side:
         """The single source or destination that a name stands for. Raises `LocalError`."""
-        found = self._ends(judge, name, is_source)
+        found = self._candidates(evaluator, name, is_source)
         is_group = name in (ALL, *self._access.groups)
         if len(found) > 1 and not is_group and (hosts := find_hosts(self._access.entities, name)):
             # As in DNS, a duplicate name means the member that is online.
             found = [each for each in found if not self._is_offline(each.entity)]
             if len(found) != 1:
-                raise ambiguous(
-                    name, [each.alias if each.kind is Kind.DEVICE else f"{each.name} {each.id}" for each in hosts]
-                )
+                choices = [each.alias if each.kind is Kind.DEVICE else f"{each.name} {each.id}" for each in hosts]
+                raise ambiguous(name, choices)
         if len(found) > 1:
             message = f"{name!r} could be any of {len(found)} members or networks"
             raise LocalError("ambiguous-node", message, "`smeg-cli members` and `smeg-cli shares` list them")
@@ -113,32 +107,29 @@ class ConnectionCheck:
             raise LocalError("unknown-node", f"this node is not in {name}", "give an address in that mesh")
         if name.startswith("mesh:") or as_network(name) is not None:
             message = f"{name} is neither in {self._mesh} nor shared there"
-            raise LocalError(
-                "unknown-node", message, "for another mesh, ask on one of its members: its own rules decide"
-            )
+            hint = "for another mesh, ask on one of its members: its own rules decide"
+            raise LocalError("unknown-node", message, hint)
         near = suggestion(name, naming_of_hosts(self._access.entities).names())
         hint = f"{near}`smeg-cli members` lists them; a source in another mesh is written mesh:NAME"
         raise LocalError("unknown-node", f"no member of {self._mesh} is called {name!r}", hint)
 
-    def _ends(self, judge: Evaluator, name: str, is_source: bool) -> list[Side]:
+    def _candidates(self, evaluator: Evaluator, name: str, is_source: bool) -> list[Side]:
+        """Everything that an address, a network, a keyword, a group, a host name or `mesh:NAME` may stand for."""
         if (network := as_network(name)) is not None:
-            found = [each for each in judge.at(network, is_source) if not judge.is_stand_in(each)]
-            return (
-                found[:1]
-                if found and (found[0].index is None or found[0].address == network)
-                else _without_subranges(found)
-            )
+            found = [each for each in evaluator.at(network, is_source) if not evaluator.is_stand_in(each)]
+            is_single = found and (found[0].index is None or found[0].address == network)
+            return found[:1] if is_single else _without_subranges(found)
         if name == INTERNET:
-            return judge.ends(name, is_source)
+            return evaluator.ends(name, is_source)
         if name == ALL or name in self._access.groups:
-            return _without_subranges(judge.ends(name, is_source))
+            return _without_subranges(evaluator.ends(name, is_source))
         if hosts := find_hosts(self._access.entities, name):
-            return [judge.end(self._access.entities.index(each)) for each in hosts]
+            return [evaluator.end(self._access.entities.index(each)) for each in hosts]
         meshes = [each for each, its_name in self._other_meshes.items() if name in (f"mesh:{each}", f"mesh:{its_name}")]
         if meshes and is_source:
-            return [judge.at(overlay_prefix(each), is_source)[0] for each in meshes]
+            return [evaluator.at(overlay_prefix(each), is_source)[0] for each in meshes]
         # Any other name in the rules is bound to the node that had it when the rules were signed.
-        return _without_subranges(judge.ends(name, is_source)) if name.startswith(PREFIXES) else []
+        return _without_subranges(evaluator.ends(name, is_source)) if name.startswith(PREFIXES) else []
 
     def _shown(self, end: Side) -> str:
         entity = end.entity

@@ -77,7 +77,7 @@ class RulesReport:
 
     def _forgeable_sources(self, access: Access) -> Iterator[str]:
         """A sentence for each kind of allowed source whose packets others could forge."""
-        allowed = reduce(or_, (rule.sources for rule in access.resolved), 0)
+        allowed = reduce(or_, (rule.sources for rule in access.resolved), 0)  # A bit set of entities.
         decrypted = self._view.relays.decrypted_members()
         sources = (access.entities[index] for index in indexes(allowed))
         unproven = [each for each in sources if each.kind is not Kind.MEMBER or each.via & decrypted]
@@ -116,9 +116,8 @@ class RulesReport:
         if member.record.protocol < Since.RULES:
             problem = "runs an older version of smegmesh"
         elif over_allowed and not problem:
-            problem = (
-                f"takes {in_words(over_allowed, 'and')} for part of a wide network; upgrade it to {FIXED_IN} or later"
-            )
+            names = in_words(over_allowed, "and")
+            problem = f"takes {names} for part of a wide network; upgrade it to {FIXED_IN} or later"
         wanted = current.version if current is not None and current.value else 0
         liveness = self._view.state_of(key)
         if problem:
@@ -165,11 +164,11 @@ class RulesReport:
         """Whether the rules allow a connection, and by which rule. See `ConnectionCheck.answer`."""
         signed = rules_of(self._current)
         meshes = {self._view.id: self._view.name, **self._meshes}
-        question = ConnectionCheck(signed, self._entities, self._view.id, meshes, self._view.pruned)
+        check = ConnectionCheck(signed, self._entities, self._view.id, meshes, self._view.pruned)
         version = self._current.version if self._current is not None and signed.text is not None else 0
-        judgement = question.answer(source, destination, port, resolve)
-        judgement["notes"] = [naming_admins(each, self._view.admin_names) for each in judgement["notes"]]
-        return {"mesh": self._view.name, **judgement, "version": version}
+        verdict = check.answer(source, destination, port, resolve)
+        verdict["notes"] = [naming_admins(each, self._view.admin_names) for each in verdict["notes"]]
+        return {"mesh": self._view.name, **verdict, "version": version}
 
     def address_of(self, name: str) -> str:
         """The address of a member or a device. Empty unless exactly one has this name."""
@@ -177,5 +176,5 @@ class RulesReport:
         return str(found[0].networks[0].network_address) if len(found) == 1 else ""
 
 
-def _mistake_rows(remarks: Diagnostics) -> list[RulesMistake]:
-    return [{"line": line, "message": message} for line, message in remarks]
+def _mistake_rows(diagnostics: Diagnostics) -> list[RulesMistake]:
+    return [{"line": line, "message": message} for line, message in diagnostics]

@@ -89,8 +89,7 @@ def graph_of(
     routes: Iterable[RouteRow],
     devices: Iterable[DeviceRow] = (),
 ) -> Graph:
-    """`members` is by mesh id. `routes` covers all meshes. Any field may be missing, because the daemon may be
-    older."""
+    """`members` is by mesh id. `routes` covers all meshes. An older daemon may omit any field."""
     graph = Graph()
     mesh_keys: dict[str, str] = {}
     meshes_of: dict[str, set[str]] = {}
@@ -104,10 +103,8 @@ def graph_of(
         if len(found) > 1:
             graph.mark(key, "bridge")
     for device in devices:
-        node = Node(
-            f"device {device.get('address')}", NodeKind.DEVICE, device.get("name", ""), device.get("presence", "")
-        )
-        key, peer = graph.add(node), f"node {device.get('peer')}"
+        key, peer = f"device {device.get('address')}", f"node {device.get('peer')}"
+        graph.add(Node(key, NodeKind.DEVICE, device.get("name", ""), device.get("presence", "")))
         if peer in graph.nodes:
             graph.add_edge(key, peer, EdgeKind.RELAYED)
     for route in routes:
@@ -136,9 +133,8 @@ def _add_member(graph: Graph, row: MemberRow, mesh: str) -> str:
         for service in services:
             if isinstance(service, dict):
                 title = f"{service.get('name', '')} {service.get('protocol', '')}/{service.get('port', '')}"
-                graph.add_edge(
-                    key, graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title)), EdgeKind.ADVERTISEMENTS
-                )
+                service_key = graph.add(Node(f"service {title} {key}", NodeKind.SERVICE, title))
+                graph.add_edge(key, service_key, EdgeKind.ADVERTISEMENTS)
     return key
 
 
@@ -152,13 +148,11 @@ def _add_route(graph: Graph, route: RouteRow, mesh_keys: Mapping[str, str]) -> N
     for index, name in enumerate(bridges):
         # Only the first bridge is known by its id. The others are told apart by name and mesh.
         key = f"node {route.get('node')}" if index == 0 else f"bridge {name} of {current_mesh}"
-        known = key in graph.nodes
-        graph.add(
-            Node(key, NodeKind.PEER, name, "" if known else "alive", ("bridge",) if index + 1 < len(meshes) else ())
-        )
+        known, is_bridge = key in graph.nodes, index + 1 < len(meshes)
+        graph.add(Node(key, NodeKind.PEER, name, "" if known else "alive", ("bridge",) if is_bridge else ()))
         if index > 0 or not known:
             graph.add_edge(current_mesh, key, EdgeKind.BRIDGE)
-        if index + 1 < len(meshes):
+        if is_bridge:
             current_mesh = mesh_keys.get(meshes[index + 1]) or _add_remote_mesh(graph, meshes[index + 1])
             if (current_mesh, key, EdgeKind.MEMBER) not in graph.edges:
                 graph.add_edge(key, current_mesh, EdgeKind.BRIDGE, str(prefix) if index + 1 == len(bridges) else "")

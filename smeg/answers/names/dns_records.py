@@ -68,7 +68,7 @@ class NamesReport:
 
     def listed(self) -> NameList:
         view = self._view
-        records = (member.record for member in view.table.values())
+        member_records = (member.record for member in view.table.values())
         undecided = {label for report in self._services.values() if report is not None for label in report.undecided}
         return {
             "mesh": view.reference,
@@ -76,7 +76,7 @@ class NamesReport:
             "accepted": self._accepted(),
             "applied": self._is_applied,
             "undecided": sorted(f"{label}.{self._zone}" for label in undecided & self._records.labels.keys()),
-            "older_members": sorted(each.name for each in records if each.protocol < Since.DNS_RECORDS),
+            "older_members": sorted(each.name for each in member_records if each.protocol < Since.DNS_RECORDS),
             "notes": list(map(problem_row, self.notes())),
             "warnings": list(old_version_warnings(view.facts, self._records.outside)),
         }
@@ -112,7 +112,7 @@ class NamesReport:
         zone_result = _best([_domain_result(report, self._zone) for report in self._services.values()])
         if zone_result in _FAILURES:
             missed[zone_result] = []
-            names = [name for name in names if name.is_outside]
+            names = [name for name in names if name.is_outside]  # The zone's note covers the others.
         for name in names:
             if (result := self._lookup_result(name)) is not None:
                 missed.setdefault(result, []).append(full_name(name.key, self._zone))

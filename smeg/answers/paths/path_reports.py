@@ -41,6 +41,7 @@ class PathReport:
         self._own = own
         self._now = now
         self._wall = wall
+        # Choosing a path needs no routes, port, MTU or keepalive.
         self._mesh = View(view.id, own, view.table, view.pruned, (), 0, 0, 0, states=view.path_states, down=view.down)
 
     def all(self) -> dict[NodeKey, Path]:
@@ -98,9 +99,9 @@ class PathReport:
             case None:
                 return ""
             case Reason.OWN_IS_CLIENT:
-                return f"this node is a client{self._failed_attempt(member)}"
+                return f"this node is a client{self._failed_attempt_clause(member)}"
             case Reason.MEMBER_IS_CLIENT:
-                return f"it is a client{self._failed_attempt(member)}"
+                return f"it is a client{self._failed_attempt_clause(member)}"
             case Reason.NO_DIRECT_ANSWER:
                 return f"WireGuard gets no direct answer from it{cause_clause(view, member)}"
             case Reason.UDP_MTU_LOW:
@@ -184,15 +185,12 @@ class PathReport:
             return f"neither smeg-node on {name} nor its tunnel answers"
         if state == "unknown":
             return f"{name} has not answered since this node started, nor has any other member"
-        if (
-            view.loaded_at is not None
-            and 0 <= self._wall - view.loaded_at < STARTUP_GRACE_SECONDS
-            and not self._endpoint(key)
-        ):
+        is_starting = view.loaded_at is not None and 0 <= self._wall - view.loaded_at < STARTUP_GRACE_SECONDS
+        if is_starting and not self._endpoint(key):
             return f"this node has just started, and waits for the first handshake with {name}"
         return _silence_reason(view, key, self._now)
 
-    def _failed_attempt(self, member: NodeKey) -> str:
+    def _failed_attempt_clause(self, member: NodeKey) -> str:
         history = self._view.history
         since, tried = history.changed_at.get(member, 0), history.wireguard.get(member, {}).values()
         return ", and an attempt at a direct tunnel failed" if any(attempt.at >= since for attempt in tried) else ""
@@ -245,10 +243,10 @@ def _silence_reason(view: MeshView, key: NodeKey, now: float) -> str:
     name = view.display_name(key)
     if not gossip_failed_too(view, key):
         return f"WireGuard gets no answer from {name}{cause_clause(view, key)}"
-    seen = f"neither WireGuard nor gossip got an answer from {name}"
-    # Otherwise the member may be gone and not yet pruned, or this host may be offline.
+    symptom = f"neither WireGuard nor gossip got an answer from {name}"
+    # Blame a firewall only once a failed member would have been pruned, and only if this host is online.
     is_alive = not view.hears_nobody and view.history.seconds_unchanged(key, now) >= UNDIAGNOSED_SECONDS
-    return f"{seen}, but it is alive: does a firewall separate the two hosts?" if is_alive else seen
+    return f"{symptom}, but it is alive: does a firewall separate the two hosts?" if is_alive else symptom
 
 
 def gossip_failed_too(view: MeshView, key: NodeKey) -> bool:
