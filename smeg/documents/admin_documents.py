@@ -90,8 +90,7 @@ def seal_confirmation(
 
 
 def confirmation_part(node: NodeKey) -> int:
-    """The number of the list in which an admin confirms a node. There are several lists, so a new member changes only a
-    small one."""
+    """The number of the list in which an admin confirms a node. The lists are sharded to keep updates small."""
     return 1 + node[0] % MAX_PARTS
 
 

@@ -32,8 +32,7 @@ def reads_bytes(
     label: str, otherwise: Default, cached: int = 256
 ) -> Callable[[Callable[[bytes], Result]], Callable[[bytes], Result | Default]]:
     """Decorate a function that parses a body, and may raise `ValueError` or `RemoteError`. The reader returns
-    `otherwise` for an empty or malformed body. Results are kept in an LRU cache of size `cached`, and must not be
-    mutated."""
+    `otherwise` for an empty or malformed body. Up to `cached` results are cached, and must not be mutated."""
 
     def declare(read: Callable[[bytes], Result]) -> Callable[[bytes], Result | Default]:
         @lru_cache(maxsize=cached)
@@ -52,8 +51,7 @@ def reads_bytes(
 def reads_json(
     label: str, content: type[Content], otherwise: Default, cached: int = 256
 ) -> Callable[[Callable[[Content], Result]], Callable[[bytes], Result | Default]]:
-    """Like `reads_bytes`, for a JSON body. The function receives it converted to the type `content`, without unknown
-    fields."""
+    """Like `reads_bytes`, for JSON. The function gets the body converted to `content`, without unknown fields."""
 
     def declare(read: Callable[[Content], Result]) -> Callable[[bytes], Result | Default]:
         return reads_bytes(label, otherwise, cached)(lambda body: read(msgspec.convert(parse_json(body), content)))

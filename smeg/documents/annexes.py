@@ -1,5 +1,4 @@
-"""Signs and parses annexes: labelled documents that a node publishes beside its node record. Per label, the newest
-wins.
+"""Signs and parses annexes: labelled documents that a node publishes beside its record. Per label, the newest wins.
 
 A record is small, and every node needs it. Annexes carry data that only some nodes need, such as routes to other
 meshes. An annex with an empty body is a tombstone for its label. Annexes share the sequence number (`counter`) of the
@@ -22,8 +21,7 @@ MAX_LABEL_BYTES = 160
 MAX_ANNEXES = 1024
 """Labels of one node, withdrawn ones included."""
 MAX_AHEAD = 2**31
-"""How far an annex's counter may exceed that of the known record. This keeps the node's next record within the largest
-allowed counter step."""
+"""How far an annex's counter may exceed the record's, so that the next record's counter step is still allowed."""
 
 
 @dataclass(frozen=True, slots=True)

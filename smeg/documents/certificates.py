@@ -113,8 +113,7 @@ class InviteCertificate:
 
 
 class FormerKey(Struct, frozen=True):
-    """The WireGuard key that a node had before the one in its certificate. For a while the node can be reached with
-    both."""
+    """A node's WireGuard key from before a key rotation. For a while the node can be reached with both keys."""
 
     wireguard: bytes
     port: int
@@ -168,8 +167,7 @@ class Countersignature(Struct, frozen=True):
     certificate: bytes
     """Hash of the node certificate."""
     by: bytes
-    """Hash of the countersigner's own *credential*: the countersignature or admin-signed certificate that admitted
-    it."""
+    """Hash of the countersigner's *credential*: the countersignature or certificate that admitted it."""
     at: int
     """In seconds since 1970."""
 
@@ -209,8 +207,7 @@ def new_node(
     proof: bytes = b"",
     renewal: Renewal | None = None,
 ) -> Document:
-    """Sign a node certificate. `seed` is the issuer's secret key: the invite's or an admin's. `proof` is from
-    `prove_keys`."""
+    """Sign a node certificate. `seed` is the invite's or the admin's secret key. `proof` is from `prove_keys`."""
     fields: dict[str, object] = {"issuer": encode(issuer.hash), "key": encode(key), "wireguard": encode(wireguard)}
     fields |= {"curve": encode(curve), "serial": serial, **_grant_fields(grant)}
     if proof:
@@ -231,8 +228,7 @@ def new_countersignature(certificate: Document, by: bytes, at: int, seed: Secret
 
 
 def _read_proof(fields: Fields) -> bytes:
-    """The proof in a node certificate. Empty if it is malformed: release 1 accepts such a certificate, and members must
-    agree."""
+    """Empty if the proof is malformed: release 1 accepts such a certificate, and members must agree."""
     try:
         pieces = [from_base64(text) for text in fields.texts("proof", PROOF_BYTES // KEY_BYTES, 2 * KEY_BYTES)]
     except (RemoteError, ValueError):

@@ -24,8 +24,7 @@ _PRIVATE = [ip_network(network) for network in (*_PRIVATE_IPV4, *_PRIVATE_IPV6)]
 
 @dataclass(frozen=True, slots=True)
 class Endpoint:
-    """The destination of WireGuard or gossip packets: a literal address (without brackets) or a host name, and a
-    port."""
+    """`host` is a host name, or a literal address without brackets."""
 
     host: str
     port: int

@@ -41,8 +41,7 @@ _INTERNED: WeakValueDictionary[int, frozenset[NodeKey]] = WeakValueDictionary()
 
 
 def interned(keys: frozenset[NodeKey]) -> frozenset[NodeKey]:
-    """An equal set that the whole process shares. This saves memory when thousands of simulated nodes list the same
-    dead members."""
+    """Intern a set, which saves memory when thousands of simulated nodes list the same dead members."""
     shared = _INTERNED.get(hash(keys))
     if shared is not None and shared == keys:
         return shared
@@ -52,8 +51,7 @@ def interned(keys: frozenset[NodeKey]) -> frozenset[NodeKey]:
 
 @final
 class Secret:
-    """Secret bytes. `repr`, `str` and pickling never show them. Only `reveal` does, and its uses are easy to search
-    for."""
+    """Secret bytes that `repr`, `str` and pickling never show. Only `reveal` does, which is easy to search for."""
 
     __slots__ = ("_value",)
 

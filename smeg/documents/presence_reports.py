@@ -31,9 +31,8 @@ class PresenceReport(Struct, frozen=True):
     since: int
     """The day since which the node has been up, apart from short interruptions."""
     seen: dict[bytes, int] = field(default_factory=dict)
-    """By key prefix: the day on which the node last saw a member. The members are those that follow the node in the
-    order of keys, until `MAX_NAMED_UP` of them are up. If the mesh has fewer, the node names itself last. May be
-    empty."""
+    """By key prefix: the day on which the node last saw a member. It covers the node's successors in key order, until
+    `MAX_NAMED_UP` of them are up. If the mesh has fewer, the node lists itself last. May be empty."""
 
     def packed(self) -> bytes:
         seen = (_NAMED.pack(prefix, min(day, MAX_DAY)) for prefix, day in self.seen.items())

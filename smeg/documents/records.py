@@ -74,8 +74,7 @@ class Record(Struct, frozen=True):
     protocol: int = 1
     """The version of gossip that the node understands: see `smeg/gossip_versions.py`."""
     client: str = ""
-    """The reason why the node is a client although its certificate would let it be a peer. Empty if the node does not
-    choose to be one."""
+    """Why the node acts as a client although its certificate allows a peer; otherwise empty."""
     earlier_holders: tuple[NodeKey, ...] = ()
     """Members that had this node's name before it. They keep the name in the DNS."""
     presence_report: bytes = b""
@@ -212,8 +211,7 @@ class Member(Struct, frozen=True):
 
     @property
     def direct_endpoints(self) -> tuple[Endpoint, ...]:
-        """The endpoints of its WireGuard interface. Empty if the mesh treats it as a client, whatever its record
-        names."""
+        """Its WireGuard endpoints. Empty if the mesh treats it as a client, whatever its record says."""
         return () if self.acts_as_client else self.record.wireguard
 
 

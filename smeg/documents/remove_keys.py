@@ -38,8 +38,7 @@ def expired_tokens_key(by: bytes, period: int) -> NodeKey:
 
 
 def setting_key(setting: str, version: int, part: int) -> NodeKey:
-    """The subject of a `SettingPart`. Versions alternate between two sets of keys, so the previous one stays
-    complete."""
+    """The subject of a `SettingPart`. Versions alternate between two sets of keys, to preserve the previous one."""
     return _derive_key("smeg-setting", bytes([version % 2, part]) + setting.encode())
 
 

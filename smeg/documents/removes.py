@@ -114,8 +114,7 @@ class Revocation(AdminDocument, frozen=True, kw_only=True):
     invite: bytes
     """Hash of the invitation. Empty if an evicted node had joined without one."""
     staying: frozenset[bytes]
-    """The first 8 bytes of the keys of the nodes that stay, although they joined with that invitation or were
-    admitted by the evicted node."""
+    """Key prefixes of the nodes that stay, although they used that invitation or the evicted node admitted them."""
     closed: bool
     """Whether all other users of the invitation lose their membership. Release 1 ignores this."""
 
@@ -126,8 +125,7 @@ class Revocation(AdminDocument, frozen=True, kw_only=True):
         return node[:PREFIX_BYTES] in self.staying
 
     def excludes(self, certified: CertifiedNode) -> bool:
-        """Whether this revokes the invitation with which another node joined, and does not list that node as
-        staying."""
+        """Whether this revokes another node's invitation without listing that node as staying."""
         is_other_user = certified.invite == self.invite and certified.node != self.subject
         return self.closed and is_other_user and not self.keeps(certified.node)
 

@@ -97,8 +97,7 @@ def read(raw: bytes) -> Document:
 
 
 def parse(raw: bytes) -> tuple[Document, Fields]:
-    """Parse a document without checking its signature, and return it with the fields of its body. Raises
-    `RemoteError`."""
+    """Like `read`, but also returns the fields of the body."""
     if not SIGNATURE_BYTES < len(raw) <= MAX_REMOVE:
         raise RemoteError("malformed", f"the document has {len(raw)} bytes, not 65 to {MAX_REMOVE}")
     try:

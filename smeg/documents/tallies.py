@@ -1,5 +1,4 @@
-"""Packs and merges tallies: counts of the uses of ephemeral invitations before some time, which peers sign in their
-records.
+"""Packs and merges tallies: signed counts of how often ephemeral invitations were used before some time.
 
 Uses are normally counted from *credentials*, the certificates that admitted the nodes. The credentials of ephemeral
 members can thus be garbage-collected only once a tally has counted them (`smeg/membership/garbage_collection.py`).
@@ -71,8 +70,7 @@ def account(certified: CertifiedNode) -> bytes:
 def uses_by_account(
     credentials: Iterable[CertifiedNode], tallies: Collection[Tally], before: float = float("inf")
 ) -> dict[bytes, int]:
-    """The number of nodes that were admitted before a time. Each tally, with the credentials that came after it, gives
-    a lower bound."""
+    """The number of nodes admitted before a time. Each tally, plus the later credentials, is a lower bound."""
     first_admissions: dict[tuple[bytes | None, NodeKey], CertifiedNode] = {}
     for certified in sorted(credentials, key=lambda each: (each.admitted_at, each.credential)):
         if certified.joined_with is not None:

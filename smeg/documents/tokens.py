@@ -36,8 +36,7 @@ MESH_NAME = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z")
 
 @dataclass(frozen=True, slots=True)
 class Contact:
-    """A member and the endpoints at which it was last reachable. If a node loses its database, it finds the mesh again
-    by its contacts."""
+    """A member's last known endpoints, by which a node finds the mesh again if it loses its database."""
 
     curve: bytes
     """32 bytes."""

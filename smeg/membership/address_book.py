@@ -29,8 +29,7 @@ _CHANNELS = {channel.value: channel for channel in Channel}
 
 
 class ConnectionTarget(Struct, frozen=True):
-    """How to reach a node: its CURVE key, and the endpoints to dial if there is no connection. Most clients have no
-    endpoints."""
+    """A node's CURVE key, and the endpoints to dial if there is no connection. Most clients have none."""
 
     curve: bytes
     endpoints: tuple[Endpoint, ...]
@@ -57,8 +56,7 @@ class AddressBook:
         self._untrusted: set[tuple[str, bytes]] = set()
         """The dialled keys that have not yet proven their membership."""
         self._code_endpoints: dict[str, Mapping[bytes, Endpoint]] = {}
-        """By mesh and CURVE key: the endpoint that a user typed in a short invitation code, and at which the member
-        replied."""
+        """By mesh and CURVE key: the endpoint from a short invitation code at which the member replied."""
         self._reflectors: dict[str, set[bytes]] = {}
         """By mesh, while no members are known: the keys that were asked to mirror a duplicate-identity challenge."""
         self.curves = MemberCurveKeys(self._members)
@@ -120,8 +118,7 @@ class AddressBook:
         return [(mesh, holder) for mesh, holder in holders if holder is not None]
 
     def may_dial(self, curve: bytes) -> bool:
-        """False if the key belongs to a member in all of its meshes, and no certificate allows that member to be a
-        peer."""
+        """False if the key's holder is a member in all of its meshes, and may be a peer in none of them."""
         holders = [self.holders(mesh, [curve]).get(curve) for mesh in self.meshes_of(curve)]
         return not holders or any(holder is None or holder.may_be_peer for holder in holders)
 
@@ -144,8 +141,7 @@ class AddressBook:
         return any(node in members.metered for members in self._members.values())
 
     def endpoints_of(self, curve: bytes) -> tuple[Endpoint, ...]:
-        """The endpoints at which the holder of a key can be dialled as a member. Empty if it is a client in all its
-        meshes."""
+        """The gossip endpoints of a key's holder. Empty if it is a client in all its meshes."""
         endpoints: list[Endpoint] = []
         for mesh, holder in self.members_with(curve):
             member = self._members[mesh][holder]
@@ -197,8 +193,7 @@ class AddressBook:
         return self.member(message.mesh, message.to)
 
     def receive(self, curve: bytes, mesh: str, channel_id: bytes, payload: bytes) -> m.Received:
-        """Authorise a payload from the connection with the key `curve`, and wrap it. Raises `RemoteError` if it is
-        refused."""
+        """Authorise and wrap a payload from the connection with the key `curve`. Raises `RemoteError`."""
         sender, channel = self.holder(mesh, curve), _CHANNELS.get(channel_id)
         if sender is None and not MESH_ID.match(mesh):
             raise RemoteError("malformed", "the gossip message names no mesh")

@@ -49,8 +49,7 @@ class Admins:
         self._removals: list[AdminRemoval] = []
 
     def is_in_force(self, admin: bytes, signed: bytes) -> bool:
-        """Whether the document with the hash `signed`, signed under the admin certificate with the hash `admin`, is
-        valid."""
+        """Whether the document `signed` under the admin certificate `admin` is valid. Both are hashes."""
         certificate = self._chain.issuer(admin)
         if not isinstance(certificate, AdminCertificate):
             return True

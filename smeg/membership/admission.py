@@ -39,8 +39,7 @@ _GET_NEW_TOKEN = "run `smeg-cli invite` on an admin's machine to get a new one"
 
 
 class MembershipEnded(RemoteError):
-    """The node has left or was evicted, and its certificate's serial number is too low to rejoin. `remove` is that
-    leave or eviction."""
+    """The certificate's serial number is too low to rejoin after the leave or eviction `remove`."""
 
     def __init__(self, remove: Remove, code: str, message: str, hint: str) -> None:
         super().__init__(code, message, hint)
@@ -73,8 +72,7 @@ class Admission:
         return self.welcome(self.admit(request, curve))
 
     def admit(self, request: list[bytes], curve: bytes) -> CertifiedNode:
-        """Handle a `JOIN_REQUEST`: certificates, then the proof of possession of the WireGuard key. Raises
-        `RemoteError`."""
+        """Handle a `JOIN_REQUEST`: certificates, then a proof of the WireGuard key. Raises `RemoteError`."""
         if len(request) < 2:
             raise RemoteError("malformed", "the request to join has no certificates or no proof")
         return self.countersign(request[:-1], request[-1], curve)
@@ -109,8 +107,7 @@ class Admission:
         return chunks(PayloadKind.CREDENTIAL, [*self._chain.ancestry([self._own_certified().credential]), b""])
 
     def countersign(self, documents: list[bytes], proof: bytes, curve: bytes) -> CertifiedNode:
-        """Admit the holder of the CURVE key `curve` if the certificates in `documents` allow it. Raises
-        `RemoteError`."""
+        """Admit the holder of the CURVE key `curve` if `documents` allow it. Raises `RemoteError`."""
         own = self._own_certified()
         attached: dict[bytes, Certificate] = {}
         certificate: NodeCertificate | None = None

@@ -80,8 +80,7 @@ class CertificateStore:
         return (certified for certified in self.credentials.values() if certified.joined_with == invite)
 
     def descendants(self, nodes: Iterable[NodeKey]) -> set[NodeKey]:
-        """All nodes that one of `nodes` has ever admitted, all that these have admitted, and so on. Scans all
-        credentials."""
+        """All nodes that `nodes` have ever admitted, directly or transitively. Scans all credentials."""
         admitted_by: defaultdict[NodeKey, list[NodeKey]] = defaultdict(list)
         for certified in self.credentials.values():
             if certified.parent is not None:
@@ -202,8 +201,7 @@ class CertificateStore:
         return [certified.credential, certified.certificate]
 
     def drop_credentials(self, dropped: Collection[CertifiedNode]) -> list[bytes]:
-        """Drop credentials that are the ancestors of no others. Returns the hashes of the dropped documents. Scans all
-        credentials."""
+        """Drop credentials that have no descendants, and return the dropped hashes. Scans all credentials."""
         for certified in dropped:
             self.credentials = self.credentials.delete(certified.credential)
         certificates = {certified.certificate for certified in dropped if certified.parent is not None}

@@ -59,8 +59,7 @@ class Chain(CertificateStore):
         """Node certificates that the current call has verified. Each is stored only with its countersignature."""
         self._displaced: list[CertifiedNode] = []
         self.is_confirmed: Callable[[NodeKey], bool] = lambda _: False
-        """Whether an admin has confirmed a node's membership, which exempts it from the limit. `DocumentStore` sets
-        this."""
+        """Whether an admin has confirmed a node, which exempts it from the limit. `DocumentStore` sets this."""
 
     def copy_from(self, other: Self) -> None:
         super().copy_from(other)
@@ -95,8 +94,7 @@ class Chain(CertificateStore):
         return self.credentials[credential]
 
     def _verify_with_ancestors(self, credential: bytes, attached: Mapping[bytes, Certificate]) -> None:
-        """Ancestors are verified first. Once one is missing, the walk only collects the hashes of other missing
-        ones."""
+        """Verify ancestors first. Once one is missing, only collect the hashes of other missing ones."""
         missing: set[bytes] = set()
         unverifiable: set[bytes] = set()
 

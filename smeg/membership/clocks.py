@@ -66,8 +66,7 @@ class Clocks:
         self._woke_at = -inf
 
     def host_woke(self, now: float) -> None:
-        """Discard the samples after a suspend. A timestamp sent before it and read after it would make this clock seem
-        ahead."""
+        """Discard the samples after a suspend: timestamps queued during it would make this clock seem ahead."""
         self._woke_at = now
         self._samples.clear()
         self.problem = None

@@ -250,8 +250,7 @@ class Membership(Scheduled):
     def _receive_state(
         self, message: m.Received, part: PartHeader | None, items: list[bytes], now: float
     ) -> list[Message]:
-        """Accept a part of a state transfer. Its documents are not gossiped, because the neighbours already have
-        them."""
+        """Accept a part of a state transfer. It is not gossiped, because the neighbours already have it."""
         state, sender = self._transfer, message.curve
         self._bursts.expedite()
         # Announce the members received so far: later ones are held back until their removals have arrived.

@@ -54,8 +54,7 @@ ANNEXES_RATE = 64.0
 ANNEXES_BURST = 1024.0
 """A node that lacks all annexes of one author can accept them all at once."""
 ANNEX_BYTES_RATE = 32 * 1024.0
-"""Annex bytes per second from one author. A connection allows eight times as much, because each node forwards them to
-several others."""
+"""Bytes per second from one author. A connection allows eight times as much, because gossip multiplies them."""
 ANNEX_BYTES_BURST = ANNEXES_BURST * MAX_DOCUMENT
 MAX_AUTHORS = 1024
 """Authors whose rates are tracked."""
@@ -236,8 +235,7 @@ class DocumentStore:
                 self.refused[error.problem.code] += 1
 
     def _drop_displaced_nodes(self, changes: StoreChanges) -> list[NodeKey]:
-        """Drop the nodes whose credentials the chain has dropped, because their invitation was used far too often.
-        Returns these nodes."""
+        """Drop and return the nodes whose credentials the chain has dropped because of an overused invitation."""
         dropped = []
         for certified in self.chain.pop_displaced():
             if certified.credential in self.chain:

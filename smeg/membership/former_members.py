@@ -28,8 +28,7 @@ class FormerMembers:
         """By node, oldest first: its name, and the reason as a phrase for the error message."""
 
     def remember(self, before: Members, gone: Iterable[tuple[NodeKey, str]]) -> None:
-        """Record departures. `gone` has (node, reason) pairs as in `MembersChanged`, and `before` supplies the
-        names."""
+        """Record the departures `gone`, (node, reason) pairs from `MembersChanged`. `before` has the names."""
         for node, why in gone:
             member = before.get(node)
             if member is not None:
@@ -45,8 +44,7 @@ class FormerMembers:
         return {name for name, _ in self._former.values()}
 
     def explain(self, text: str, mesh: str) -> LocalError | None:
-        """The error for a command that names a former member; None if there is no such member. `mesh` is the name of
-        the mesh."""
+        """The error for a command that names a former member, or None. `mesh` is the mesh's name."""
         candidates = (Candidate(node, node_id(node), (name,)) for node, (name, _) in self._former.items())
         found = NameResolver(candidates, MIN_ID_PREFIX).meanings(text)
         if not found:

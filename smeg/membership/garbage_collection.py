@@ -52,8 +52,7 @@ class GarbageCollector:
         """The tallies that are trusted: signed by a peer, and not dated in the future."""
         self.horizon = NO_TALLY
         self._own_count = NO_TALLY
-        """The uses that this node knew when it last dropped documents. The signer of the horizon may have missed
-        some."""
+        """The uses that this node knew at its last collection. The horizon's signer may have missed some."""
 
     def copy_from(self, other: GarbageCollector) -> None:
         """Start from the state of another object: see `DocumentStore.fork`."""
@@ -88,14 +87,12 @@ class GarbageCollector:
         return True
 
     def rewind_to(self, time: int) -> None:
-        """Recount up to `time` if the clocks were set back: a count that reaches into the future would miss the next
-        uses."""
+        """Recount if the clocks were set back: a count that reaches into the future would miss new uses."""
         if self._own_count.before > time:
             self._own_count = self.count(time)
 
     def _may_sign(self, node: NodeKey, time: int) -> bool:
-        """Whether a node's tally is trusted. It outlasts the peer's membership, unless the peer was evicted, orphaned
-        or quarantined."""
+        """Whether a node's tally is trusted: it is or was a peer, and is not evicted, orphaned or quarantined."""
         certified, roster = self._roster.certified(node), self._roster
         if certified is None or certified.role is not Role.PEER or roster.removals.is_orphaned(certified):
             return False
@@ -114,8 +111,7 @@ class GarbageCollector:
         return certified is not None and self._is_counted(certified, horizon)
 
     def _is_counted(self, certified: CertifiedNode, horizon: Tally) -> bool:
-        """Whether a tally accounts for this admission, so that its certificates are not needed. A full tally may omit
-        the invitation."""
+        """Whether a tally makes this admission's certificates unnecessary. A full tally may omit the invitation."""
         if not certified.grant.ephemeral or certified.admitted_at + RECORD_TERM_SECONDS >= horizon.before:
             return False
         invite = self._invite(certified)
@@ -131,8 +127,7 @@ class GarbageCollector:
         return sorted(node for node, record in self._replica.records.items() if self.has_ended(record, horizon))
 
     def unneeded_credentials(self) -> list[CertifiedNode]:
-        """The counted admissions on whose certificates no record and no remaining admission depends. Scans all of
-        them."""
+        """The counted admissions that no record and no remaining admission depends on. Scans all of them."""
         referenced = {record.credential for record in self._replica.records.values()}
         credentials = self._chain.credentials
         unneeded = {

@@ -33,8 +33,7 @@ SIGNERS = 2
 """Peers that sign the same tally, so that the counts survive the loss of one record."""
 MIN_DELAY_SECONDS = 60.0
 MAX_DELAY_SECONDS = 600.0
-"""Bounds of the jitter before a peer checks whether a tally is due. It grows with the mesh, so that few sign at
-once."""
+"""Bounds of the jitter before a tally check. It grows with the mesh, so that few peers sign at once."""
 ALONE_SECONDS = 120.0
 """How long a renewal waits for clock samples if no other member is up."""
 UNCHECKED_SECONDS = 600.0
@@ -85,8 +84,7 @@ class GcDriver:
         return store.collect_garbage(self._own, self._wall())
 
     def follow_retired_tokens(self) -> StoreChanges | None:
-        """Drop the documents of expired tokens that their admin has retired. None if nothing has changed since the last
-        call."""
+        """Drop the documents of retired (expired and unused) tokens. None if nothing has changed."""
         roster = self._store.roster
         inputs = self._store.replica.admin_documents, roster.members.all_support_retiring
         if not roster.removals.retired or inputs == self._last_retirement_inputs:
@@ -139,8 +137,7 @@ class GcDriver:
     # Tallies.
 
     def _poll_tally(self, own: Member, offline: frozenset[NodeKey], now: float) -> bytes | None:
-        """Run the tally check if it is due. Returns the new tally for this node's record: empty to remove it, None for
-        no change."""
+        """Check for a tally if due. Returns the record's new tally: empty to remove it, None for no change."""
         members, error = self._store.roster.members, self._error(now)
         if (
             own.role is not Role.PEER

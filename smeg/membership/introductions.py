@@ -23,8 +23,7 @@ MAX_INTRODUCTION_ITEMS = 256
 
 
 def introduction_payload(digest: bytes, certificates: list[bytes], own: Record) -> bytes:
-    """An `INTRODUCTION` payload. If the chain of countersigners is very long, only its end is sent, and the receiver
-    asks for the rest."""
+    """Of a very long chain of countersigners only the end is sent, and the receiver requests the rest."""
     size = len(own.raw) + DIGEST_BYTES
     fitting: list[bytes] = []
     for raw in reversed(certificates):
@@ -58,8 +57,7 @@ def proof_of_removal(store: DocumentStore, records: Iterable[Record], curve: byt
 
 
 def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.SendNonMember]:
-    """The message that sends an eviction to the evicted node over a still open connection. Gossip reaches only
-    members."""
+    """The message that tells the evicted node, over a still open connection. Gossip reaches only members."""
     certified = store.roster.certified(eviction.node)
     if certified is None:
         return []
@@ -68,8 +66,7 @@ def notice_of_eviction(store: DocumentStore, eviction: NodeEviction) -> list[m.S
 
 
 def proof_of_collection(store: DocumentStore) -> list[bytes]:
-    """The payloads that prove to an ephemeral member why it was garbage-collected: a peer's record with the GC
-    horizon."""
+    """The payloads that prove to an ephemeral member why it was garbage-collected: a record with the GC horizon."""
     signers = store.gc.signers(store.gc.horizon)[:1]
     records = [store.replica.records[node] for node in signers if node in store.replica.records]
     documents = (raw for each in records for raw in (*store.chain.ancestry([each.credential]), each.raw))

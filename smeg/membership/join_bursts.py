@@ -23,8 +23,7 @@ BATCH_SECONDS = 1.0
 LONGEST_BATCH_SECONDS = 3.0
 """The maximum batch interval. The join bucket also gains one token in this time."""
 QUIET_SECONDS = 3 * LONGEST_BATCH_SECONDS
-"""A burst ends this long after a bucket was last empty. Joins arrive in batches, and newcomers soon update their
-records."""
+"""A burst ends this long after a bucket was last empty. Joins come in batches, and soon cause record updates."""
 
 
 class BurstDetector:

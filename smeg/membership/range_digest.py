@@ -1,5 +1,4 @@
-"""Implements a 16-ary Merkle trie over the digests of keys. With it, two replicas find their differences at a cost that
-grows with the number of differences, and only logarithmically with the number of keys.
+"""Implements a 16-ary Merkle trie, with which two replicas find their differences without listing all keys.
 
 A *range* is the set of keys with a common prefix, written as hexadecimal digits. If a range has more than `LEAF` keys,
 its digest is the hash of the digests of its sixteen subranges (`parts`). Otherwise it is the hash of the keys and their

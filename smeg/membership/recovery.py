@@ -75,8 +75,7 @@ class Recovery:
         return self._manifest.tokens_since
 
     def update(self) -> list[Message]:
-        """Recompute the manifest, and return `SaveManifest` if it has changed. The documents must have been sent to
-        disk first."""
+        """Return `SaveManifest` if the manifest has changed. The documents must have been sent to disk first."""
         self._recompute()
         if not self._may_save or self._manifest is self._saved:
             return []
@@ -84,8 +83,7 @@ class Recovery:
         return [m.SaveManifest(self._store.mesh, self._manifest)] if before != self._manifest else []
 
     def save_again(self) -> None:
-        """Make the next `update` save the manifest. Nothing is saved before the first call: the mesh may have no folder
-        yet."""
+        """Make the next `update` save. Nothing is saved before the first call: the mesh may have no folder yet."""
         self._may_save, self._saved = True, None
 
     def _recompute(self) -> None:
@@ -141,8 +139,7 @@ class Recovery:
             self._change(replace(self._manifest, was_damaged=False))
 
     def accept_loss(self, request_id: int, wall: int) -> Message:
-        """Continue without the missing documents. The Store actor replies to the request once the manifest is on
-        disk."""
+        """Continue without the missing documents. The Store actor replies once the manifest is on disk."""
         loss = self.loss
         if loss is not None:
             try:
@@ -174,8 +171,7 @@ def _entries(documents: Mapping[NodeKey, AdminDocument]) -> Iterator[ManifestEnt
 
 
 def _topic(document: AdminDocument) -> Topic | None:
-    """None for documents that restrict nothing: the lists that admins' daemons sign automatically, and removals of dead
-    members."""
+    """None for the lists that admins' daemons sign automatically, and for removals of dead members."""
     match document:
         case SettingPart():
             beginning, colon, _ = document.setting.partition(":")

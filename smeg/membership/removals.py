@@ -185,8 +185,7 @@ class Removals:
         return not expired or not self.is_confirmed(certified.node)
 
     def is_confirmed(self, node: NodeKey) -> bool:
-        """Whether an admin has listed a node as a known member. Such a node stays even if its invitation was
-        overused."""
+        """Whether an admin has listed a node as a member, so that it stays even if its invitation is overused."""
         return node[:PREFIX_BYTES] in self._confirmed
 
     def is_invite_void(self, invite: bytes) -> bool:

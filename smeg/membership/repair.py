@@ -1,5 +1,4 @@
-"""Implements anti-entropy with a Merkle tree. In a *repair*, two replicas compare digests of key ranges, narrow down
-the ranges that differ, and exchange the documents in them.
+"""Implements anti-entropy with a Merkle tree: in a *repair*, two replicas find and exchange their differences.
 
 1. `ROOT_DIGEST` opens a repair with the digest of the whole replica. If the receiver has the same, the repair is over.
 2. `RANGE_DIGESTS` has the digests of the sixteen subranges of a large range that differs. The receiver recurses into
@@ -86,8 +85,7 @@ class Repair:
                 raise RemoteError("malformed", f"{kind.name} is not a message of membership gossip")
 
     def need(self, nodes: Iterable[NodeKey]) -> bytes:
-        """A request for all documents of some nodes, certificates included. Only the first `MAX_NODES` are asked
-        for."""
+        """A request for all documents and certificates of the first `MAX_NODES` of these nodes."""
         return pack(PayloadKind.GET_WITH_CERTIFICATES, list(nodes)[:MAX_NODES])
 
     def documents(self, nodes: Iterable[NodeKey]) -> list[bytes]:
@@ -140,9 +138,8 @@ class Repair:
         yield from ([document.raw] for document in ordered)
 
     def _record_bundles(self, nodes: Iterable[NodeKey], sent: set[bytes]) -> Iterator[list[bytes]]:
-        """Each record directly follows its certificates. If all certificates came first, a joining node would know no
-        members until it had verified thousands. A leave is accepted only for a known node, so it comes with the
-        record."""
+        """Each record directly follows its certificates, so that a joining node knows members before it has verified
+        thousands. A leave is accepted only for a known node, so it comes with the record."""
         records, leaves = self._replica.records, self._replica.leaves
         by_credential = {
             records[node].credential: [records[node].raw, *([leaves[node].raw] if node in leaves else [])]
@@ -263,9 +260,8 @@ class Repair:
 def _payloads(
     kind: PayloadKind, bundles: Iterable[list[bytes]], max_items: int = MAX_ITEMS, max_bytes: int = MAX_PAYLOAD
 ) -> list[bytes]:
-    """Pack documents into as many payloads as are needed. None is larger than `max_bytes` or has more than
-    `max_items` items. A bundle is never divided: the receiver could not use the first half, and would have to ask for
-    all its ancestors."""
+    """Pack documents into payloads of at most `max_bytes` and `max_items`. A bundle is never split: the receiver could
+    not use the first half, and would have to request all its ancestors."""
     payloads: list[bytes] = []
     waiting: list[bytes] = []
     size = 1

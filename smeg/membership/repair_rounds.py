@@ -20,8 +20,7 @@ from smeg.model.membership.members import Members
 from smeg.model.membership.rings import NOBODY
 
 OFFLINE_SHARE = 0.25
-"""The largest fraction of rounds with an offline peer. These heal partitions, and help members that lost their
-databases."""
+"""The largest fraction of rounds with an offline peer. These heal partitions and lost databases."""
 TRIES_PER_OFFLINE_PEER = 8
 """On average, at most this many members try each offline peer in an interval."""
 HIDDEN_SHARE = 0.125

@@ -1,5 +1,4 @@
-"""Implements the membership CRDT: last-writer-wins maps with the newest signed documents about each node.
-`document_store.py` verifies the documents first.
+"""Implements the membership CRDT: last-writer-wins maps with the newest verified documents about each node.
 
 | Map | By node |
 |---|---|
@@ -94,8 +93,7 @@ class Replica:
     # Records.
 
     def add_record(self, record: Record) -> Outcome:
-        """Offer a record. Raises `RemoteError` (`counter-step`) if its counter jumps farther than that of any honest
-        node."""
+        """Merge a record. Raises `RemoteError` (`counter-step`) if its counter jumps implausibly far."""
         stored = self.records.get(record.node)
         if record.counter > (stored.counter if stored else 0) + MAX_STEP:
             raise RemoteError("counter-step", f"the counter of the record jumps to {record.counter}")
@@ -192,8 +190,7 @@ class Replica:
     # Annexes.
 
     def compare_annex(self, annex: Annex) -> Outcome:
-        """The outcome that offering an annex would have. Raises `RemoteError` (`counter-step`) if its counter jumps
-        farther than that of any honest node."""
+        """The outcome that `add_annex` would have. Raises `RemoteError` (`counter-step`) like `add_record`."""
         record = self.records.get(annex.node)
         if annex.counter > (record.counter if record else 0) + MAX_AHEAD:
             raise RemoteError("counter-step", f"the counter of the annex jumps to {annex.counter}")

@@ -44,9 +44,8 @@ class ResponseLimits:
         return is_allowed
 
     def answer(self, requester: bytes, build: Callable[[], list[bytes]], now: float) -> list[bytes]:
-        """Charge for the payloads from `build` and return them, or return none if they exceed a limit. `build` is not
-        called while the group's bucket is empty. That bucket may go into debt, so small responses cannot starve a large
-        one."""
+        """Charge for and return the payloads from `build`, or none if they exceed a limit. `build` is not called while
+        the group's bucket is empty. That bucket may go into debt, so small responses cannot starve a large one."""
         if self._total_bytes.has(now):
             payloads = build()
             size = sum(map(len, payloads))

@@ -41,9 +41,8 @@ class Verdict(Enum):
     REMOVED = "removed"
     """The node has left, or was evicted."""
     ORPHANED = "orphaned"
-    """The node's admission is void: the peer that admitted it was evicted, its invitation was revoked or
-    garbage-collected, or the admin that invited it was removed. The nodes that an orphan has admitted are orphans,
-    too."""
+    """The node's admission is void: the peer that admitted it was evicted or is an orphan itself, its invitation was
+    revoked or garbage-collected, or the admin that invited it was removed."""
     USURPING = "usurping"
     """The node claims a WireGuard or CURVE key without proof, and another node has proven that it holds this key."""
     QUARANTINED = "quarantined"

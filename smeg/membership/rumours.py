@@ -28,9 +28,8 @@ PAUSE_PER_CLIENT = 0.001
 
 
 def goes_to_peers(changes: StoreChanges, own: NodeKey, sender: NodeKey | None, rings: Rings) -> bool:
-    """Whether to forward updates to the neighbouring peers. A client forwards only urgent ones from peer to peer,
-    because peers gossip with each other. If they cannot, the digests in the client's heartbeats trigger
-    anti-entropy."""
+    """Whether to forward updates to peers. A client forwards only urgent ones from peer to peer, because peers gossip
+    with each other. If they cannot, the digests in the client's heartbeats trigger anti-entropy."""
     return rings.is_peer(own) or sender is None or not rings.is_peer(sender) or changes.are_urgent
 
 

@@ -40,8 +40,8 @@ class SettingTimers:
         self._changes: dict[NamedChange, _ChangeTimes] = {}
 
     def read(self, documents: Mapping[NodeKey, AdminDocument], members: int, schedule: Schedule) -> SettingsClock:
-        """Update the timers, and return their state. The first call must have the documents from disk. `members` is the
-        mesh's size."""
+        """Update the timers and return their state; first with the documents from disk. `members` is the mesh's
+        size."""
         wall = self._wall()
         error = self._clocks.error(wall, schedule.now, members - 1)
         if documents is not self._documents:

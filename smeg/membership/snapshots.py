@@ -1,5 +1,4 @@
-"""Builds snapshots of a mesh's members, settings and replica digest for this node's other actors, whenever they
-change."""
+"""Builds snapshots of a mesh's members, settings and digest for this node's other actors, whenever they change."""
 
 from __future__ import annotations
 
@@ -24,8 +23,7 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 CLOCK_CHECK_SECONDS = 5.0
-"""The poll interval of the wall clock while an expiry is pending. The clock jumps when it is set, or after a
-suspend."""
+"""How often the wall clock is polled while an expiry is pending. It jumps when it is set, or after a suspend."""
 
 
 class SnapshotPublisher:

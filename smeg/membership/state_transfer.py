@@ -80,8 +80,7 @@ class _Transfer(Struct):
 
 
 class StateTransfer:
-    """Serves state transfers, and tracks the progress of the one to the node `own`. Senders are identified by CURVE
-    key."""
+    """Serves state transfers, and tracks the one to the node `own`. Senders are identified by CURVE key."""
 
     def __init__(self, own: NodeKey, store: DocumentStore) -> None:
         self._own = own
@@ -182,8 +181,7 @@ class StateTransfer:
         return len(transfer.received) == 1
 
     def add_other_message(self, sender: bytes) -> None:
-        """End an unnumbered transfer: a sender queues its whole state at once, so any other message comes after the
-        end."""
+        """End an unnumbered transfer: the state is queued all at once, so any other message follows its end."""
         transfer = self._transfers.get(sender)
         if transfer is not None and transfer.state is None:
             self.completed()
@@ -202,8 +200,7 @@ class StateTransfer:
             self._interrupted_at = now + INTERRUPTED_AFTER
 
     def act(self, schedule: Schedule) -> None:
-        """Handle the timeouts. They start once this node has its own record, because only then can it request the
-        state."""
+        """Handle the timeouts. They start once this node has a record, without which it cannot ask for the state."""
         if self.initial_sync is InitialSync.UNDER_WAY:
             if self._interrupted_at is None and self._own in self._store.replica.records:
                 self._note_progress(schedule.now)

@@ -1,5 +1,4 @@
-"""Describes the effects of offering documents to a `DocumentStore`. The caller derives from them what to save and
-send."""
+"""Describes the effects of offering documents to a `DocumentStore`, which decide what is saved and gossiped."""
 
 from __future__ import annotations
 
@@ -14,8 +13,7 @@ from smeg.membership.double_counters import DoubleCounter
 
 class StoreChanges(Struct):
     changed: dict[NodeKey, list[Record | Remove]] = field(default_factory=dict)
-    """By node: the accepted node records, leaves and admin documents. The list is empty if documents were only
-    dropped."""
+    """By node: the accepted records, leaves and admin documents. Empty if its documents were only dropped."""
     annexes: list[Annex] = field(default_factory=list)
     """The accepted annexes, oldest first."""
     certificates: list[bytes] = field(default_factory=list)

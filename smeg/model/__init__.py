@@ -1,5 +1,4 @@
-"""Defines the immutable values that actors exchange in messages, and the pure functions that derive them from
-documents.
+"""Defines the immutable values that actors exchange, and the pure functions that derive them from documents.
 
 | Package | Values |
 |---|---|

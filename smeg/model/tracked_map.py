@@ -1,5 +1,4 @@
-"""Implements a persistent map with a short change log, so that two versions are diffed in time proportional to the
-changes.
+"""Implements a persistent map with a short change log, so that two versions can be diffed without a full scan.
 
 Actors get complete snapshots, and may miss some. So a receiver keeps the snapshot that it has seen last, and asks
 `changed_keys` what the new one changes. If the two are far apart or unrelated, all their entries are compared.

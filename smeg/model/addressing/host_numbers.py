@@ -1,5 +1,4 @@
-"""Tracks incrementally the members' host numbers (the host parts of their IPv4 addresses), reading only changed
-annexes.
+"""Tracks the members' host numbers (the host parts of their IPv4 addresses), reading only changed annexes.
 
 Invariant: `HostNumbers.kept` equals `ipv4.resolve_numbers` over all published numbers.
 """

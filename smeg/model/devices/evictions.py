@@ -1,5 +1,4 @@
-"""Writes and reads the evictions of devices (plain WireGuard clients). An admin signs each in two forms; either
-suffices.
+"""Writes and reads the evictions of devices (plain WireGuard clients). Each has two forms, and either suffices.
 
 - A setting of the mesh has the WireGuard key of the device in its name. Like all documents of admins, the setting stays
   in force after its admin has left.
@@ -96,8 +95,7 @@ def evicted(
 
 @lru_cache(maxsize=1024)
 def read_evictions(mesh: str, body: bytes) -> tuple[frozenset[bytes], int]:
-    """The devices that an annex evicts, and when the certificate of its admin expires. Empty if the annex is not
-    valid."""
+    """The devices that an annex evicts, and the expiry of its admin's certificate. Empty for an invalid annex."""
     try:
         return _read(mesh, body)
     except (ValueError, RemoteError):

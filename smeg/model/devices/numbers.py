@@ -51,8 +51,7 @@ def _read(text: str) -> IPv4Address | None:
 def device_addresses(
     network: IPv4Network, devices: Mapping[IPv6Address, tuple[NodeKey, StaticClient]]
 ) -> dict[IPv6Address, IPv4Address]:
-    """The valid IPv4 addresses, by the IPv6 addresses of their devices. `devices` are the valid devices, and `network`
-    is that of the mesh."""
+    """The valid IPv4 addresses of `devices` in the mesh's `network`, by the devices' IPv6 addresses."""
     claims = (
         (client.details.added, client.wireguard, device, address)
         for device, (peer, client) in devices.items()

@@ -168,8 +168,7 @@ def valid_listing(mesh: str, claims: Sequence[Listing]) -> Listing | None:
 
 
 def spare_of(client: StaticClient, members: Members) -> NodeKey | None:
-    """The backup peer of a device, as long as it is a peer and still has the WireGuard key in the device's config
-    file."""
+    """A device's backup peer, as long as it is a peer and has the WireGuard key in the device's config file."""
     details = client.details
     spare = members.get(NodeKey(details.spare)) if details is not None else None
     if details is None or spare is None or spare.key == client.first_peer:

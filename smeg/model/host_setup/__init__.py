@@ -1,2 +1,1 @@
-"""Describes the desired state of a host outside WireGuard: routes, policy routing rules, forwarding, firewalls and
-hooks."""
+"""Describes the desired state of a host outside WireGuard: routes, policy routing, forwarding, firewalls and hooks."""

@@ -21,8 +21,7 @@ class Opening(Struct, frozen=True):
     behind: tuple[IPv4Network | IPv6Network, ...] = ()
     """The shared subnets whose hosts may initiate connections into the mesh."""
     routed: tuple[IPv4Network | IPv6Network, ...] = ()
-    """The networks that are reached through the interface, without default routes. firewalld cannot match
-    interfaces."""
+    """The networks routed through the interface, except default routes. firewalld cannot match interfaces."""
     dns_port: int = 0
     """The port of this host to which the DNS queries of members are redirected, by UDP and TCP; 0 for none."""
     guarded: tuple[IPv4Network | IPv6Network, ...] = ()

@@ -1,5 +1,4 @@
-"""Parses hooks, the user's commands for when an interface goes up or down (as in wg-quick), and builds their
-environment.
+"""Parses hooks, the user's commands for when an interface goes up or down, and builds their environment.
 
 A command is a line of words. It is split as a shell would split it, but run without a shell. Nothing in its environment
 comes from other members, except the name of the mesh, which is a DNS label.

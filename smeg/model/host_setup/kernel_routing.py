@@ -56,8 +56,7 @@ class KernelRoute(Struct, frozen=True):
 
 
 class RoutingRule(Struct, frozen=True, order=True):
-    """One of smegmesh's own policy routing rules. Without `table`, `goto` or `refuses` it is a nop, used as a jump
-    target."""
+    """One of smegmesh's own rules. Without `table`, `goto` or `refuses` it is a nop, used as a jump target."""
 
     priority: int
     table: int = 0

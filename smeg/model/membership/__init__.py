@@ -1,2 +1,1 @@
-"""Defines the member table of a mesh (`members.py`), its hash rings (`rings.py`), and the values that describe
-members."""
+"""Defines the member table of a mesh (`members.py`), its hash rings (`rings.py`), and related values."""

@@ -54,8 +54,7 @@ class RankChanges:
 
 
 class Ranks:
-    """An interned, sorted list of keys; create it with `of`. A key's *rank* is its index, and its bit in a bitmap of
-    the list."""
+    """An interned, sorted list of keys (see `of`). A key's *rank* is its index, and its bit in bitmaps of the list."""
 
     _instances: ClassVar[WeakValueDictionary[tuple[bytes, int], Ranks]] = WeakValueDictionary()
 

@@ -109,8 +109,7 @@ _Table = tuple[_Ring, ...]
 
 
 def _table(keys: tuple[NodeKey, ...], width: int, similar: tuple[tuple[NodeKey, ...], _Table] | None) -> _Table:
-    """Put these keys on the first `width` rings. `similar` has similar keys with their rings, which makes this
-    faster."""
+    """Put these keys on the first `width` rings, starting from the `similar` keys and rings if that is faster."""
     before, rings = similar or ((), ())
     if keys == before:
         return rings
@@ -195,8 +194,7 @@ class Rings:
         return None
 
     def subjects(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The members that a node monitors: for a peer, the next peer on each ring and its clients; for a client, its
-        upstream."""
+        """The members that a node monitors: a peer's successor on each ring and clients, or a client's upstream."""
         if not self.is_peer(key):
             return self.upstream(key, skip)
         next_peers = [self._after(ring, index, skip, key) for ring, index in enumerate(self._indexes(key))]
@@ -223,8 +221,7 @@ class Rings:
         return _distinct(adjacent)
 
     def upstream(self, key: NodeKey, skip: Container[NodeKey] = NOBODY) -> list[NodeKey]:
-        """The peers to which a client connects: on each of two rings the first one after its position. They are
-        distinct."""
+        """The distinct peers to which a client connects: the first after its position on each of two rings."""
         peers: list[NodeKey] = []
         for ring, index in enumerate(self._indexes(key)[:CLIENT_PEERS]):
             peer = self._after(ring, index, skip, key, *peers)

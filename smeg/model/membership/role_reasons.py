@@ -7,8 +7,7 @@ from smeg.documents.records import Member
 
 CHOSEN = "chosen"
 METERED = "metered"
-"""This reason and `CHOSEN` are set by the node's user. The other reasons are the results of reachability tests
-(dial-back)."""
+"""This reason and `CHOSEN` are configured. The others are results of reachability tests (dial-back)."""
 _REASONS = {
     CHOSEN: "its configuration says so",
     METERED: "its link is metered",

@@ -204,8 +204,7 @@ def check_allowed(advertisement: Advertisement, into: str, by: NodeKey, allowed:
 
 
 def may_advertise(granted: Grant, prefix: IPv6Network) -> bool:
-    """Whether a certificate allows its holder to advertise this prefix. The default route needs the permission
-    `exit`."""
+    """Whether a certificate allows advertising this prefix. The default route needs the permission `exit`."""
     if prefix == DEFAULT:
         return granted.exit
     return any(prefix.subnet_of(wider) for wider in granted.prefixes)
@@ -239,8 +238,7 @@ def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
 
 @lru_cache(maxsize=1 << 12)
 def _signed(node: NodeKey, signature: bytes, covered: bytes) -> bool:
-    """Cached, because advertisements are checked again whenever a certificate changes, and many share their first
-    hops."""
+    """Cached, because advertisements are rechecked whenever a certificate changes, and often share hops."""
     return verify(node, signature, covered)
 
 

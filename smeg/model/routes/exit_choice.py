@@ -1,5 +1,4 @@
-"""Defines the runtime override of `smeg-cli exit` (use or offer an exit node), and the constants of exit node
-traffic."""
+"""Defines the runtime override of `smeg-cli exit` (use or offer an exit node), and constants for exit traffic."""
 
 from __future__ import annotations
 
@@ -19,8 +18,7 @@ ANY_DNS_SERVER = (IPv4Address("192.0.0.8"), IPv6Address("100::53"))
 NO_ANSWER = "exit-no-answer"
 """The problem code for an exit that does not work."""
 ANY_EXIT_USE = "*"
-"""A value of `turned_off` for whatever `exitUse` the next daemon finds. A command cannot see that daemon's
-environment."""
+"""Matches whatever `exitUse` the next daemon finds, whose environment a command cannot see."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +38,7 @@ class ExitOverride:
     paused_until: int = 0
     """The end of `exit off --for`, in seconds since 1970. The daemon sets it to 0 when that time has come."""
     turned_off: str = ""
-    """The value of the key `exitUse` that `exit off` has overridden, or `ANY_EXIT_USE`. A different value of `exitUse`
-    takes effect again."""
+    """The value of the key `exitUse` that `exit off` has overridden, or `ANY_EXIT_USE`. Other values still apply."""
 
     @property
     def use_now(self) -> bool | None:

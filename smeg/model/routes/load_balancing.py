@@ -1,5 +1,4 @@
-"""Balances traffic over equally short routes by hashing (symmetric, weighted ECMP). A failure moves only the failed
-route's share.
+"""Balances traffic over equally short routes by consistent hashing (symmetric, weighted ECMP).
 
 WireGuard accepts a packet from a peer only if it would route the source address to the same peer. So both directions of
 a connection must cross the same nodes, although its two ends choose independently. They do if both compute the same
@@ -86,8 +85,7 @@ def bridge_cost(weight: int) -> int:
 
 @lru_cache(maxsize=1 << 12)
 def tie_breaker(node: NodeKey) -> int:
-    """Decides between two routes over the same positions: the route whose nodes have the lower sum of these numbers
-    wins."""
+    """Of two routes over the same positions, the one whose nodes have the lower sum of these numbers wins."""
     return int.from_bytes(blake2b(node, digest_size=8, person=b"smeg-tie").digest(), "big")
 
 
@@ -98,8 +96,7 @@ def rendezvous(node: NodeKey, prefix: IPv6Network, exits: Mapping[NodeKey, int])
 
 
 def shards(prefix: IPv6Network, bits: int) -> Iterable[IPv6Network]:
-    """Split an exit or subnet prefix into `2**bits` subnets that are balanced separately, or fewer if it is too
-    long."""
+    """Split a prefix into `2**bits` subnets that are balanced separately, or fewer if it is too long."""
     return prefix.subnets(min(bits, 128 - prefix.prefixlen))
 
 

@@ -71,8 +71,7 @@ class LocalShares:
 
 
 def read_local_shares(value: object) -> LocalShares:
-    """The inverse of `LocalShares.fields`. Unknown fields are ignored: a later version may have written them. Raises
-    `ValueError`."""
+    """The inverse of `LocalShares.fields`. Ignores the unknown fields of later releases. Raises `ValueError`."""
     match value:
         case {"ipv4": list(ipv4), "ipv6": dict(ipv6), "ipv4_for_all": bool(for_all), **later}:
             networks = {IPv6Network(text): translated is True for text, translated in ipv6.items()}
@@ -83,8 +82,7 @@ def read_local_shares(value: object) -> LocalShares:
 
 
 def read_network(text: str) -> IPv4Network | IPv6Network:
-    """Parse a network from user input. Host bits are allowed, as `ip address` prints it. Raises `LocalError`
-    (`bad-argument`)."""
+    """Parse a network from user input, allowing host bits. Raises `LocalError` (`bad-argument`)."""
     try:
         return parse_unmapped(text, strict=False)
     except ValueError as error:

@@ -83,8 +83,7 @@ class RoutePolicy:
     meshes: Mapping[str, MeshPolicy] = field(default_factory=dict)
     """The policies of single meshes, by name or id, where they differ from `general`."""
     ipv4: bool = False
-    """Whether this node needs IPv4 addresses in its meshes, because it uses an exit for IPv4 or is one, or because its
-    user wants IPv4."""
+    """Whether this node needs IPv4 addresses in its meshes: to use or be an IPv4 exit, or at its user's request."""
     shares: tuple[Share, ...] = ()
     """The IPv4 subnets to share, before mapped subnets are allocated for them."""
     ipv4_for_all: bool = False

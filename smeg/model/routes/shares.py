@@ -1,5 +1,4 @@
-"""Serialises the IPv4 subnets that subnet routers share, allocates their mapped subnets, and chooses the routes to
-them.
+"""Serialises the IPv4 subnets that subnet routers share, allocates their mapped subnets, and chooses routes to them.
 
 A member lists its shared subnets (`Share`) in an annex. Two offices often use the same subnet, so each subnet of up to
 256 addresses also gets a *mapped subnet* (1:1 NAT; `range` in the annex and in this code): an equally large block of

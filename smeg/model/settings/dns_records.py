@@ -1,5 +1,4 @@
-"""Defines and looks up the DNS records that admins create for members and for hosts in shared subnets, and split DNS
-domains.
+"""Defines and looks up the DNS records and split DNS domains that admins create for a mesh.
 
 Each host chooses the zone of its meshes (`dnsZone`). So the *key* of a name is written as in a zone file:
 
@@ -106,8 +105,7 @@ class DnsRecords:
         return frozenset(parent for key in self.by_key for parent in with_parents(key.partition(".")[2]))
 
     def outside_domains(self) -> list[str]:
-        """The external domains, as counted against their limit. `wiki.example.org` and `git.example.org` count as
-        one."""
+        """The external domains, for their limit. `wiki.example.org` and `git.example.org` count as one."""
         return outermost(
             each.base.partition(".")[2] if each.is_exact and each.base.count(".") > 1 else each.base
             for each in self.outside

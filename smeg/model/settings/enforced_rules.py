@@ -1,5 +1,4 @@
-"""Serialises the annex in which a member reports which version of the access rules (ACL) it enforces, or why it
-cannot."""
+"""Serialises the annex in which a member reports the version of the access rules that it enforces, or why it cannot."""
 
 from __future__ import annotations
 

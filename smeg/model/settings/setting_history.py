@@ -28,8 +28,7 @@ class HistoryLine(Struct, frozen=True):
     signed_in: Setting
     detail: str
     about: bytes = b""
-    """The key of the member or device, or the prefix of a token's hash. If it is empty, the line is about the whole
-    mesh."""
+    """The key of the member or device, or the prefix of a token's hash. Empty for the whole mesh."""
     name: str = ""
     """The name of `about`, if that is no member."""
     change: tuple[int, int] | None = None
@@ -88,8 +87,7 @@ def _describe(decision: Decision, member_name: MemberName) -> str:
 
 
 def of_forwardings(versions: Sequence[Setting], member_name: MemberName) -> Iterator[HistoryLine]:
-    """A line for the options of each split DNS domain, from the oldest version that the admin of the entry has
-    signed."""
+    """A line for each split DNS domain's options, from the oldest version that their admin has signed."""
     lines = {}
     for version in versions:
         for (key, change), each in (forwardings.unpack(version.value) or {}).items():
