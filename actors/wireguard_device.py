@@ -29,7 +29,7 @@ from smeg.interface.link_watch import LinkWatch
 from smeg.interface.monitor import TunnelMonitor
 from smeg.interface.underlay import Underlay
 from smeg.model.host_setup.hooks import Hook, Hooks
-from smeg.model.membership.key_rotation import KeptKey
+from smeg.model.membership.key_rotation import PreviousKey
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import InterfaceSpec
 from smeg.paths.view import View
@@ -46,7 +46,7 @@ class InterfaceSettings(Struct, frozen=True):
     """The settings that may change later."""
     handshake_interval: float
     """Seconds between two polls of WireGuard. 0 for a backend without handshakes."""
-    former: KeptKey | None = None
+    former: PreviousKey | None = None
     """The key that this node had before, and its interface."""
     worked: tuple[Endpoint, ...] = ()
     """The endpoints at which earlier daemons reached others, after other endpoints had failed."""

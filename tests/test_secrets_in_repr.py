@@ -11,7 +11,7 @@ from smeg.documents.endpoints import parse_endpoint
 from smeg.documents.keys import Secret
 from smeg.local.codes.short_codes import ActiveCode, Code
 from smeg.local.startup import Keys, Origin
-from smeg.model.membership.key_rotation import KeptKey, PlannedKey
+from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.model.tunnels.interface import InterfaceSpec
 from smeg.paths.agreements.preshared_pairs import KeyRequest, Pair
@@ -34,7 +34,7 @@ STORED = StoredMesh("id", "home", b"", "smeg-home", 51820, KEY, (), root_seed=KE
         ActiveCode(TEXT, TEXT.encode(), 1.0),
         Keys(KEY, KEY),
         InterfaceSpec("smeg-home", KEY, 51820, 1420),
-        KeptKey(KEY, "smeg-home", 51820, 0),
+        PreviousKey(KEY, "smeg-home", 51820, 0),
         PlannedKey(KEY, 0),
         Pair(KEY, KEY, pending=KeyRequest(None, 1, 1.0, KEY)),
     ],

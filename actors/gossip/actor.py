@@ -190,7 +190,7 @@ class GossipActor(Actor):
                 self._follow_role(now)
                 return self._addresses.changes()
             case m.MembersFoundAt():
-                self._address_book.found_at(message)
+                self._address_book.set_code_endpoints(message)
             case m.DialBack():
                 self._dial_backs.begin(message, self._resolver.endpoints, now)
             case m.QueryKeys():

@@ -94,7 +94,7 @@ class Outbox:
         return datagrams == len(message.to)
 
     def send_to_holders(self, message: m.SendToKeyHolders, now: float) -> None:
-        self._address_book.greeted(message)
+        self._address_book.add_reflector(message)
         target, channel = ConnectionTarget(message.curve, message.endpoints), m.Channel.TWINS
         if self._is_ready(target):
             self.transport.send_to_holders(target.curve, message.mesh, channel.value, message.payload)

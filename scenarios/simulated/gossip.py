@@ -120,7 +120,7 @@ class SimulatedGossip(Actor):
                 if target is not None:
                     self._transmit(target, message.mesh, message.channel, message.payload)
             case m.SendToKeyHolders():
-                self._address_book.greeted(message)
+                self._address_book.add_reflector(message)
                 for holder in self._network.holders(message.curve, message.endpoints, self._station):
                     self._transmit(holder, message.mesh, m.Channel.TWINS, message.payload)
             case m.MembersChanged():
@@ -143,7 +143,7 @@ class SimulatedGossip(Actor):
                 if self._network.probe(self._station, message.curve, message.endpoints) is not State.LISTENING:
                     return [m.LinkFailed(message.mesh, message.curve, e, "refused") for e in message.endpoints]
             case m.MembersFoundAt():
-                self._address_book.found_at(message)
+                self._address_book.set_code_endpoints(message)
             case m.MonitoredMembers():
                 self._watched[message.mesh] = message
                 self._watch()

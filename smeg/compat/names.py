@@ -17,7 +17,7 @@ from smeg.replacing import replace
 
 if TYPE_CHECKING:
     from smeg.answers.dashboard import Dashboard
-    from smeg.model.host_setup.forwarding import Setting
+    from smeg.model.host_setup.forwarding import ForwardingScope
     from smeg.model.routes.exit_choice import ExitOverride
 
 
@@ -47,7 +47,7 @@ def forwarding(self: object) -> Forwarding:
     return Forwarding(host=True, interface=None)
 
 
-def turn_on_forwarding(self: object, setting: Setting) -> None:
+def turn_on_forwarding(self: object, setting: ForwardingScope) -> None:
     """For the in-memory interface: does nothing."""
 
 

@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from smeg.host.layout import GLOBAL_FORWARDING, Layout
 from smeg.model.host_setup.firewall_openings import Opening
-from smeg.model.host_setup.forwarding import Mode, Setting
+from smeg.model.host_setup.forwarding import ForwardingScope, Mode
 from smeg.model.host_setup.host_plan import HostLink, MeshOnHost, Sysctls
 from smeg.model.routes.exit_choice import DNS_PORT
 
@@ -82,7 +82,7 @@ class ForwardingPlan(Struct, frozen=True):
         """The interfaces on which only smegmesh has turned on forwarding."""
         if not self._opens_outer_links(family):
             return []
-        if family == 6 and self._ipv6_setting is Setting.HOST:
+        if family == 6 and self._ipv6_setting is ForwardingScope.HOST:
             # A container engine that starts later finds forwarding on, and relies on it.
             return [link.name for link in self.layout.facts.links if not link.is_for_containers]
         return [link.name for link in self.outer_links(family) if not forwards(self._baseline, link.name, family)]
@@ -101,17 +101,22 @@ class ForwardingPlan(Struct, frozen=True):
 
     def _devices_need_global(self, family: int) -> bool:
         """Whether devices from `device add` need global IPv6 forwarding."""
-        return family == 6 and self._ipv6_setting is Setting.HOST and self.is_filtered and bool(self.layout.devices)
+        return (
+            family == 6
+            and self._ipv6_setting is ForwardingScope.HOST
+            and self.is_filtered
+            and bool(self.layout.devices)
+        )
 
     @property
-    def _ipv6_setting(self) -> Setting:
-        return Setting.INTERFACE if forwarding_sysctl("all", 6) in self._baseline else Setting.HOST
+    def _ipv6_setting(self) -> ForwardingScope:
+        return ForwardingScope.INTERFACE if forwarding_sysctl("all", 6) in self._baseline else ForwardingScope.HOST
 
     @property
     def _is_ipv6_router(self) -> bool:
         """Whether `forwarding: host` enables global IPv6 forwarding permanently."""
         meshes = self.layout.meshes
-        between = any(mesh.forwards_between_members for mesh in meshes) and self._ipv6_setting is Setting.HOST
+        between = any(mesh.forwards_between_members for mesh in meshes) and self._ipv6_setting is ForwardingScope.HOST
         return (
             self.layout.settings.forwarding is Mode.HOST and bool(meshes) and (between or self._offers_by_configuration)
         )
@@ -129,7 +134,7 @@ class ForwardingPlan(Struct, frozen=True):
         if family == 6:
             if self._baseline.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
                 return
-            if self._is_ipv6_router or (self._opens_outer_links(6) and self._ipv6_setting is Setting.HOST):
+            if self._is_ipv6_router or (self._opens_outer_links(6) and self._ipv6_setting is ForwardingScope.HOST):
                 yield from self._global_ipv6()
                 return
         meshes = (

@@ -16,9 +16,9 @@ from smeg.host.expected_routes import SAMPLE_PORT, ExpectedRoute, Goal, expected
 from smeg.host.layout import Layout
 from smeg.model.host_setup.host_plan import HostFacts
 from smeg.model.host_setup.kernel_routing import (
-    DEAD_END,
     LOCAL_TABLE,
     MAIN_TABLE,
+    SINK_INTERFACE,
     Address,
     ForeignRule,
     ForeignRuleSummary,
@@ -154,7 +154,7 @@ def _is_as_expected(expected: ExpectedRoute, routed: RouteLookup, facts: HostFac
         return routed.kind == "local"
     if goal is Goal.OWN_NETWORK:
         return routed.interface == link_at(expected.packet.destination, facts)
-    return routed.interface in facts.mesh_indexes or (goal is Goal.EXIT and routed.interface == DEAD_END)
+    return routed.interface in facts.mesh_indexes or (goal is Goal.EXIT and routed.interface == SINK_INTERFACE)
 
 
 def _is_set_up(expected: ExpectedRoute, facts: HostFacts) -> bool:
@@ -192,7 +192,7 @@ def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) 
 
 
 def _leaves_host(routed: RouteLookup, facts: HostFacts) -> bool:
-    return routed.interface not in ("", DEAD_END, *facts.mesh_indexes)
+    return routed.interface not in ("", SINK_INTERFACE, *facts.mesh_indexes)
 
 
 def _describe_result(routed: RouteLookup) -> str:

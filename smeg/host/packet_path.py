@@ -40,7 +40,7 @@ from smeg.host.loops import loop_chains
 from smeg.host.mapped_subnets import mapped_subnet_chains
 from smeg.host.nft_text import FAMILIES, MESHES, MIDSTREAM, Chains, DualStackTable, collapsed, only
 from smeg.model.host_setup.host_plan import MeshOnHost
-from smeg.model.host_setup.kernel_routing import DEAD_END
+from smeg.model.host_setup.kernel_routing import SINK_INTERFACE
 from smeg.model.routes.exit_choice import ANY_DNS_SERVER, CONTAINER_DNS, DNS_PORT, GOSSIP_DSCP
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.model.tunnels.interface import DIRECT_MARK, EXIT_MARK, SHARED_MARK
@@ -255,7 +255,7 @@ def _filter(layout: Layout) -> Chains:
         'oifname "lo" accept',
         f"ct mark {_STALE} meta l4proto tcp reject with tcp reset",
         f"ct mark {_STALE} reject",
-        f'oifname "{DEAD_END}" meta mark != {{ {_DIRECT}, {_SHARED} }} reject with icmpx type no-route',
+        f'oifname "{SINK_INTERFACE}" meta mark != {{ {_DIRECT}, {_SHARED} }} reject with icmpx type no-route',
     ]
     yield "exit_refusing_own", "filter hook output priority filter - 20", rules
     yield "exit_refusing_forwarded", "filter hook forward priority filter - 20", rules

@@ -15,12 +15,12 @@ from smeg.host.routing_rules import routing_rules
 from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS
 from smeg.model.host_setup.host_plan import Filter, HostFacts, HostPlan, HostRoute, HostSettings, MeshOnHost
 from smeg.model.host_setup.kernel_routing import (
-    DEAD_END,
-    DEAD_END_METRIC,
     LOCAL_TABLE,
     MAIN_TABLE,
     METRIC,
     MTU_METRIC,
+    SINK_INTERFACE,
+    SINK_METRIC,
     UNMARKED_TABLE,
     Network,
 )
@@ -102,7 +102,7 @@ def _kill_switch_routes(layout: Layout) -> Iterator[HostRoute]:
     """The fallback default routes, which block internet traffic while there is no exit node.
 
     The kernel looks up a route before nftables can mark a packet as a reply, so an unreachable route alone would also
-    drop replies, such as those of sshd. The preferred route therefore leads to a dummy interface (`DEAD_END`)."""
+    drop replies, such as those of sshd. The preferred route therefore leads to a dummy interface (`SINK_INTERFACE`)."""
     for family in () if layout.settings.exit.or_direct else layout.exit_families:
-        yield HostRoute(UNMARKED_TABLE, _EVERYTHING[family], DEAD_END, DEAD_END_METRIC)
+        yield HostRoute(UNMARKED_TABLE, _EVERYTHING[family], SINK_INTERFACE, SINK_METRIC)
         yield HostRoute(UNMARKED_TABLE, _EVERYTHING[family], "", _UNREACHABLE_METRIC, "unreachable")

@@ -15,7 +15,7 @@ from smeg.documents.addresses import overlay_address, overlay_prefix
 from smeg.errors import LocalError
 from smeg.interface.interface import RETRY_AFTER, Interface, OpenBackend
 from smeg.interface.underlay import Underlay
-from smeg.model.membership.key_rotation import KeptKey
+from smeg.model.membership.key_rotation import PreviousKey
 from smeg.model.membership.members import Members
 from smeg.model.tunnels.interface import InterfaceSpec, InterfaceState, WgPeer
 from smeg.paths.view import View
@@ -37,7 +37,7 @@ class FormerInterface:
     def __init__(
         self,
         mesh: str,
-        kept: KeptKey | None,
+        kept: PreviousKey | None,
         spec: InterfaceSpec,
         open_backend: OpenBackend,
         underlay: Underlay,

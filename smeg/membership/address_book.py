@@ -84,13 +84,13 @@ class AddressBook:
             self._untrusted.add(key)
         self._dialled[key] = message.endpoints
 
-    def greeted(self, message: m.SendToKeyHolders) -> None:
+    def add_reflector(self, message: m.SendToKeyHolders) -> None:
         """Record the receiver of a duplicate-identity challenge. A daemon that has paused because of a duplicate knows
         no members, but must still accept the responses."""
         if message.mesh not in self._members:
             self._reflectors.setdefault(message.mesh, set()).add(message.curve)
 
-    def found_at(self, message: m.MembersFoundAt) -> None:
+    def set_code_endpoints(self, message: m.MembersFoundAt) -> None:
         self._code_endpoints[message.mesh] = message.endpoints
 
     def meshes(self) -> list[str]:

@@ -33,7 +33,7 @@ from smeg.membership import history
 from smeg.membership.admission import Admission, refusal_payloads
 from smeg.membership.clocks import Clocks, time_payload
 from smeg.membership.document_store import DocumentStore
-from smeg.membership.double_counters import DoubleCounterAlarm
+from smeg.membership.double_counters import ReusedCounterAlarm
 from smeg.membership.gc_driver import GcDriver
 from smeg.membership.introductions import (
     MAX_INTRODUCTION_ITEMS,
@@ -105,7 +105,7 @@ class Membership(Scheduled):
         """Members that are thought dead, or whose daemons are down."""
         self._day = wall() // DAY
         """In days since 1970, as of the last repair round."""
-        self._double_counters = DoubleCounterAlarm()
+        self._double_counters = ReusedCounterAlarm()
         self._gc_driver = GcDriver(own, store, self._clocks, wall, random)
         self._snapshots = SnapshotPublisher(own, store, self._transfer, self._recovery, self._clocks, wall)
 

@@ -54,7 +54,7 @@ class DeviceIndex:
         self._devices: Devices = {}
         self._by_name: dict[str, dict[NodeKey, IPv6Address]] = {}
 
-    def take(self, devices: Devices) -> bool:
+    def replace_all(self, devices: Devices) -> bool:
         """Replace all devices. Returns whether that changes anything."""
         if devices == self._devices:
             return False

@@ -37,7 +37,7 @@ from smeg.documents.token_facts import TokenSummary
 from smeg.documents.verifier import Verifier, check_mesh
 from smeg.errors import RemoteError
 from smeg.membership.chain import Chain, InviteFlooded, MissingDocuments
-from smeg.membership.double_counters import DoubleCounter
+from smeg.membership.double_counters import ReusedCounter
 from smeg.membership.garbage_collection import GarbageCollector
 from smeg.membership.repair import Repair
 from smeg.membership.replica import Outcome, Replica
@@ -325,7 +325,7 @@ class DocumentStore:
     def _report_double_counter(self, statement: Record | Annex, message: str, changes: StoreChanges) -> None:
         if self._reported_counters.get(statement.node, 0) < statement.counter:
             self._reported_counters = self._reported_counters.set(statement.node, statement.counter)
-            changes.alarms.append(DoubleCounter(statement.node, statement.counter, DOUBLE_COUNTER.problem(message)))
+            changes.alarms.append(ReusedCounter(statement.node, statement.counter, DOUBLE_COUNTER.problem(message)))
 
     # Removes: leaves, evictions, and the other documents of admins.
 

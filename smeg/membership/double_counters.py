@@ -14,33 +14,33 @@ from smeg.documents.records import Record
 from smeg.errors import Problem
 from smeg.schedule import Schedule
 
-ALARM_LASTS = 600.0
+ALARM_SECONDS = 600.0
 """Seconds from a node's last reused counter until the alarm clears."""
 COUNTER_SKIP = 1000
 """Counters that a daemon skips once its duplicate has stopped, which may have used some since its last report."""
 
 
-class DoubleCounter(Struct, frozen=True):
+class ReusedCounter(Struct, frozen=True):
     node: NodeKey
     counter: int
     problem: Problem
 
 
-class DoubleCounterAlarm:
+class ReusedCounterAlarm:
     def __init__(self) -> None:
-        self._latest: dict[NodeKey, tuple[DoubleCounter, float]] = {}
+        self._latest: dict[NodeKey, tuple[ReusedCounter, float]] = {}
         """By node: the latest reuse, and when it was seen."""
 
     @property
     def problem(self) -> Problem | None:
         return max(self._latest.values(), key=lambda each: each[1])[0].problem if self._latest else None
 
-    def add(self, found: DoubleCounter, now: float) -> None:
+    def add(self, found: ReusedCounter, now: float) -> None:
         self._latest[found.node] = found, now
 
     def act(self, records: Mapping[NodeKey, Record], schedule: Schedule) -> None:
         """Clear the alarms that have timed out, or whose node has skipped ahead by `COUNTER_SKIP`."""
         for node, (found, seen_at) in list(self._latest.items()):
             has_duplicate_stopped = node in records and records[node].counter >= found.counter + COUNTER_SKIP // 2
-            if has_duplicate_stopped or schedule.is_due(seen_at + ALARM_LASTS):
+            if has_duplicate_stopped or schedule.is_due(seen_at + ALARM_SECONDS):
                 del self._latest[node]

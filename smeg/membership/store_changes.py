@@ -8,7 +8,7 @@ from smeg.documents.annexes import Annex
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Record
 from smeg.documents.removes import AdminDocument, Confirmation, Remove
-from smeg.membership.double_counters import DoubleCounter
+from smeg.membership.double_counters import ReusedCounter
 
 
 class StoreChanges(Struct):
@@ -28,7 +28,7 @@ class StoreChanges(Struct):
     """Raw documents that were refused, but may be accepted once other documents have arrived."""
     flooded: set[bytes] = field(default_factory=set)
     """Hashes of the invitations that were used so often that a further node certificate was refused."""
-    alarms: list[DoubleCounter] = field(default_factory=list)
+    alarms: list[ReusedCounter] = field(default_factory=list)
     has_ended: bool = False
     """Whether the record of an already garbage-collected member was refused (`garbage_collection.py`)."""
 

@@ -29,12 +29,12 @@ class NamedMesh:
         self._for_devices = for_devices
         self.index = MeshNames()
 
-    def take(self, facts: MeshFacts) -> bool:
+    def replace_all(self, facts: MeshFacts) -> bool:
         """Replace the facts. Returns whether members, devices or addresses have changed."""
         before, self.facts = self.facts, facts
         self.index.given = self.given.labels
         changed = self.index.set_members(facts.members)
-        changed |= self.index.devices.take(facts.devices)
+        changed |= self.index.devices.replace_all(facts.devices)
         old, new = ((each.network, each.shown_numbers, each.sites) for each in (before, facts))
         return changed or old != new
 

@@ -32,10 +32,10 @@ from smeg.documents.keys import NodeKey
 from smeg.documents.records import Route
 from smeg.model.routes.advertised_routes import MAX_HOPS, AdvertisedRoute, Advertisement, Advertisements, Hop
 from smeg.model.routes.load_balancing import (
+    ALL_PARTS,
     DEFAULT,
     OVERLAY_BITS,
     PARTS,
-    WHOLE,
     bridge_cost,
     link_costs,
     prefixes,
@@ -343,7 +343,7 @@ class PathVector:
         if towards is not None:
             if towards == mesh or not self._meshes[towards].bridged:
                 return None
-            return Advertisement(prefix, (AdvertisedRoute((self._hop(towards, own_mesh, WHOLE),)),))
+            return Advertisement(prefix, (AdvertisedRoute((self._hop(towards, own_mesh, ALL_PARTS),)),))
         routes = tuple(
             AdvertisedRoute((*each.route.hops, self._hop(each.mesh, own_mesh, each.mask)))
             for each in self.chosen(prefix)

@@ -14,7 +14,7 @@ from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.errors import LocalError
 from smeg.interface.wg_quick import ALL_MESHES, EVERYTHING
 from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS, NO_DNS, RANGES, FileOptions, best_endpoint
-from smeg.model.devices.networks import Network, apart_from, is_within, merged, parse_networks
+from smeg.model.devices.networks import Network, disjoint_from, is_within, merged, parse_networks
 from smeg.steps.device_options import read_options
 
 MAX_SEARCH_DOMAINS = 3
@@ -90,10 +90,10 @@ class FilePlan(Struct, frozen=True, dict=True):
         if str(network) != ALL_MESHES and not is_within(network, merged([*here, *elsewhere])):
             reason = f"{peer['name']} neither shares this network nor reaches it through a member"
             hint = "`smeg-cli shares` lists the shared subnets; for the internet, use --exit"
-        elif not apart_from([network], self.endpoint_addresses):
+        elif not disjoint_from([network], self.endpoint_addresses):
             reason = "it contains an endpoint of the device, which would cause a routing loop"
             hint = "use its mapped subnet, which `smeg-cli shares` shows, or give another --endpoint"
-        elif not is_within(network, merged(here)) and not apart_from([network], parse_networks(self.host["routed"])):
+        elif not is_within(network, merged(here)) and not disjoint_from([network], parse_networks(self.host["routed"])):
             reason = (
                 f"{peer['name']} has its own route to these addresses, which takes precedence over the shared subnet"
             )
@@ -117,14 +117,14 @@ class FilePlan(Struct, frozen=True, dict=True):
     def _mesh_networks(self) -> list[Network]:
         """The overlay prefixes: that of all meshes if possible, or else only this mesh's, and its IPv4 network."""
         candidates = [] if RANGES in self.options.networks else [ip_network(ALL_MESHES)]
-        all_meshes = apart_from(candidates, self.endpoint_addresses)
+        all_meshes = disjoint_from(candidates, self.endpoint_addresses)
         own = [each for each in self.requested_networks if is_within(ip_network(self.peer["address"]), [each])]
         return [*(all_meshes or merged(own)), ip_network(self.peer["ipv4_network"])]
 
     @cached_property
     def extra_networks(self) -> list[Network]:
         """The requested networks outside the overlay prefixes, aggregated and cut to `MAX_NETWORKS`."""
-        loop_free = apart_from(self.requested_networks, self.endpoint_addresses)
+        loop_free = disjoint_from(self.requested_networks, self.endpoint_addresses)
         usable = [each for each in loop_free if not is_within(each, self._mesh_networks)]
         while len(merged(usable)) > MAX_NETWORKS:
             usable.pop()
@@ -154,7 +154,7 @@ class FilePlan(Struct, frozen=True, dict=True):
             return ""
         # Use only the first resolver: a later one may be an unfiltered last resort.
         remote = [each for each in parse_networks(host["resolvers"]) if not (each.is_loopback or each.is_link_local)]
-        return next((str(server[0]) for server in apart_from(remote[:1], self.allowed_ips)), "")
+        return next((str(server[0]) for server in disjoint_from(remote[:1], self.allowed_ips)), "")
 
     @property
     def search_domains(self) -> tuple[str, ...]:
@@ -162,7 +162,7 @@ class FilePlan(Struct, frozen=True, dict=True):
         # The search list of a host may have the domains of its other meshes.
         zone = domain[domain.index(".") :]
         host_domains = [each for each in self.host["search_domains"] if not f".{each}".endswith(zone)]
-        routes_peer_lan = apart_from(shared, self.allowed_ips) != shared
+        routes_peer_lan = disjoint_from(shared, self.allowed_ips) != shared
         return (
             *([domain] if MESH_DNS in self.dns_servers else ()),
             *(host_domains[:MAX_SEARCH_DOMAINS] if routes_peer_lan else ()),

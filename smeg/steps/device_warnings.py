@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from smeg.commands.devices import PreparedDevice
 from smeg.documents.endpoints import Endpoint, is_private, parse_endpoint
 from smeg.model.devices.files import MAX_NETWORKS, MESH_DNS
-from smeg.model.devices.networks import Network, apart_from, is_within, parse_networks
+from smeg.model.devices.networks import Network, disjoint_from, is_within, parse_networks
 from smeg.notation import duration_text
 from smeg.steps.device_plan import FilePlan
 
@@ -108,7 +108,7 @@ def _routing_notes(plan: FilePlan) -> Iterator[str]:
             "unreachable and wg-quick may not start; `--networks ranges` avoids that"
         )
     missing = [each for each in plan.requested_networks if not is_within(each, plan.allowed_ips)]
-    excess = apart_from(missing, plan.endpoint_addresses)
+    excess = disjoint_from(missing, plan.endpoint_addresses)
     if looping := [each for each in missing if each not in excess]:
         yield (
             f"the file leaves out {_joined(looping)}, because an endpoint of the device is there; `smeg-cli shares` "
@@ -154,7 +154,7 @@ def _outage_notes(plan: FilePlan) -> Iterator[str]:
             f"while the tunnel is broken, the device asks the DNS server {server}{where}, except on Linux with "
             "systemd-resolved, where DNS fails; `--dns mesh` leaves that server out"
         )
-    elif plan.dns_servers and not apart_from(parse_networks(plan.dns_servers), plan.allowed_ips):
+    elif plan.dns_servers and not disjoint_from(parse_networks(plan.dns_servers), plan.allowed_ips):
         yield (
             "while the tunnel is on but broken, all DNS lookups on the device fail; `--dns mesh,ADDRESS` adds a "
             "public DNS server as a fallback"

@@ -12,7 +12,7 @@ from ipaddress import ip_network
 from smeg.commands.shares import ShareRow
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.errors import Problem
-from smeg.model.host_setup.kernel_routing import DEAD_END, ListedRoute, Network
+from smeg.model.host_setup.kernel_routing import SINK_INTERFACE, ListedRoute, Network
 
 SITE_HAS_LOWER_PRIORITY = "site-comes-later"
 """The code of the only warning that leaves the routes of the other members unchanged."""
@@ -37,7 +37,9 @@ def share_warnings(
 
 def _default_route_warning(network: Network, routes: Collection[ListedRoute]) -> Iterator[Problem]:
     """Warn if only a default route (or a full-tunnel VPN) leads to the subnet. In a cloud, that may be intended."""
-    outside = (each for each in routes if not each.interface.startswith(MESH_PREFIX) and each.interface != DEAD_END)
+    outside = (
+        each for each in routes if not each.interface.startswith(MESH_PREFIX) and each.interface != SINK_INTERFACE
+    )
     usable = [each for each in outside if each.kind in ("unicast", "local") and not each.is_own]
     if usable and all(each.is_default_like for each in usable):
         message = f"this machine is not in {network}: only its default route leads there"

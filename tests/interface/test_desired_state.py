@@ -17,7 +17,7 @@ from smeg.interface.desired_state import aggregate, desired_state
 from smeg.local.record import OwnRecordWriter
 from smeg.model.membership.members import Members
 from smeg.model.membership.rings import Rings
-from smeg.model.routes.load_balancing import WHOLE, prefixes
+from smeg.model.routes.load_balancing import ALL_PARTS, prefixes
 from smeg.model.tunnels.interface import InterfaceState
 from smeg.paths.older.hops import older_hops
 from smeg.paths.relays import relays_of
@@ -373,7 +373,7 @@ def test_a_node_that_sees_a_newer_record_of_its_own_continues_above_it() -> None
     assert made.counter == 78
 
 
-@given(st.integers(1, WHOLE), st.integers(0, WHOLE))
+@given(st.integers(1, ALL_PARTS), st.integers(0, ALL_PARTS))
 def test_parts_of_a_mesh_that_two_bridges_share_are_as_few_routes_as_the_parts_of_both(mask: int, others: int) -> None:
     shared = {*prefixes(OVERLAY, mask & ~others)} if mask & ~others else set()
     rest = {*prefixes(OVERLAY, mask & others)} if mask & others else set()

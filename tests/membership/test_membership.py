@@ -18,7 +18,7 @@ from smeg.membership import core as membership
 from smeg.membership import response_limits
 from smeg.membership.core import Membership
 from smeg.membership.document_store import DocumentStore
-from smeg.membership.double_counters import ALARM_LASTS, COUNTER_SKIP
+from smeg.membership.double_counters import ALARM_SECONDS, COUNTER_SKIP
 from smeg.membership.introductions import introduction_payload
 from smeg.membership.range_digest import EMPTY
 from smeg.membership.rumours import RUMOUR_WINDOW
@@ -261,8 +261,8 @@ def test_an_alarm_about_two_documents_with_one_counter_is_over_when_no_other_com
         deliver_record("one", counter, now)
         deliver_record("two", counter, now)
         assert codes(now) == ["double-counter"]
-    assert codes(1.0 + ALARM_LASTS) == ["double-counter"], "there was another"
-    assert codes(500.0 + ALARM_LASTS) == []
+    assert codes(1.0 + ALARM_SECONDS) == ["double-counter"], "there was another"
+    assert codes(500.0 + ALARM_SECONDS) == []
 
 
 def test_that_alarm_is_over_at_once_when_one_of_the_two_daemons_has_given_way() -> None:

@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from smeg.documents.addresses import mesh_id, overlay_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.routes.load_balancing import (
+    ALL_PARTS,
     PARTS,
-    WHOLE,
     bridge_cost,
     link_costs,
     part_of,
@@ -34,7 +34,7 @@ def key(number: int) -> NodeKey:
 
 
 @QUICK
-@given(st.integers(0, WHOLE), st.integers(0, 2**64 - 1))
+@given(st.integers(0, ALL_PARTS), st.integers(0, 2**64 - 1))
 def test_the_prefixes_of_some_parts_hold_the_addresses_in_them_and_no_others(mask: int, host: int) -> None:
     address = IPv6Address(int(OVERLAY.network_address) | host)
     found = prefixes(OVERLAY, mask)

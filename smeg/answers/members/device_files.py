@@ -19,7 +19,7 @@ from smeg.documents.keys import NodeKey, wireguard_text
 from smeg.interface.wg_quick import ALL_MESHES
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.files import MESH_DNS, RANGES, FileInputs, FileOptions
-from smeg.model.devices.networks import Network, apart_from, is_within, merged, parse_networks
+from smeg.model.devices.networks import Network, disjoint_from, is_within, merged, parse_networks
 from smeg.model.devices.numbers import why_without_ipv4
 from smeg.model.devices.static_clients import StaticClient
 
@@ -92,13 +92,13 @@ class DeviceFiles:
             endpoints = tuple(endpoint.host for endpoint in self._view.table[peer].record.wireguard)
         elif RANGES not in file.options.networks:
             wanted += (*self._unmapped_subnets, *self._ipv4_shared_by(peer))
-        routable, allowed_ips = apart_from(wanted, parse_networks(endpoints)), parse_networks(file.networks)
+        routable, allowed_ips = disjoint_from(wanted, parse_networks(endpoints)), parse_networks(file.networks)
         return merged([each for each in routable if not is_within(each, allowed_ips)])
 
     def _always_routed(self, peer: NodeKey) -> list[Network]:
         """The mapped subnets and the IPv6 prefixes, without those inside the overlay's own networks."""
         facts = self._view.facts
-        return apart_from((*facts.ranges.values(), *self._ipv6_prefixes(peer)), (facts.network, _ALL_MESHES))
+        return disjoint_from((*facts.ranges.values(), *self._ipv6_prefixes(peer)), (facts.network, _ALL_MESHES))
 
     def _ipv6_prefixes(self, peer: NodeKey) -> list[IPv6Network]:
         """The shared IPv6 subnets. If `peer` is this node, also its routes other than the default route."""
@@ -113,13 +113,13 @@ class DeviceFiles:
 
     def _ipv4_shared_by(self, peer: NodeKey) -> list[Network]:
         facts = self._view.facts
-        return apart_from((share.network for share in facts.shares.get(peer, ())), [facts.network])
+        return disjoint_from((share.network for share in facts.shares.get(peer, ())), [facts.network])
 
     @cached_property
     def _unmapped_subnets(self) -> list[Network]:
         facts = self._view.facts
         shares = (share for of_member in facts.shares.values() for share in of_member)
-        return apart_from((share.network for share in shares if share not in facts.ranges), [facts.network])
+        return disjoint_from((share.network for share in shares if share not in facts.ranges), [facts.network])
 
     @cached_property
     def _ipv6_shares(self) -> Mapping[NodeKey, Collection[IPv6Network]]:

@@ -42,7 +42,7 @@ def refresh_dns_names(views: Collection[MeshView], suffix: str, services: NameSe
     for view in resolved.values():
         view.name_index.set_members(view.table)
         view.name_index.set_pruned(view.pruned)
-        view.name_index.devices.take(view.facts.devices)
+        view.name_index.devices.replace_all(view.facts.devices)
         view.name_index.given = view.facts.settings.given_names.labels
     return DnsNames(resolved)
 

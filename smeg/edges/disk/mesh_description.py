@@ -70,7 +70,7 @@ class Description(Struct, frozen=True):
     planned_overlap: int
     """`PlannedKey.overlap`; 0 if there is no planned key."""
     former: tuple[str, int, int]
-    """The interface, port and expiry time of the former key, as in `KeptKey`."""
+    """The interface, port and expiry time of the former key, as in `PreviousKey`."""
     restored: int
     stale: bool
     dead_since: tuple[tuple[bytes, int], ...] = ()

@@ -27,7 +27,7 @@ from smeg.edges.disk.keyfiles import (
 )
 from smeg.edges.disk.mesh_description import MAX_DESCRIPTION, PUBLIC_KEY_OF, TEMPORARY_KEYS, Description, parse, secrets
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.model.membership.key_rotation import KeptKey, PlannedKey
+from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
 from smeg.model.storage.manifest import Manifest
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.problems.daemon import MESH_DAMAGED
@@ -86,7 +86,7 @@ class MeshFolder:
             statics=description.statics,
             profile=description.profile,
             planned=PlannedKey(planned, description.planned_overlap) if planned is not None else None,
-            former=KeptKey(former, *description.former) if former is not None else None,
+            former=PreviousKey(former, *description.former) if former is not None else None,
             worked=self._read_endpoints(),
             restored=description.restored,
             stale=description.stale,

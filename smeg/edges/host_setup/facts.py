@@ -21,10 +21,10 @@ from smeg.host.rule_conflicts import conflicting_vpn_problem
 from smeg.model.addressing.ipv4 import PRIVATE
 from smeg.model.host_setup.host_plan import HostFacts, HostLink
 from smeg.model.host_setup.kernel_routing import (
-    DEAD_END,
     INTERFACE_RULES,
     LOCAL_TABLE,
     MAIN_TABLE,
+    SINK_INTERFACE,
     Diversion,
     ForeignRule,
     ForeignRuleSummary,
@@ -51,7 +51,7 @@ def read_facts(ip: RouteSocket, networks: Collection[Network] = ()) -> HostFacts
         if name.startswith(MESH_PREFIX):
             mesh_addresses += [each.ip for each in addresses[index]]
             indexes[name] = index
-        elif name not in ("lo", DEAD_END) and can_be_named(name) and (addresses[index] or families):
+        elif name not in ("lo", SINK_INTERFACE) and can_be_named(name) and (addresses[index] or families):
             # A bridge with a default route is an uplink, whatever its ports look like.
             is_for_containers = not families and is_container_bridge(name)
             links.append(HostLink(name, tuple(addresses[index]), families, is_tunnel(name), is_for_containers))

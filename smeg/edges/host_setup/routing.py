@@ -19,10 +19,10 @@ from smeg.host.routing_rules import EXIT_RULES
 from smeg.model.addressing.ipv4 import is_private
 from smeg.model.host_setup.host_plan import HostPlan, HostRoute
 from smeg.model.host_setup.kernel_routing import (
-    DEAD_END,
-    DEAD_END_METRIC,
     INTERFACE_RULES,
     MAIN_TABLE,
+    SINK_INTERFACE,
+    SINK_METRIC,
     UNMARKED_TABLE,
     KernelRoute,
     RoutingRule,
@@ -31,8 +31,8 @@ from smeg.model.host_setup.kernel_routing import (
 from smeg.replacing import replace
 
 _DEAD_END_KINDS = ("bridge", "dummy", "wireguard")
-"""Link types for `DEAD_END`, the kill switch's dummy interface, by preference. Without ports or peers, each of them
-discards all packets."""
+"""Link types for `SINK_INTERFACE`, the kill switch's dummy interface, by preference. Without ports or peers, each of
+them discards all packets."""
 _DEAD_END_MTU = 1500
 _EXIT_RULES_OF_RELEASE_3 = (21244, 32770)
 
@@ -48,7 +48,7 @@ class HostRouting:
         """`interfaces` are the mesh interfaces of this daemon. Additions precede removals (make before break). A step
         that fails does not stop the others. Returns the problems."""
         self._problems = []
-        if any(route.interface == DEAD_END for route in plan.routes):
+        if any(route.interface == SINK_INTERFACE for route in plan.routes):
             with self._collect_errors():
                 self._ensure_dead_end()
         indexes = {name: index for index, name in socket.if_nameindex()}
@@ -56,9 +56,9 @@ class HostRouting:
         others = {index for name, index in indexes.items() if name.startswith(MESH_PREFIX) and name not in interfaces}
         with self._collect_errors():
             self._set_routes_and_rules(plan, indexes, others)
-        if DEAD_END in indexes and not any(route.interface == DEAD_END for route in plan.routes):
+        if SINK_INTERFACE in indexes and not any(route.interface == SINK_INTERFACE for route in plan.routes):
             with self._collect_errors():
-                self._ip.remove_link(indexes[DEAD_END])
+                self._ip.remove_link(indexes[SINK_INTERFACE])
         return tuple(self._problems)
 
     def add_exit(self, plan: HostPlan) -> tuple[Problem, ...]:
@@ -83,7 +83,7 @@ class HostRouting:
             if route.table == UNMARKED_TABLE and not route.prefix.prefixlen:
                 self._ip.remove_route(route)
         Routes(self._ip).remove_exit_routes()
-        if link := self._ip.find_link(DEAD_END):
+        if link := self._ip.find_link(SINK_INTERFACE):
             self._ip.remove_link(link.index)
         if all(route.table == MAIN_TABLE for route in self._ip.routes(6)):
             for rule in sorted(self._own_rules(), key=order_of_adding, reverse=True):
@@ -95,15 +95,15 @@ class HostRouting:
         return any(route.kind == "unreachable" for route in self._ip.routes(6))
 
     def _ensure_dead_end(self) -> None:
-        if self._ip.find_link(DEAD_END) is None:
+        if self._ip.find_link(SINK_INTERFACE) is None:
             for kind in _DEAD_END_KINDS:
                 try:
-                    self._ip.create_link(DEAD_END, kind)
+                    self._ip.create_link(SINK_INTERFACE, kind)
                     break
                 except LocalError as error:
                     if error.problem.code != "no-backend" or kind == _DEAD_END_KINDS[-1]:
                         raise
-        self._ip.bring_up(DEAD_END, _DEAD_END_MTU)
+        self._ip.bring_up(SINK_INTERFACE, _DEAD_END_MTU)
 
     def _set_addresses(self, wanted: Mapping[str, IPv4Address], indexes: Mapping[str, int]) -> None:
         """Add before removing, because an interface loses its routes with its last address. Addresses that the user has
@@ -121,7 +121,7 @@ class HostRouting:
     def _set_routes_and_rules(self, plan: HostPlan, indexes: Mapping[str, int], others: Collection[int]) -> None:
         """`others` are the indexes of another daemon's interfaces."""
         all_ipv6 = self._ip.routes(6)
-        ipv6 = (route for route in all_ipv6 if route.metric >= DEAD_END_METRIC)
+        ipv6 = (route for route in all_ipv6 if route.metric >= SINK_METRIC)
         routes = {route for route in (*self._ip.routes(4), *ipv6) if route.index not in others}
         rules = self._own_rules()
         wanted = self._add_missing(plan, indexes, routes, rules)

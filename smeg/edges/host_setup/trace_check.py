@@ -12,7 +12,7 @@ from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.edges.wireguard.rtnetlink import RouteSocket
 from smeg.errors import LocalError, Problem
 from smeg.host.misrouting import explain_route, resolve_route
-from smeg.model.host_setup.kernel_routing import DEAD_END, Packet, RouteLookup
+from smeg.model.host_setup.kernel_routing import SINK_INTERFACE, Packet, RouteLookup
 from smeg.problems.kind import encodable
 
 
@@ -36,7 +36,7 @@ def _checked(predicted: Trace) -> Trace:
         return _failure(checked, packet, routed)
     if is_for_mesh:
         checked["notes"] += (str(_explain(*each)) for each in others if not _enters_mesh(each[1]))
-    elif routed.kind == "unicast" and not _enters_mesh(routed) and routed.interface != DEAD_END:
+    elif routed.kind == "unicast" and not _enters_mesh(routed) and routed.interface != SINK_INTERFACE:
         checked["notes"].insert(0, _describe_hop(routed))
     return checked
 

@@ -19,7 +19,7 @@ from smeg.edges.netlink.host_watch import Ipv4RouteWatch
 from smeg.edges.netlink.route_listing import routes_to
 from smeg.edges.system.interfaces import MESH_PREFIX
 from smeg.model.addressing.ipv4 import ALL_IPV4, PRIVATE, mapped, unmapped
-from smeg.model.host_setup.kernel_routing import DEAD_END, MAIN_TABLE, ListedRoute
+from smeg.model.host_setup.kernel_routing import MAIN_TABLE, SINK_INTERFACE, ListedRoute
 from smeg.model.routes.exit_choice import ANY_DNS_SERVER
 from smeg.model.routes.shares import MIN_PREFIX_LENGTH
 
@@ -90,7 +90,7 @@ class RoutedIpv4:
 
 def _is_underlay_route(route: ListedRoute) -> bool:
     """For IPv4 only the main table counts. Container networks reserve their addresses there by blackhole routes."""
-    if route.interface.startswith(MESH_PREFIX) or route.interface == DEAD_END:
+    if route.interface.startswith(MESH_PREFIX) or route.interface == SINK_INTERFACE:
         return False
     if route.prefix.version == 4:
         return route.table == MAIN_TABLE and route.kind in ("unicast", "blackhole")

@@ -24,7 +24,7 @@ from smeg.local.changes import Change
 from smeg.local.command_handlers import method_handles
 from smeg.local.context import Behaviour, MeshContext
 from smeg.model.devices.static_clients import still_valid
-from smeg.model.membership.key_rotation import LABEL, KeptKey, KeyRequest, PlannedKey
+from smeg.model.membership.key_rotation import LABEL, KeyRequest, PlannedKey, PreviousKey
 from smeg.model.storage.stored_mesh import StoredMesh
 from smeg.replacing import replace
 from smeg.schedule import Schedule
@@ -149,7 +149,7 @@ class KeyRotation(Behaviour):
             "changed": True,
         }
 
-    def _time_left(self, former: KeptKey) -> str:
+    def _time_left(self, former: PreviousKey) -> str:
         seconds = former.until - self._wall()
         return f"{seconds // 3600} h" if seconds >= 2 * 3600 else f"{seconds // 60 + 1} min"
 
@@ -164,7 +164,7 @@ class KeyRotation(Behaviour):
             wireguard=stored.planned.secret,
             interface=interface_name(stored.name, stored.id, {stored.interface}),
             planned=None,
-            former=KeptKey(stored.wireguard, stored.interface, self._listen_port, until),
+            former=PreviousKey(stored.wireguard, stored.interface, self._listen_port, until),
         )
         return Change(files=changed, on_saved=lambda now: [m.MeshRekeyed(stored.id)])
 

@@ -16,7 +16,7 @@ class Mode(StrEnum):
     """Nothing. Missing forwarding is only reported."""
 
 
-class Setting(StrEnum):
+class ForwardingScope(StrEnum):
     """The narrowest scope for which the kernel can enable IPv6 forwarding."""
 
     INTERFACE = "interface"

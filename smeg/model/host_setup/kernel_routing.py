@@ -31,9 +31,9 @@ METRIC = 512
 precedence over default routes from router advertisements (1024)."""
 MTU_METRIC = METRIC - 1
 """The metric of additional routes that take precedence over others and have a path MTU."""
-DEAD_END = "smeg_dead_end"
+SINK_INTERFACE = "smeg_dead_end"
 """A dummy interface that holds a default route of last resort. Its name lacks the prefix of mesh interfaces."""
-DEAD_END_METRIC = 4_100_000_000
+SINK_METRIC = 4_100_000_000
 """The metric of that default route, so that any route to an exit node is preferred."""
 INTERFACE_RULES = range(21245, 21254)
 """The priorities of the IPv6 rules that lead to the routes of the mesh interfaces."""

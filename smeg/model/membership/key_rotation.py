@@ -28,7 +28,7 @@ class PlannedKey(Struct, frozen=True):
     """Seconds for which the present key stays valid after the rotation."""
 
 
-class KeptKey(Struct, frozen=True):
+class PreviousKey(Struct, frozen=True):
     """The former key of a node, and the interface that still uses it."""
 
     secret: Secret

@@ -22,7 +22,7 @@ from smeg.documents.addresses import MESH_ID, MESH_ID_BYTES, overlay_prefix
 from smeg.documents.certificates import Grant
 from smeg.documents.keys import KEY_BYTES, SIGNATURE_BYTES, NodeKey, Secret, base32, sign, verify
 from smeg.errors import RemoteError
-from smeg.model.routes.load_balancing import DEFAULT, MAX_WEIGHT, PARTS, WHOLE
+from smeg.model.routes.load_balancing import ALL_PARTS, DEFAULT, MAX_WEIGHT, PARTS
 from smeg.replacing import replace
 
 MAX_HOPS = 16
@@ -49,7 +49,7 @@ class Hop(Struct, frozen=True):
     far: int
     """The bridge's position in the mesh into which it advertises."""
     weight: int = 1
-    mask: int = WHOLE
+    mask: int = ALL_PARTS
     """The parts of the prefix for which the bridge uses this route."""
     name: str = ""
     """The name of the bridge. This name and the next one are only for display."""
@@ -227,7 +227,7 @@ def _check_hops(route: AdvertisedRoute, prefix: IPv6Network, into: str) -> None:
         raise RemoteError("looping-way", "the route crosses a mesh twice")
     if first.mesh and prefix != overlay_prefix(first.mesh):
         raise RemoteError("forged-way", f"{prefix} is not the prefix of the mesh where its route ends")
-    before, mask = b"", WHOLE
+    before, mask = b"", ALL_PARTS
     for hop, mesh in zip(route.hops, entered, strict=True):
         if hop.mask & ~mask:
             raise RemoteError("forged-way", "the hop takes parts that the one before it does not")

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 PART_BITS = 5
 PARTS = 1 << PART_BITS
-WHOLE = (1 << PARTS) - 1
+ALL_PARTS = (1 << PARTS) - 1
 """All parts, as a mask."""
 MAX_WEIGHT = 255
 DEFAULT = prefix(0, 0)

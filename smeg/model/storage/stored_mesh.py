@@ -12,7 +12,7 @@ from smeg.documents.profile import BLANK, NodeProfile
 from smeg.documents.tokens import Contact
 from smeg.errors import Problem
 from smeg.model.devices.static_clients import StaticClient
-from smeg.model.membership.key_rotation import KeptKey, PlannedKey
+from smeg.model.membership.key_rotation import PlannedKey, PreviousKey
 from smeg.model.storage.manifest import Manifest
 
 
@@ -45,7 +45,7 @@ class StoredMesh:
     """The description of this node in this mesh, by its user."""
     planned: PlannedKey | None = None
     """The key that replaces `wireguard` once an admin has signed for it."""
-    former: KeptKey | None = None
+    former: PreviousKey | None = None
     """The key that `wireguard` has replaced."""
     worked: tuple[Endpoint, ...] = ()
     """Endpoints at which WireGuard responded after others had failed, the latest first. They have their own file."""
