@@ -1,9 +1,8 @@
-"""The daemon: gives the actors their real sockets, disk and interfaces, starts `Node`, and waits for signals.
+"""Runs the daemon: wires the actors to real sockets, disk and interfaces, starts the Node actor, and handles signals.
 
-SIGINT, SIGTERM and SIGUSR1 end it, in the stages of `node/stop_order.py`. They differ in what they leave for the
-next daemon, so that a restart loses no packet (`LEFT_BY_SIGNAL`). A second signal ends it at once. On SIGHUP it opens
-its log file again and reads its configuration again (`node/reloading.py`). SIGHUP does no harm if there is
-neither, as when its terminal closes. The exit status is 0 after an orderly end, and 1 if the daemon could not start.
+SIGINT, SIGTERM and SIGUSR1 shut it down gracefully. They differ in what they leave for the next daemon, so that a
+restart loses no packet (`LEFT_BY_SIGNAL`). A second signal kills it. SIGHUP reopens the log file and reloads the
+configuration, and does nothing if there is neither, as when the terminal closes.
 """
 
 from __future__ import annotations
@@ -52,22 +51,25 @@ LEFT_BY_SIGNAL = {
     signal.SIGTERM: Leftovers.TUNNELS,
     signal.SIGUSR1: Leftovers.EVERYTHING,
 }
-"""SIGTERM may mean an end or a restart, so the tunnels stay for a while."""
+"""SIGTERM may mean a stop or a restart, so the tunnels stay for a while."""
 HANDSHAKE_INTERVAL = 5.0
 """Seconds between two polls of WireGuard."""
 LOCK_TIMEOUT = 2.0
-"""Seconds that an earlier daemon has to end and release the state folder."""
+"""Seconds to wait for an earlier daemon to unlock the state folder."""
 END_TIMEOUT = LEAVE_TIMEOUT_SECONDS + sum(timeout for _, timeout in STAGES) + 2.0
-"""Seconds that an orderly end may take in all."""
+"""Seconds that a graceful shutdown may take in all."""
 
 
 def production(
-    config: Config, runtime: Runtime, read_config: Callable[[], Config] | None = None, split: Separation = NOT_SEPARATED
+    config: Config,
+    runtime: Runtime,
+    read_config: Callable[[], Config] | None = None,
+    separation: Separation = NOT_SEPARATED,
 ) -> ActorEnvironment:
-    """The environment of the daemon, which touches the real world. Raises `LocalError`."""
+    """Build the environment with real I/O, as opposed to the simulator's. Raises `LocalError`."""
 
     def for_config(changed: Config) -> ActorEnvironment:
-        environment = production(changed, runtime, read_config, split)
+        environment = production(changed, runtime, read_config, separation)
         configure_logs(changed.log_level, changed.log_format)
         return environment
 
@@ -76,7 +78,9 @@ def production(
         config,
         open_disk=lambda: _open_store(config, runtime),
         gossip=lambda keys: _gossip(config, runtime, keys),
-        control=lambda keys: ControlActor(runtime, keys, config, own_privileges(split.has_helper, split.obstacle)),
+        control=lambda keys: ControlActor(
+            runtime, keys, config, own_privileges(separation.has_helper, separation.obstacle)
+        ),
         open_backend=lambda spec: open_backend(config.backend, config.wireguard_program, spec),
         underlay=Underlay,
         optional=optional_actors(config, runtime),
@@ -92,8 +96,8 @@ def production(
 
 
 def _open_store(config: Config, runtime: Runtime) -> Store:
-    """The clean-up of the former daemon may have taken the lock since `run` has waited for it. A stopped daemon leaves
-    only one clean-up, so one more attempt is enough: whoever holds the lock then is another daemon."""
+    """Retry once if the folder is locked: the previous daemon's delayed clean-up process may have taken the lock since
+    `run` waited for it. There is only one such process, so a second failure means that another daemon runs."""
     try:
         return Store(config.state_dir, runtime.entropy)
     except LocalError as error:
@@ -108,8 +112,8 @@ def _gossip(config: Config, runtime: Runtime, keys: Keys) -> GossipActor:
     return GossipActor(runtime, keys, *config.gossip_endpoint, limits)
 
 
-def _end_with_helper() -> None:
-    """The daemon cannot start another root helper. So it ends as in a crash: the tunnels stay for the next daemon."""
+def _exit_with_helper() -> None:
+    """Exit when the privileged helper does, because it cannot be restarted. The tunnels stay, as after a crash."""
     root_helper.wait_for_exit()
     log("error", "the root helper has exited, so the daemon stops", {})
     os._exit(1)
@@ -131,10 +135,10 @@ def _reopen_log(output: OutputFiles) -> None:
 
 
 class _MainQueue:
-    """The queue on which the main thread waits. It gets the signals, and finally the result of the daemon.
+    """The queue on which the main thread waits for signals, and finally for the result of the daemon.
 
-    Python misses a signal that arrives just before a thread begins to wait for a queue, until something else happens.
-    A byte in a pipe is never missed."""
+    It uses the self-pipe trick, because Python misses a signal that arrives just before a thread blocks on a queue.
+    """
 
     def __init__(self) -> None:
         self._queue: queue.SimpleQueue[Shutdown | Reload | Problem | None] = queue.SimpleQueue()
@@ -154,18 +158,17 @@ class _MainQueue:
 
 
 def serve(
-    config: Config, read: Callable[[], Config], clean_up_only: bool, split: Separation = NOT_SEPARATED
+    config: Config, read: Callable[[], Config], clean_up_only: bool, separation: Separation = NOT_SEPARATED
 ) -> Problem | None:
-    """Run until a signal ends the daemon. Returns the problem if it could not work. `read` reads the configuration
-    again. `clean_up_only`: see `Node`."""
+    """Run until the Node actor finishes. Returns the fatal problem, if any. `read` reloads the configuration."""
     runtime = ThreadedRuntime()
     # The signal handlers only put messages for `Node` here. The last event is the result of the daemon.
     events = _MainQueue()
-    node = Node(runtime, production(config, runtime, read, split), events.put, clean_up_only)
+    node = Node(runtime, production(config, runtime, read, separation), events.put, clean_up_only)
     output = OutputFiles()
 
     def stop(number: int, frame: object) -> None:
-        # A second signal ends the process at once. So does the alarm, if the orderly end takes too long.
+        # A second signal ends the process at once. So does the alarm, if the shutdown takes too long.
         signal.signal(number, signal.SIG_DFL)
         signal.alarm(math.ceil(END_TIMEOUT))
         notify(STOPPING)
@@ -196,15 +199,15 @@ def serve(
 
 
 def run(
-    config: Config, read: Callable[[], Config], clean_up: bool, split: Separation = NOT_SEPARATED
+    config: Config, read: Callable[[], Config], clean_up: bool, separation: Separation = NOT_SEPARATED
 ) -> Problem | None:
-    """Wait until an earlier daemon has ended, then `serve`. `clean_up`: only remove the interfaces that it has left.
-    `split` is the result of `give_up_root`."""
+    """Wait until an earlier daemon has exited, then `serve`. `clean_up`: only remove the interfaces that it has
+    left."""
     configure_logs(config.log_level, config.log_format)
-    if split.has_helper:
-        threading.Thread(target=_end_with_helper, name="root helper", daemon=True).start()
-    if split.obstacle is not None:
-        log("warning", "the daemon keeps running as root", {"reason": split.obstacle})
+    if separation.has_helper:
+        threading.Thread(target=_exit_with_helper, name="root helper", daemon=True).start()
+    if separation.obstacle is not None:
+        log("warning", "the daemon keeps running as root", {"reason": separation.obstacle})
     for remark in misspelt_variable_warnings(os.environ):
         log("warning", remark, {})
     if clean_up and not any(config.state_dir.glob("meshes/*/mesh.json")):
@@ -213,6 +216,6 @@ def run(
     try:
         if not clean_up:
             wait_until_unlocked(config.state_dir, LOCK_TIMEOUT, END_TIMEOUT)
-        return serve(config, read, clean_up, split)
+        return serve(config, read, clean_up, separation)
     except LocalError as error:
         return error.problem

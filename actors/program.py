@@ -1,4 +1,4 @@
-"""`smeg-node`, the program: its command line options and its error messages."""
+"""Implements the command line of `smeg-node`: parses options, drops privileges, loads the daemon and runs it."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from smeg.errors import LocalError, Problem
 from smeg.problems.members import REPLACED, SECOND_DAEMON
 
 SWITCH_INTERVAL = 0.001
-"""Seconds that a thread waits for the interpreter's lock while another thread computes. The Gossip actor gives the lock
-up for each frame of a message. With Python's 5 ms, it then sends only a fraction of what it could."""
+"""The GIL's switch interval in seconds. The Gossip actor releases the GIL for each ZeroMQ frame, so Python's default of
+5 ms would cut its throughput to a fraction."""
 
 
 @click.command(cls=Program, context_settings={"help_option_names": ["-h", "--help"]})
@@ -44,14 +44,14 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
     """
     faulthandler.enable()
     if restore_block:
-        if (problem := _restore_block(path, state_dir)) is not None:
+        if (problem := _restore_kill_switch(path, state_dir)) is not None:
             _fail(problem)
         return
     if not (check or clean_up) and os.geteuid() == 0 and is_daemon_of_machine(path, state_dir) and is_down():
-        _stay_down(path)
+        _exit_because_down(path)
     environ = dict(os.environ)
     # Whatever is imported before the root helper is forked takes memory in that process, too.
-    with _without_collection():
+    with _gc_paused():
         from smeg.config.variables import TOKEN_VARIABLE
         from smeg.edges.as_root.privilege_separation import NOT_SEPARATED, separate_privileges
         from smeg.edges.disk.lock import early_lock, refuse_if_locked
@@ -62,7 +62,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
     os.environ.pop(TOKEN_VARIABLE, None)
     try:
         refuse_replaced_files("actors", "smeg")
-        split = NOT_SEPARATED if check else separate_privileges(ConfigSource(path, state_dir, environ), clean_up)
+        separation = NOT_SEPARATED if check else separate_privileges(ConfigSource(path, state_dir, environ), clean_up)
         with ExitStack() as loading:
             if not check:
                 source = config_source(path, state_dir, environ)
@@ -71,7 +71,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
                     refuse_if_locked(folder)
                 else:
                     loading.enter_context(early_lock(folder))
-            loading.enter_context(_without_collection())
+            loading.enter_context(_gc_paused())
             from actors.node.config_file import ConfigFile
 
             file = ConfigFile(path, state_dir, environ)
@@ -85,7 +85,7 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
     except LocalError as error:
         _fail(error.problem)
     sys.setswitchinterval(SWITCH_INTERVAL)
-    problem = run(config, file.read_again, clean_up, split)
+    problem = run(config, file.read_again, clean_up, separation)
     if problem is not None and problem.code in (REPLACED.code, SECOND_DAEMON.code):
         # Another machine has the same keys as this one. The next start makes new keys here.
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], environ | root_helper.variables_for_exec())
@@ -94,8 +94,8 @@ def main(path: Path | None, state_dir: Path | None, check: bool, clean_up: bool,
 
 
 @contextmanager
-def _without_collection() -> Iterator[None]:
-    """Imports make nearly no garbage, and their objects stay. So the collector need not look at them, now or later."""
+def _gc_paused() -> Iterator[None]:
+    """Imports create long-lived objects and hardly any garbage, so pause the collector and then freeze the heap."""
     gc.disable()
     try:
         yield
@@ -104,8 +104,8 @@ def _without_collection() -> Iterator[None]:
         gc.enable()
 
 
-def _restore_block(path: Path | None, state_dir: Path | None) -> Problem | None:
-    """If the configuration cannot be read, the default one is used, and the problem is returned all the same."""
+def _restore_kill_switch(path: Path | None, state_dir: Path | None) -> Problem | None:
+    """An unreadable configuration is returned as a problem, but the kill switch is still restored, with defaults."""
     from smeg.edges.disk.volumes import state_folder
     from smeg.edges.host_setup.kill_switch import restore_after_boot
     from smeg.edges.system.config_source import ConfigSource, ConfigText
@@ -123,14 +123,15 @@ def _restore_block(path: Path | None, state_dir: Path | None) -> Problem | None:
     return None
 
 
-def _stay_down(path: Path | None) -> NoReturn:
-    """End without a failure, so that systemd neither reports one nor starts the daemon again.
+def _exit_because_down(path: Path | None) -> NoReturn:
+    """After `smeg-cli down`: exit with status 0, so that systemd neither reports a failure nor restarts the daemon.
 
-    The kill switch is restored first. Since smeg-exit.service has run, the host has got its networks, and a network
-    manager or a firewall may have removed either half."""
+    The kill switch is restored first, because a network manager or a firewall may have removed parts of it since
+    smeg-exit.service set it up at boot.
+    """
     from smeg.edges.system.sd_notify import READY, notify
 
-    if (problem := _restore_block(path, None)) is not None:
+    if (problem := _restore_kill_switch(path, None)) is not None:
         click.echo(f"warning: {problem.message}", err=True)
     problem = down_error().problem
     click.echo(f"note: {problem.message}\nhint: {problem.hint}", err=True)

@@ -1,5 +1,5 @@
-"""Node, the root actor (`actor.py`), and its parts.
+"""Holds the Node actor (`actor.py`), the root of the supervision tree, and its helpers.
 
-The node joins a mesh: `commands.py` takes the command, `meshes.py` manages the lifecycle of the mesh, `factory.py`
-creates its actors, and `supervision.py` starts them and notices when one of them fails.
+To join a mesh, `commands.py` takes the command, `meshes.py` manages the lifecycle of the mesh, `factory.py` creates its
+actors, and `supervision.py` starts them. `reloading.py` and `overrides.py` change the configuration.
 """

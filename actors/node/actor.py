@@ -1,21 +1,17 @@
-"""The root actor of a daemon: it starts the other actors, replaces those that fail, and stops all of them in order.
+"""Supervises the daemon: the Node actor starts the other actors, restarts those that fail, and stops them in order.
 
-**Start.** The Store reads the state folder. Then the other actors of the daemon start. When Gossip and Control have
-their sockets, the meshes start. If an actor fails before that, the daemon ends. `configured_join.py` then
-joins the mesh of a configured token.
+**Start.** The Store actor reads the state folder. Then the other daemon-wide actors start. When the Gossip and Control
+actors have bound their sockets, the meshes start. If an actor fails before that, the daemon exits.
 
-**Failure.** An actor of the daemon is started again alone, after a wait that grows with each failure. The actors of a
-mesh are restarted together (`meshes.py`). A command that the failed actor has not answered gets an error.
+**Failure.** A daemon-wide actor is restarted alone, with exponential backoff. The actors of a mesh are restarted
+together (`meshes.py`). A command that the failed actor has not answered gets an error.
 
-**Commands** that change something arrive from Control. `commands.py` carries them out, or passes them
-on.
+**Commands** that change something arrive from the Control actor. `commands.py` executes or forwards them.
 
-**End.** `stop_order.py` stops the actors in stages. If no other daemon follows, an ephemeral member leaves
-first.
+**Shutdown.** `stop_order.py` stops the actors in stages. Without a successor, an ephemeral member leaves first.
 
-Steps that have to wait for another actor are taken in `act`, which runs after the messages. `_publish_state` then tells
-the others what has changed. `supervision.py` knows which actors run, and `factory.py` constructs
-them.
+Steps that have to wait for another actor are taken in `act`, which runs when the inbox is empty. An actor is identified
+by its slot: the pair of its kind and its mesh id, which is empty for daemon-wide actors.
 """
 
 from __future__ import annotations
@@ -28,13 +24,14 @@ from actors.node.configured_join import ConfiguredJoin
 from actors.node.device_support import DeviceSupport
 from actors.node.duplicate_identity import DuplicateIdentityHandler
 from actors.node.environment import ActorEnvironment, ResolvedFallbackActor
+from actors.node.exit_overrides import overridden_keys
 from actors.node.factory import ActorFactory
 from actors.node.mesh_entry import MeshEntry, MeshPhase, MeshProgress
 from actors.node.meshes import Meshes
-from actors.node.overrides import overridden_keys
+from actors.node.node_problems import NodeProblems
 from actors.node.reloading import ReloadHandler
 from actors.node.stop_order import LEAVE_TIMEOUT_SECONDS, StagedStop
-from actors.node.supervision import DAY, NodeProblems, Supervisor
+from actors.node.supervision import DAY, Supervisor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
@@ -49,7 +46,7 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 STORE_FAILURE_SHOWN_FOR = 10.0
-"""In seconds. Writes are tried again every 5 s, so by then another one would have failed."""
+"""In seconds. Failed writes are retried every 5 s, so a lasting fault is reported again within this time."""
 
 
 class Node(Actor):
@@ -62,7 +59,8 @@ class Node(Actor):
         finished: Callable[[Problem | None], None],
         clean_up_only: bool = False,
     ) -> None:
-        """`clean_up_only`: start no mesh, but remove the interfaces that an earlier daemon has left, and end."""
+        """`finished` gets the daemon's result. `clean_up_only`: only remove an earlier daemon's interfaces, and
+        exit."""
         super().__init__(runtime)
         self._finished = finished
         self._clean_up_only = clean_up_only
@@ -73,43 +71,43 @@ class Node(Actor):
         self._reloading = ReloadHandler(runtime, self._factory, self._supervisor, self._problems, self._meshes)
         self._configured_join = ConfiguredJoin(runtime, self._factory, self._meshes)
         self._devices = DeviceSupport(self._factory, self._supervisor)
-        self._giving_way: DuplicateIdentityHandler | None = None
+        self._duplicates: DuplicateIdentityHandler | None = None
         """None until the Store has read the keys."""
         self._avoids_resolved: bool | None = None
         self._has_control_socket = False
         self._is_ready = False
         """Whether the meshes on disk were started."""
         self._deferred: list[m.Request] = []
-        """Requests that came before the daemon was ready, and requests to join a mesh that is still ending, or that a
-        configured token is joining. Control limits their number."""
+        """Requests that came before the daemon was ready, and joins of a mesh that is still stopping or that a
+        configured token is joining. The Control actor limits their number."""
         self._stop: StagedStop | None = None
-        """Set while the daemon is ending."""
-        self._leaves_until: float | None = None
-        """Set while it leaves the meshes in which it is ephemeral, before it ends."""
+        """Set during the shutdown."""
+        self._leave_deadline: float | None = None
+        """Set while this node leaves the meshes in which it is ephemeral, before the shutdown."""
 
     def open(self) -> None:
-        """Start the daemon. Like every actor, this one begins when it gets its first directory."""
+        """Start the daemon. Like every actor, this one begins when it gets its first registry."""
         self.address.tell(ActorRegistry(1, {(ActorKind.NODE, ""): self.address}))
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         self._devices.handle(message)
-        out = self._giving_way.handle(message, now) if self._giving_way is not None else []
+        out = self._duplicates.handle(message, now) if self._duplicates is not None else []
         out += self._handle(message, now)
         return [*self._publish_state(now), *out]
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         now = schedule.now
         out = self._meshes.act(schedule)
-        if self._leaves_until is not None and (not self._meshes.ephemeral() or schedule.is_due(self._leaves_until)):
-            self._leaves_until = None
+        if self._leave_deadline is not None and (not self._meshes.ephemeral() or schedule.is_due(self._leave_deadline)):
+            self._leave_deadline = None
             self._shut_down(None)
         if self._stop is None:
             self._start_meshes()
-            out += self._giving_way.act(schedule) if self._giving_way is not None else []
+            out += self._duplicates.act(schedule) if self._duplicates is not None else []
         # A request may change the configuration, so this comes before the steps that follow from such a change.
         deferred, self._deferred = self._deferred, []
         for request in deferred:
-            out += self._request(request, now)
+            out += self._handle_request(request, now)
         if self._stop is None:
             self._start_daemon_actors(schedule)
             out += self._reloading.confirm_overrides()
@@ -125,13 +123,13 @@ class Node(Actor):
 
     def problems(self) -> Iterable[Problem]:
         found = [*self._problems.all(), *self._supervisor.problems(), *self._configured_join.problems()]
-        found += self._giving_way.problems() if self._giving_way is not None else []
+        found += self._duplicates.problems() if self._duplicates is not None else []
         return found + self._devices.problems() + overridden_keys(self._factory.config)
 
     def _handle(self, message: Message, now: float) -> list[Message]:
         match message:
             case m.Request():
-                return self._request(message, now)
+                return self._handle_request(message, now)
             case m.ActorFailed():
                 return self._actor_failed(message, now)
             case m.ActorStopped(_, actor_id) if slot := self._supervisor.slot_of(actor_id):
@@ -145,10 +143,10 @@ class Node(Actor):
             case m.InterfaceReady(mesh) if mesh in self._meshes:
                 self._meshes[mesh].port = message.listen_port
             case m.MeshStarted():
-                self._configured_join.entered(message.mesh)
+                self._configured_join.on_mesh_started(message.mesh)
                 return self._meshes.started(message)
             case m.MeshStopped(mesh, problem):
-                self._configured_join.ended(mesh, problem)
+                self._configured_join.on_mesh_ended(mesh, problem)
                 self._meshes.stop(mesh, problem, now)
             case m.MeshForgotten(mesh, keys_folder):
                 return self._mesh_deleted(mesh, keys_folder)
@@ -156,7 +154,7 @@ class Node(Actor):
                 # The messages below would start or configure something.
                 pass
             case m.Loaded():
-                return self._loaded(message, now)
+                return self._on_loaded(message, now)
             case m.ControlReady():
                 self._has_control_socket = True
             case m.ResolvedAvoided(is_avoided):
@@ -178,27 +176,27 @@ class Node(Actor):
                 return self._reloading.reload(None, now)
             case m.Shutdown(m.Leftovers.NOTHING) if self._meshes.ephemeral():
                 self._meshes.leave_ephemeral()
-                self._leaves_until = now + LEAVE_TIMEOUT_SECONDS
+                self._leave_deadline = now + LEAVE_TIMEOUT_SECONDS
             case m.Shutdown(stays):
                 self._shut_down(None, stays)
         return []
 
     def _publish_state(self, now: float) -> list[Message]:
-        """Send a new directory to all actors if other actors run now. Returns the states of this actor."""
+        """Broadcast a new registry if the set of running actors has changed. Returns this actor's state messages."""
         assert self._registry is not None, "this actor has begun"
         running = self._supervisor.running()
         slots = {**running, (ActorKind.NODE, ""): self.address}
         if slots != self._registry.slots:
-            directory = ActorRegistry(self._registry.version + 1, slots)
-            self._use_directory(directory, now)
+            registry = ActorRegistry(self._registry.version + 1, slots)
+            self._use_directory(registry, now)
             for address in running.values():
-                address.tell(directory)
-        return [m.SupervisorReport(self._supervisor.states()), *self._reloading.accepted_names()]
+                address.tell(registry)
+        return [m.SupervisorReport(self._supervisor.states()), *self._reloading.domain_state()]
 
     # Starting.
 
     def _start_daemon_actors(self, schedule: Schedule) -> None:
-        """Start the actors that should run and do not. After a failure, they have to wait."""
+        """Reconcile the running daemon-wide actors with the wanted ones. Failed actors wait for their backoff."""
         supervisor, wanted = self._supervisor, [ActorKind.STORE]
         if self._factory.keys is not None:
             wanted += [ActorKind.GOSSIP, ActorKind.ROUTING, ActorKind.CONTROL]
@@ -212,7 +210,7 @@ class Node(Actor):
         # A reload has turned these actors off, or the last device is gone.
         unwanted = [(kind, mesh) for kind, mesh in supervisor.slots if not mesh and kind not in wanted]
         for slot in supervisor.running().keys() & unwanted:
-            supervisor.replace(slot, schedule.now)
+            supervisor.retire(slot, schedule.now)
         supervisor.forget(slot for slot in unwanted if supervisor.have_ended([slot]))
 
     def _is_needed(self, kind: ActorKind) -> bool:
@@ -222,28 +220,28 @@ class Node(Actor):
         return actor.has_leftovers if self._avoids_resolved is None else self._avoids_resolved
 
     def _announce_meshes(self) -> None:
-        """A new Control actor has to know the meshes before it gets snapshots about them."""
+        """A new Control actor has to know the meshes before it gets state messages about them."""
         for entry in self._meshes.values():
             if not entry.is_ending:
                 self._supervisor.tell((ActorKind.CONTROL, ""), entry.announcement())
 
-    def _loaded(self, loaded: m.Loaded, now: float) -> list[Message]:
+    def _on_loaded(self, loaded: m.Loaded, now: float) -> list[Message]:
         """The Store has read the state folder."""
         if self._factory.keys is not None:
-            # The Store was replaced. Requests to the one before may be lost, so they are repeated.
+            # The Store was restarted. Requests to its predecessor may be lost, so they are repeated.
             requests = [request for entry in self._meshes.values() for request in entry.store_requests()]
             return [*requests, *(m.DocumentsLost(mesh) for mesh in self._meshes)]
         keys = self._factory.keys = Keys(loaded.identity, loaded.curve)
-        self._giving_way = DuplicateIdentityHandler(
+        self._duplicates = DuplicateIdentityHandler(
             self.runtime, keys, self._supervisor, self._meshes, self._configured_join
         )
         self._meshes.update({stored.id: MeshEntry(stored, MeshProgress.SAVED) for stored in loaded.meshes})
         for problem in loaded.problems:
             # `documents-lost` lasts while documents are missing, so the damage itself is shown only for a day.
             self._problems.add(problem, now + DAY if problem.code == "database-damaged" else inf)
-        self._configured_join.begin()
+        self._configured_join.load_markers()
         for ended in loaded.ended:
-            self._configured_join.ended(ended.mesh, ended.problem)
+            self._configured_join.on_mesh_ended(ended.mesh, ended.problem)
             self._meshes.show_ended(ended, now)
         if self._clean_up_only:
             self._clean_up_host(loaded.meshes)
@@ -251,7 +249,7 @@ class Node(Actor):
         return []
 
     def _clean_up_host(self, meshes: Iterable[StoredMesh]) -> None:
-        """The Host actor removes its tables and routes when it is released, after the interfaces."""
+        """Start a Host actor, which removes its tables and routes at the shutdown, after the interfaces are gone."""
         if ActorKind.HOST in self._factory.environment.optional:
             names = (each.interface for mesh in meshes for each in (mesh, mesh.former) if each is not None)
             address = self._supervisor.start(self._factory.make_daemon_actor(ActorKind.HOST))
@@ -268,7 +266,6 @@ class Node(Actor):
         self._factory.environment.notify_ready([entry.stored.interface for entry in self._meshes.values()])
 
     def _addresses_found(self, found: m.AddressesFound) -> list[Message]:
-        """The addresses of this host have changed."""
         factory = self._factory
         if factory.gossip is None:
             return []
@@ -283,7 +280,7 @@ class Node(Actor):
 
     # Commands.
 
-    def _request(self, request: m.Request, now: float) -> list[Message]:
+    def _handle_request(self, request: m.Request, now: float) -> list[Message]:
         try:
             if self._stop is not None:
                 raise LocalError("not-ready", "smeg-node is stopping", "start it again with `smeg-cli up`")
@@ -308,7 +305,7 @@ class Node(Actor):
         if mesh:
             return [*self._meshes.actor_failed(slot, failure.problem, now), *replies]
         if self._factory.gossip is None or not self._has_control_socket:
-            # The daemon has never worked, so another attempt would only hide the problem from the user.
+            # The daemon has never worked, so a restart would only hide the problem from the user.
             self._shut_down(failure.problem)
         return replies
 
@@ -330,7 +327,7 @@ class Node(Actor):
             self._stop = StagedStop(self._supervisor, self._meshes, stays, problem)
 
     def end(self) -> None:
-        """All other actors have ended."""
+        """Finish the shutdown. All other actors have stopped."""
         assert self._stop is not None, "only `act` stops this actor"
         if self._stop.stays is m.Leftovers.TUNNELS and self._meshes:
             self._factory.environment.remove_later()
@@ -338,7 +335,6 @@ class Node(Actor):
         self._finished(self._stop.problem)
 
     def fail(self, failure: Exception) -> None:
-        """Nobody supervises the root actor. If it fails, the daemon ends with an error, so that the service manager
-        notices."""
+        """Nobody supervises the root actor, so the daemon exits with an error, which the service manager notices."""
         super().fail(failure)
         self._finished(Problem("node-failed", f"the daemon's root actor failed: {failure!r}", "see the log"))

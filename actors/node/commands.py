@@ -1,4 +1,4 @@
-"""The commands that Node carries out, and how it passes the others on. This is a part of `Node`."""
+"""Dispatches the commands that change something: the Node actor executes them, or forwards them to another actor."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _ACTORS_OF_MESH = {"mesh": ActorKind.MESH, "membership": ActorKind.MEMBERSHIP, "
 
 
 class CommandContext(Struct, frozen=True):
-    """A request, with the parts of Node that it may need."""
+    """A request, with the helpers of the Node actor that its handler may need."""
 
     request: m.Request
     now: float
@@ -49,11 +49,11 @@ class CommandContext(Struct, frozen=True):
     configured_join: ConfiguredJoin
     devices: DeviceSupport
     defer: Callable[[m.Request], None]
-    """Has a request carried out again later."""
+    """Queues a request for another attempt later."""
 
-    def to_mesh(self, kind: ActorKind = ActorKind.MESH, **more: object) -> list[Message]:
-        """Pass the request on to an actor of its mesh, with `more` arguments. Raises `LocalError`."""
-        request = replace(self.request, arguments={**self.request.arguments, **more})
+    def to_mesh(self, kind: ActorKind = ActorKind.MESH, **extra_arguments: object) -> list[Message]:
+        """Forward the request to an actor of its mesh. Raises `LocalError`."""
+        request = replace(self.request, arguments={**self.request.arguments, **extra_arguments})
         entry = self.meshes.find_running(request.arguments["mesh"])
         return self.supervisor.forward((kind, entry.stored.id), request, entry.interrupted)
 
@@ -66,118 +66,121 @@ HANDLERS: dict[Command[Any, Any], Handler[Any]] = {}
 
 
 def handles(command: Command[A, Any]) -> Callable[[Handler[A]], Handler[A]]:
-    """Marks the function of a command that Node answers, or has to prepare for another actor. It gets the checked
-    arguments, and returns the messages to send, or raises `LocalError`."""
+    """Register a handler. It gets validated arguments, and returns the messages to send or raises `LocalError`."""
 
-    def register(function: Handler[A]) -> Handler[A]:
-        HANDLERS[command] = function
-        return function
+    def register(handler: Handler[A]) -> Handler[A]:
+        HANDLERS[command] = handler
+        return handler
 
     return register
 
 
-def dispatch(task: CommandContext) -> list[Message]:
-    """Raises `LocalError`."""
-    command = find(task.request.command, task.request.arguments)
-    task = replace(task, request=replace(task.request, arguments=validate_arguments(command, task.request.arguments)))
+def dispatch(context: CommandContext) -> list[Message]:
+    """Validate the arguments, and run the command's handler or forward the request. Raises `LocalError`."""
+    command = find(context.request.command, context.request.arguments)
+    context = replace(
+        context, request=replace(context.request, arguments=validate_arguments(command, context.request.arguments))
+    )
     if command in HANDLERS:
-        return HANDLERS[command](task, task.request.arguments)
+        return HANDLERS[command](context, context.request.arguments)
     if command.actor == "host":
-        return task.reloading.switch(task.request, task.now)
+        return context.reloading.apply_override(context.request, context.now)
     if command.actor in _ACTORS_OF_MESH:
-        return task.to_mesh(_ACTORS_OF_MESH[command.actor])
+        return context.to_mesh(_ACTORS_OF_MESH[command.actor])
     raise LocalError("unknown-command", f"only the control socket answers {command.name}")
 
 
 @handles(NEW_MESH)
-def _create_mesh(task: CommandContext, arguments: NewMeshRequest) -> list[Message]:
-    if task.factory.config.is_client:
+def _create_mesh(context: CommandContext, arguments: NewMeshRequest) -> list[Message]:
+    if context.factory.config.is_client:
         message = "this node is a client, so others could not connect to it to join its mesh"
         raise LocalError("client-founds", message, "create the mesh on a peer, then join it from this node")
-    assert task.factory.keys is not None, "requests wait until the state folder is read"
-    task.meshes.create(arguments["name"], task.factory.keys, task.request.ticket)
+    assert context.factory.keys is not None, "requests wait until the state folder is read"
+    context.meshes.create(arguments["name"], context.factory.keys, context.request.ticket)
     return []
 
 
 @handles(JOIN_MESH)
-def _join_mesh(task: CommandContext, arguments: JoinMeshRequest) -> list[Message]:
+def _join_mesh(context: CommandContext, arguments: JoinMeshRequest) -> list[Message]:
     token = read_token(arguments["token"], arguments.get("given_at", ""))
-    entry = task.meshes.get(token.mesh)
-    if entry is not None and (entry.is_ending or entry.is_joining_unasked):
-        task.defer(task.request)
+    entry = context.meshes.get(token.mesh)
+    if entry is not None and (entry.is_ending or entry.is_configured_join):
+        context.defer(context.request)
     elif entry is not None and entry.progress is MeshProgress.HAS_WORKED:
-        return task.to_mesh(mesh=token.mesh)
+        return context.to_mesh(mesh=token.mesh)
     else:
-        task.meshes.join(token, task.request.ticket)
+        context.meshes.join(token, context.request.ticket)
     return []
 
 
 @handles(LEAVE_MESH)
-def _leave_mesh(task: CommandContext, arguments: InMesh) -> list[Message]:
-    """The answer is sent after the actors have ended, when the mesh is deleted."""
-    entry = task.meshes.find_running(arguments["mesh"])
-    entry.add_request(task.request.ticket)
-    task.configured_join.leaving(entry.stored.id)
-    task.supervisor.tell((ActorKind.MESH, entry.stored.id), task.request)
+def _leave_mesh(context: CommandContext, arguments: InMesh) -> list[Message]:
+    """The reply is sent later, when the mesh's actors have stopped and its state is deleted."""
+    entry = context.meshes.find_running(arguments["mesh"])
+    entry.add_request(context.request.ticket)
+    context.configured_join.on_leave_requested(entry.stored.id)
+    context.supervisor.tell((ActorKind.MESH, entry.stored.id), context.request)
     return []
 
 
 @handles(RULES_APPLY)
-def _apply_rules(task: CommandContext, arguments: ApplyRulesRequest) -> list[Message]:
-    """The rules may name other meshes, which the actors of one mesh do not know."""
-    return task.to_mesh(meshes=task.meshes.names())
+def _apply_rules(context: CommandContext, arguments: ApplyRulesRequest) -> list[Message]:
+    """Access rules may name other meshes, which the actors of one mesh do not know."""
+    return context.to_mesh(meshes=context.meshes.names())
 
 
 @handles(DEVICE_HOST)
-def _device_host(task: CommandContext, arguments: InMesh) -> list[Message]:
-    mesh = task.meshes.find_running(arguments["mesh"]).stored
-    host = read_peer_host(task.factory.config, mesh, task.devices.host_for(mesh).forwards_ipv6)
-    return [m.Reply(task.request.ticket, host)]
+def _device_host(context: CommandContext, arguments: InMesh) -> list[Message]:
+    mesh = context.meshes.find_running(arguments["mesh"]).stored
+    host = read_peer_host(context.factory.config, mesh, context.devices.services(mesh).forwards_ipv6)
+    return [m.Reply(context.request.ticket, host)]
 
 
 @handles(RENEW_DEVICE)
 @handles(ADD_DEVICE)
-def _add_device(task: CommandContext, arguments: AddDeviceRequest) -> list[Message]:
-    mesh = task.meshes.find_running(arguments["mesh"]).stored
-    task.devices.check(mesh, arguments.get("exit", False))
-    return task.to_mesh()
+def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Message]:
+    mesh = context.meshes.find_running(arguments["mesh"]).stored
+    context.devices.check(mesh, arguments.get("exit", False))
+    return context.to_mesh()
 
 
-def _change_names(task: CommandContext, arguments: InMesh) -> list[Message]:
-    config = task.factory.config
-    return task.to_mesh(zone=config.dns_zone, mesh_zones=mesh_zones(config, task.meshes.names()))
+def _change_names(context: CommandContext, arguments: InMesh) -> list[Message]:
+    config = context.factory.config
+    return context.to_mesh(zone=config.dns_zone, mesh_zones=mesh_zones(config, context.meshes.names()))
 
 
 HANDLERS.update(dict.fromkeys((names.ADD_NAME, names.FORWARD_DOMAIN, names.REMOVE_NAME), _change_names))
 
 
 @handles(names.ACCEPT_DOMAIN)
-def _accept_domain(task: CommandContext, arguments: names.AcceptDomainRequest) -> list[Message]:
-    mesh = task.meshes.find_running(arguments["mesh"]).stored.id
-    return task.reloading.accept(task.request.ticket, checked_domain(arguments["domain"]), mesh, task.now)
+def _accept_domain(context: CommandContext, arguments: names.AcceptDomainRequest) -> list[Message]:
+    mesh = context.meshes.find_running(arguments["mesh"]).stored.id
+    return context.reloading.accept(context.request.ticket, checked_domain(arguments["domain"]), mesh, context.now)
 
 
 @handles(names.DECLINE_DOMAIN)
-def _decline_domain(task: CommandContext, arguments: names.DomainArguments) -> list[Message]:
-    return task.reloading.decline(task.request.ticket, checked_domain(arguments["domain"]), task.now)
+def _decline_domain(context: CommandContext, arguments: names.DomainArguments) -> list[Message]:
+    return context.reloading.decline(context.request.ticket, checked_domain(arguments["domain"]), context.now)
 
 
 @handles(RELOAD)
-def _reload(task: CommandContext, arguments: NoArguments) -> list[Message]:
-    return task.reloading.reload(task.request.ticket, task.now)
+def _reload(context: CommandContext, arguments: NoArguments) -> list[Message]:
+    return context.reloading.reload(context.request.ticket, context.now)
 
 
 @handles(BACKUP)
-def _back_up(task: CommandContext, arguments: NoArguments) -> list[Message]:
-    return task.to_store(m.TakeBackup(task.request.ticket))
+def _back_up(context: CommandContext, arguments: NoArguments) -> list[Message]:
+    return context.to_store(m.TakeBackup(context.request.ticket))
 
 
 @handles(BACKUP_WRITTEN)
-def _note_backup(task: CommandContext, arguments: BackupWrittenRequest) -> list[Message]:
-    known = tuple(mesh for mesh in arguments.get("meshes", ()) if mesh in task.meshes)
-    return task.to_store(m.NoteBackup(task.request.ticket, known))
+def _note_backup(context: CommandContext, arguments: BackupWrittenRequest) -> list[Message]:
+    known = tuple(mesh for mesh in arguments.get("meshes", ()) if mesh in context.meshes)
+    return context.to_store(m.NoteBackup(context.request.ticket, known))
 
 
 @handles(ROOT_EXPORTED)
-def _note_export(task: CommandContext, arguments: InMesh) -> list[Message]:
-    return task.to_store(m.NoteExport(task.request.ticket, task.meshes.find_running(arguments["mesh"]).stored.id))
+def _note_export(context: CommandContext, arguments: InMesh) -> list[Message]:
+    return context.to_store(
+        m.NoteExport(context.request.ticket, context.meshes.find_running(arguments["mesh"]).stored.id)
+    )

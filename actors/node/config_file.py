@@ -6,6 +6,7 @@ import os
 from collections.abc import Mapping
 from pathlib import Path
 
+from actors.node.node_name import delete_superseded_name
 from actors.node.overrides import with_overrides
 from smeg.config.configuration import Config
 from smeg.config.variables import misspelt_variable_warnings
@@ -19,13 +20,14 @@ from smeg.replacing import replace
 
 
 def read_config(path: Path | None, state_dir: Path | None = None, environ: Mapping[str, str] = os.environ) -> Config:
-    """The configuration from the variables, a file and the defaults. `state_dir` overrides them all. Raises
-    `LocalError` with every mistake."""
+    """The configuration from the environment, a file and the defaults, without runtime overrides. `state_dir` takes
+    precedence. Raises `LocalError` with every mistake."""
     source = config_source(path, state_dir, environ)
-    return _with_state_folder(source, source.read() if path is not None else ConfigText())
+    return _parse(source, source.read() if path is not None else ConfigText())
 
 
-def _with_state_folder(source: ConfigSource, found: ConfigText) -> Config:
+def _parse(source: ConfigSource, found: ConfigText) -> Config:
+    """Parse the text, locate the state folder, and use the node name that a restored backup has left there."""
     config = source.parse(found)
     folder = state_folder(config.state_dir)
     if name := read_name(folder):
@@ -34,7 +36,7 @@ def _with_state_folder(source: ConfigSource, found: ConfigText) -> Config:
 
 
 class ConfigFile:
-    """The file that the user named, or else the usual one as soon as it exists."""
+    """The file given with `--config`, or else the default file as soon as it exists."""
 
     def __init__(
         self, named: Path | None, state_dir: Path | None = None, environ: Mapping[str, str] = os.environ
@@ -42,17 +44,19 @@ class ConfigFile:
         """`state_dir` overrides the value in the file."""
         self.environ = environ
         self.source = config_source(named, state_dir, self.environ)
-        self._found = ConfigText()
+        self._text = ConfigText()
 
     def read(self) -> Config:
-        """The configuration from the file, or the defaults if there is none. Raises `LocalError`."""
-        self._found = self.source.read()
-        return with_overrides(_with_state_folder(self.source, self._found))
+        """Load the file, or the defaults if there is none, and reconcile the runtime overrides. Raises `LocalError`."""
+        self._text = self.source.read()
+        config = _parse(self.source, self._text)
+        delete_superseded_name(config)
+        return with_overrides(config)
 
     def read_again(self) -> Config:
-        """The configuration from the file. Raises `LocalError`, also if there is still no file (`no-configuration`)."""
+        """Like `read`, but a missing file is an error (`no-configuration`)."""
         config = self.read()
-        if not self._found.path:
+        if not self._text.path:
             default = self.source.default_files[0]
             hint = f"write one with `smeg-cli config init --output {default}`, then `smeg-cli reload`"
             raise LocalError("no-configuration", f"there is no configuration file: {default} does not exist", hint)
@@ -60,7 +64,7 @@ class ConfigFile:
 
     def check(self) -> list[str]:
         """Raises `LocalError` for mistakes. Returns remarks on settings that are valid, but may be unintended."""
-        # A daemon that runs needs neither.
+        # Imported late, because a running daemon needs neither module.
         from smeg.config.lint import lint
         from smeg.edges.serving.known_meshes import known_meshes
 

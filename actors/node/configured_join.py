@@ -1,10 +1,10 @@
-"""Joins the mesh of the token in `tokenFile` or `SMEG_TOKEN`. This is a part of `Node`.
+"""Joins a mesh automatically, with the invitation token in `tokenFile` or `SMEG_TOKEN`.
 
-Whenever this node is not in that mesh, it tries to join as `smeg-cli join-mesh` does, and `status` says why it is no
-member yet. It never gives up: the file, the network and the other members may all come later.
+While this node is not in that mesh, it tries to join as `smeg-cli join-mesh` does, and `status` shows the last failure.
+It retries forever with backoff, because the file, the network and the other members may all appear later.
 
-After `leave-mesh` or an eviction it stays out, whatever token of that mesh it finds, until a command joins it again. A
-membership that ends in any other way is replaced by a new one.
+After `leave-mesh` or an eviction, a marker on disk prevents rejoining until the user joins by command. If the
+membership ends in any other way, the node rejoins.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from smeg.text_decoding import decode
 
 READ_INTERVAL_SECONDS = 1.0
 MEMBER_READ_INTERVAL_SECONDS = 60.0
-"""A member reads the file, too: it may get the token of another mesh."""
+"""A member polls the file too, because it may get the token of another mesh."""
 LONGEST_SILENT_WAIT_SECONDS = 10.0
 """The longest wait after an attempt that nobody has answered."""
 LONGEST_WAIT_SECONDS = 120.0
@@ -38,10 +38,10 @@ class ConfiguredJoin:
         self._runtime = runtime
         self._factory = factory
         self._meshes = meshes
-        self._stays_out: set[str] = set()
+        self._no_rejoin: set[str] = set()
         self._read_at = 0.0
         self._read_from: Config | None = None
-        """The setting at the last reading. After a reload with another one, the token is read at once."""
+        """The configuration at the last read. After a reload, the token is read again at once."""
         self._token: Token | None = None
         self._failure: Problem | None = None
         """Why there is no token, or why the last attempt with it has failed."""
@@ -52,38 +52,38 @@ class ConfiguredJoin:
 
     @property
     def _source(self) -> str:
-        """The place of the token, for people. Empty if none is configured."""
+        """The name of the token's variable or file, for messages. Empty if none is configured."""
         config = self._factory.config
         return TOKEN_VARIABLE if config.token is not None else config.token_file
 
     def has_unexpired_token(self) -> bool:
         """Whether a daemon with new keys would have a token to join with."""
         token = self._token
-        return token is not None and token.mesh not in self._stays_out and self._runtime.wall() < token.invite.deadline
+        return token is not None and token.mesh not in self._no_rejoin and self._runtime.wall() < token.invite.deadline
 
-    # The meshes to stay out of.
+    # The markers that prevent rejoining.
 
-    def begin(self) -> None:
-        """The state folder can be read now. Raises `LocalError`."""
+    def load_markers(self) -> None:
+        """Call this once the state folder is open. Raises `LocalError`."""
         if (no_rejoin_markers := self._factory.environment.no_rejoin_markers) is not None:
-            self._stays_out = no_rejoin_markers.read()
+            self._no_rejoin = no_rejoin_markers.read()
 
-    def leaving(self, mesh: str) -> None:
-        """A user leaves this mesh. A token that is only configured afterwards shows a change of mind."""
+    def on_leave_requested(self, mesh: str) -> None:
+        """Without a configured token, no marker is set: configuring one later shows that the user wants to rejoin."""
         if self._source:
-            self._mark(mesh, True)
+            self._set_marker(mesh, stays_out=True)
 
-    def ended(self, mesh: str, problem: Problem | None) -> None:
+    def on_mesh_ended(self, mesh: str, problem: Problem | None) -> None:
         if problem is not None and problem.code == "evicted":
-            self._mark(mesh, True)
+            self._set_marker(mesh, stays_out=True)
 
-    def entered(self, mesh: str) -> None:
-        self._mark(mesh, False)
+    def on_mesh_started(self, mesh: str) -> None:
+        self._set_marker(mesh, stays_out=False)
 
-    def _mark(self, mesh: str, stays_out: bool) -> None:
-        if stays_out == (mesh in self._stays_out):
+    def _set_marker(self, mesh: str, stays_out: bool) -> None:
+        if stays_out == (mesh in self._no_rejoin):
             return
-        self._stays_out ^= {mesh}
+        self._no_rejoin ^= {mesh}
         try:
             if (no_rejoin_markers := self._factory.environment.no_rejoin_markers) is not None:
                 no_rejoin_markers.save(mesh, stays_out)
@@ -99,13 +99,13 @@ class ConfiguredJoin:
         self._check_attempt(schedule.now)
         self._read_if_due(schedule)
         token = self._token
-        if token is None or token.mesh in self._meshes or token.mesh in self._stays_out:
+        if token is None or token.mesh in self._meshes or token.mesh in self._no_rejoin:
             return
         if self._attempt is None and schedule.is_due(self._attempt_at):
             try:
                 self._attempt = self._meshes.join(token)
             except LocalError as error:
-                self._failed(error.problem, schedule.now)
+                self._schedule_retry(error.problem, schedule.now)
                 schedule.wake_at(self._attempt_at)
 
     def _check_attempt(self, now: float) -> None:
@@ -118,11 +118,11 @@ class ConfiguredJoin:
         elif self._meshes.get(attempt.stored.id) is not attempt:
             self._attempt = None
             if attempt.token == self._token:
-                self._failed(attempt.problem or attempt.interrupted, now)
+                self._schedule_retry(attempt.problem or attempt.interrupted, now)
 
-    def _failed(self, problem: Problem, now: float) -> None:
+    def _schedule_retry(self, problem: Problem, now: float) -> None:
         if self._backoff is None:
-            # The machines of a fleet start at the same moment, and should not all try again at the same one.
+            # The machines of a fleet start at the same moment, and the jitter keeps them from retrying in step.
             random = self._runtime.random("configured-join")
             self._backoff = Backoff(random, 1.0, LONGEST_WAIT_SECONDS, calm=10 * LONGEST_WAIT_SECONDS)
         wait = self._backoff.failed(now)
@@ -132,7 +132,7 @@ class ConfiguredJoin:
 
     def _read_if_due(self, schedule: Schedule) -> None:
         config = self._factory.config
-        interval = READ_INTERVAL_SECONDS if self._is_wanted() else MEMBER_READ_INTERVAL_SECONDS
+        interval = READ_INTERVAL_SECONDS if self._needs_join() else MEMBER_READ_INTERVAL_SECONDS
         if self._read_from is config and (config.token is not None or not schedule.is_due(self._read_at + interval)):
             return
         self._read_from, self._read_at = config, schedule.now
@@ -151,16 +151,16 @@ class ConfiguredJoin:
         if config.token is None:
             schedule.wake_at(self._read_at + interval)
 
-    def _is_wanted(self) -> bool:
-        """Whether this node is not in the mesh of the token. Without a token, whether it is in no mesh."""
+    def _needs_join(self) -> bool:
+        """Whether this node is not in the mesh of the token or, while the token is unreadable, in no mesh."""
         memberships = [mesh for mesh, entry in self._meshes.items() if entry.is_member]
         return bool(self._source) and (not memberships if self._token is None else self._token.mesh not in memberships)
 
     def problems(self) -> list[Problem]:
-        if not self._is_wanted():
+        if not self._needs_join():
             return []
         token, source, failure = self._token, self._source, self._failure
-        if token is not None and token.mesh in self._stays_out:
+        if token is not None and token.mesh in self._no_rejoin:
             message = f"this node has left {token.name} or was evicted, so it does not join again with {source}"
             return [STAYS_OUT.problem(message)]
         message = f"this node has not joined {'a mesh' if token is None else token.name} with {source} yet"

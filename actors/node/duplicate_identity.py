@@ -1,8 +1,8 @@
-"""Acts on what `smeg/local/identity/duplicate_identity.py` finds. This is a part of `Node`.
+"""Pauses this daemon while an older daemon with the same keys is running, as on a cloned machine.
 
-While an earlier daemon with the same keys answers, all meshes of this daemon are paused: they have no interface and
-publish nothing, and their state stays on disk. After a minute, a daemon with a configured token sets that state aside
-and ends. `actors/program.py` starts it again, and it joins with new keys.
+`DuplicateDetector` finds the other daemon. Paused meshes have no interface and publish nothing, and their state stays
+on disk. After a minute, a daemon with a configured token and without admin keys moves its state aside and exits.
+`actors/program.py` starts it again, and it joins with new keys.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ from smeg.problems.members import SECOND_DAEMON
 from smeg.schedule import Schedule
 
 NEW_MEMBER_AFTER = 60.0
-"""Seconds for which the twin has to go on answering before this daemon becomes a new member."""
+"""Seconds for which the other daemon must keep answering before this daemon becomes a new member."""
 SET_ASIDE_RETRY = 5.0
-"""Seconds until the Store is asked again."""
+"""Seconds until `SetStateAside` is repeated."""
 
 
 class DuplicateIdentityHandler:
@@ -35,28 +35,28 @@ class DuplicateIdentityHandler:
         self._supervisor = supervisor
         self._meshes = meshes
         self._configured_join = configured_join
-        self._twins = DuplicateDetector(keys, runtime.random("twins"), runtime.now())
+        self._detector = DuplicateDetector(keys, runtime.random("twins"), runtime.now())
         self._has_disconnected = False
         self._set_aside_at = 0.0
 
     def handle(self, message: Message, now: float) -> list[Message]:
         match message:
             case m.DuplicateCheckContacts():
-                self._twins.set_reflectors(message)
+                self._detector.set_reflectors(message)
             case m.LinkRestored(mesh):
-                self._twins.link_restored(mesh)
+                self._detector.link_restored(mesh)
             case m.MeshStopped(mesh):
-                self._twins.mesh_stopped(mesh)
+                self._detector.mesh_stopped(mesh)
             case m.Received():
                 try:
-                    return self._twins.receive(message, now)
+                    return self._detector.receive(message, now)
                 except RemoteError as error:
                     self._runtime.log("debug", "greeting dropped", problem=str(error.problem))
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        out = self._twins.act(schedule)
-        pause, meshes = self._twins.pause, self._meshes
+        out = self._detector.act(schedule)
+        pause, meshes = self._detector.pause, self._meshes
         if pause is None:
             if meshes.pause_reason is not None:
                 self._runtime.log("info", "the other daemon no longer answers, so this daemon resumes")
@@ -69,24 +69,24 @@ class DuplicateIdentityHandler:
         if any(entry.phase is not MeshPhase.PAUSED for entry in meshes.values()):
             return out
         if not self._has_disconnected:
-            # Members would go on using their connections with this daemon for what they send to the node.
+            # Restart Gossip to close its connections, or members would keep sending this node's messages here.
             self._has_disconnected = True
-            self._supervisor.replace((ActorKind.GOSSIP, ""), schedule.now)
+            self._supervisor.retire((ActorKind.GOSSIP, ""), schedule.now)
         has_lasted = pause.answered_at >= pause.since + NEW_MEMBER_AFTER
         if has_lasted and self._may_become_new_member() and schedule.is_due(self._set_aside_at):
             self._set_aside_at = schedule.now + SET_ASIDE_RETRY
             out.append(m.SetStateAside())
         return out
 
-    def _has_authority(self) -> bool:
+    def _has_admin_keys(self) -> bool:
         stored = (entry.stored for entry in self._meshes.values())
         return any(each.admin_seed is not None or each.root_seed is not None for each in stored)
 
     def _may_become_new_member(self) -> bool:
-        return self._configured_join.has_unexpired_token() and not self._has_authority()
+        return self._configured_join.has_unexpired_token() and not self._has_admin_keys()
 
     def problems(self) -> list[Problem]:
-        return [] if self._twins.pause is None else [self._problem(self._twins.pause)]
+        return [] if self._detector.pause is None else [self._problem(self._detector.pause)]
 
     def _problem(self, pause: Pause) -> Problem:
         mesh = self._meshes.names().get(pause.mesh, pause.mesh)
@@ -96,4 +96,4 @@ class DuplicateIdentityHandler:
         )
         if self._may_become_new_member():
             return SECOND_DAEMON.problem(message, "joins")
-        return SECOND_DAEMON.problem(message, "admin" if self._has_authority() else "waits")
+        return SECOND_DAEMON.problem(message, "admin" if self._has_admin_keys() else "waits")

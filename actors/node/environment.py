@@ -1,7 +1,6 @@
-"""The parts that differ between the daemon and the simulator: everything that touches the world.
+"""Declares the dependencies that are injected into the Node actor: everything that does I/O.
 
-`actors/daemon.py` makes the environment of the daemon, and `scenarios/simulated/simulation.py` that of a simulated
-host.
+`actors/daemon.py` builds the real environment, and `scenarios/simulated/simulation.py` that of a simulated host.
 """
 
 from __future__ import annotations
@@ -26,7 +25,6 @@ from smeg.membership.document_store import DocumentStore
 from smeg.paths.agreements.ml_kem import INSTALLED, MlKem
 
 MakeIoActor = Callable[[Keys], Actor]
-"""Makes an actor that touches the outside world."""
 
 
 class OptionalActor(Struct, frozen=True):
@@ -34,11 +32,11 @@ class OptionalActor(Struct, frozen=True):
 
     make: MakeIoActor
     depends_on: tuple[object, ...] = ()
-    """The values from the configuration that it is made with. A reload that changes one replaces the actor."""
+    """The configuration values that the actor is created with. A reload that changes one restarts the actor."""
 
 
 class ActorForDevices(OptionalActor, frozen=True, kw_only=True):
-    """An optional actor that runs only while this node has devices. Both functions raise `LocalError`."""
+    """An optional actor that runs only while this node serves devices. Both functions raise `LocalError`."""
 
     load_code: Callable[[], None]
     check_interface: Callable[[str], None]
@@ -46,10 +44,10 @@ class ActorForDevices(OptionalActor, frozen=True, kw_only=True):
 
 
 class ResolvedFallbackActor(OptionalActor, frozen=True, kw_only=True):
-    """An optional actor that runs only while the DNS actor reports `ResolvedAvoided`."""
+    """An optional actor that runs only while the DNS actor cannot use systemd-resolved (`ResolvedAvoided`)."""
 
     has_leftovers: bool
-    """Whether it ran in an earlier daemon. Then it also runs until the first report, and cleans up when it ends."""
+    """Whether it ran in an earlier daemon. Then it also runs until the first report, to clean up when it stops."""
 
 
 def new_document_store(mesh: str) -> DocumentStore:
@@ -64,7 +62,7 @@ class ActorEnvironment(Struct, frozen=True):
     open_backend: OpenBackend
     underlay: Callable[[], Underlay]
     verifier: Callable[[], Verifier] = Verifier
-    """Makes a verifier for each actor that verifies documents. In the simulator, all nodes share one."""
+    """Creates a signature verifier for an actor. In the simulator, all nodes share one."""
     document_store: Callable[[str], DocumentStore] = new_document_store
     """Makes the first ledger of a mesh from the mesh id. In the simulator, it has what all nodes of the mesh know."""
     device: type[WireGuardDeviceActor] = WireGuardDeviceActor
@@ -72,23 +70,23 @@ class ActorEnvironment(Struct, frozen=True):
     handshake_interval: float = 0.0
     """Seconds between two polls of WireGuard. 0 for a backend without handshakes."""
     fast_detection: bool = True
-    """Whether members watch each other by heartbeats. This is only off in simulations, and then for all nodes."""
+    """Whether members monitor each other by heartbeats. This is only off in simulations, and then for all nodes."""
     protocol: int = VERSION
-    """The version of gossip that this node's records name. Only simulations of older releases set another."""
+    """The gossip protocol version to publish. Only simulations of older releases set another."""
     routed: Callable[[], Collection[IPv4Network]] = tuple
     """Returns the IPv4 networks that this host reaches, and that a new mesh therefore avoids."""
     ml_kem: MlKem | None = INSTALLED
     """For preshared keys. None if the installed `cryptography` has no ML-KEM."""
     notify_ready: Callable[[Collection[str]], None] = lambda interfaces: None
-    """Tells the service manager that the daemon works, as soon as these interfaces have their addresses."""
+    """Reports readiness to the service manager as soon as these interfaces have their addresses."""
     remove_later: Callable[[], None] = lambda: None
-    """Removes the interfaces that an ending daemon leaves, after a while and unless another daemon runs by then."""
+    """Schedules the removal of the interfaces that an exiting daemon leaves, unless a successor adopts them."""
     read_config: Callable[[], Config] | None = None
     """Reads the configuration file again. Raises `LocalError`."""
     for_config: Callable[[Config], ActorEnvironment] | None = None
-    """Makes the environment for a changed configuration, and applies its settings for the log. Raises `LocalError`.
-    None in the simulator, whose configuration never changes."""
+    """Builds the environment for a changed configuration, and reconfigures logging. Raises `LocalError`. None in the
+    simulator, whose configuration never changes."""
     no_rejoin_markers: NoRejoinMarkers | None = None
     """The meshes that a configured token must not join again. None in the simulator."""
     check_exit_use: Callable[[], None] = lambda: None
-    """Raises `LocalError` if this host cannot begin to use an exit."""
+    """Raises `LocalError` if this host cannot use an exit node, because another VPN carries its traffic."""

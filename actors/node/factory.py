@@ -1,7 +1,4 @@
-"""Makes the actors of a daemon and of its meshes from the configuration. `Node` starts and stops them.
-
-After a reload, the Mesh and WireGuard device actors get their new values by the messages that are made here.
-"""
+"""Constructs the actors from the configuration, and the messages that update them after a reload."""
 
 from __future__ import annotations
 
@@ -40,7 +37,7 @@ from smeg.routing.core import RoutingTable
 
 
 class ActorFactory:
-    """`Node` fills in the attributes as it learns them."""
+    """The Node actor sets the public attributes as it learns their values."""
 
     def __init__(self, runtime: Runtime, environment: ActorEnvironment) -> None:
         self._runtime = runtime
@@ -50,7 +47,7 @@ class ActorFactory:
         self.gossip: m.GossipReady | None = None
         """The port and addresses of the Gossip actor. None until that actor has started."""
         self.seen: tuple[str, ...] = ()
-        """The addresses at which other members see this host."""
+        """This host's addresses as other members observe them."""
 
     @property
     def config(self) -> Config:
@@ -85,7 +82,7 @@ class ActorFactory:
         return environment.optional[kind].make(self._keys)
 
     def make_cores(self, stored: StoredMesh, origin: Origin, token: Token | None) -> Iterator[Actor]:
-        """All actors of a mesh but its WireGuard device actor."""
+        """All actors of a mesh except its WireGuard device actor. These do no I/O."""
         runtime, mesh = self._runtime, stored.id
         yield self._paths(mesh)
         yield MembershipActor(runtime, mesh, self._membership(stored, origin))
@@ -95,11 +92,11 @@ class ActorFactory:
     def make_device(
         self, stored: StoredMesh, ports: tuple[int, ...], origin: Origin = Origin.RESUMED
     ) -> WireGuardDeviceActor:
-        """`ports`: the UDP ports to try in turn."""
+        """The actor for the mesh's WireGuard interface. `ports`: the UDP ports to try in turn."""
         environment = self.environment
         configured = self.interface_configured(stored)
         spec = InterfaceSpec(stored.interface, stored.wireguard, stored.listen_port, self.config.mtu)
-        # A new member needs its address when the command returns, and nobody knows its key before the join.
+        # A new member does not wait for its firewall: the join must return with an address, and nobody knows its key.
         awaits_guard = origin is Origin.RESUMED and ActorKind.HOST in environment.optional
         device = InterfaceSettings(
             ports, configured, environment.handshake_interval, stored.former, stored.worked, awaits_guard
@@ -162,15 +159,17 @@ class ActorFactory:
 
     def _mesh_settings(self, stored: StoredMesh) -> MeshSettings:
         config = self.config
-        here = config.for_mesh(stored.id, stored.name)
-        asks_peers = config.ip_discovery == "peers" and not config.public_endpoint
-        found = tuple(PublicEndpoint(each) for each in (*(self.seen if asks_peers else ()), *self._gossip.addresses))
+        mesh_config = config.for_mesh(stored.id, stored.name)
+        discovers_address = config.ip_discovery == "peers" and not config.public_endpoint
+        found = tuple(
+            PublicEndpoint(each) for each in (*(self.seen if discovers_address else ()), *self._gossip.addresses)
+        )
         public = config.public_endpoint or found
         gossip = tuple(Endpoint(each.host, each.port or self._gossip.port) for each in public)
         configured = [each.host for each in config.public_endpoint]
         lan = lan_addresses(configured, self._gossip.addresses, config.gossip_address)
-        # Either no other member has said where it sees this host, or the router may still open ports.
-        provisional = (asks_peers and not self.seen) or config.port_mapping
+        # The endpoints may still change: no member has observed this host's address yet, or a port mapping may come.
+        provisional = (discovers_address and not self.seen) or config.port_mapping
         role = RoleSetting.METERED if config.metered else RoleSetting(config.role)
         return MeshSettings(
             config.name,
@@ -178,8 +177,8 @@ class ActorFactory:
             gossip,
             config.keep_alive_wg,
             provisional,
-            here.alias,
-            here.services,
+            mesh_config.alias,
+            mesh_config.services,
             self.environment.protocol,
             config.routes.forwards_for_others,
             tuple(Endpoint(host, self._gossip.port) for host in lan),
@@ -187,6 +186,8 @@ class ActorFactory:
 
 
 def host_settings(config: Config) -> HostSettings:
-    switch, shared = config.exit_in_force, config.shared_in_force
+    exit_setting, shared = config.exit_in_force, config.shared_in_force
     opens_firewalls = config.packet_filter == "manage"
-    return HostSettings(config.routes, switch, shared, Mode(config.forwarding), opens_firewalls, config.container_dns)
+    return HostSettings(
+        config.routes, exit_setting, shared, Mode(config.forwarding), opens_firewalls, config.container_dns
+    )

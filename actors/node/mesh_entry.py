@@ -1,7 +1,7 @@
-"""The entry of `Node` for one mesh, with the states of its life. `meshes.py` reports events and does the work.
+"""Defines the lifecycle of one mesh on this node as a state machine. `meshes.py` feeds it events and does the work.
 
-A mesh has two states. `MeshProgress` says how far it has ever come, and only goes forward. `MeshPhase` says what its
-actors do now, and changes only by a row of `_NEXT_PHASE`. An event for which a phase has no row is ignored.
+`MeshProgress` says how far the mesh has ever come, and only goes forward. `MeshPhase` says what its actors do now, and
+changes only by the transition table `_NEXT_PHASE`. An event without a transition is ignored.
 """
 
 from __future__ import annotations
@@ -25,32 +25,31 @@ class MeshProgress(Enum):
     FOUNDING = auto()
     JOINING = auto()
     SAVED = auto()
-    """The mesh was read from disk, and has not worked in this daemon yet."""
+    """The mesh was read from disk, and has not been up in this daemon yet."""
     HAS_WORKED = auto()
 
 
 class MeshPhase(Enum):
     RUNNING = auto()
     RESTARTING = auto()
-    """Its actors are stopping, or the wait after a failure is not over."""
+    """The actors are stopping, or the backoff after a failure is running."""
     LOADING = auto()
-    """The Store reads it from disk."""
+    """The Store actor reads the mesh from disk."""
     PAUSING = auto()
-    """This daemon gives way to another with its keys (`duplicate_identity.py`). The interface and the actors are
-    ending."""
+    """Another daemon has the same keys (`duplicate_identity.py`), so the interface and the actors are stopping."""
     PAUSED_LOADING = auto()
     PAUSED_UNREADABLE = auto()
     PAUSED = auto()
     STOPPING = auto()
-    """It has ended. Its interface is being removed, and its actors are stopping."""
+    """The membership has ended. The interface is being removed, and the actors are stopping."""
     DELETING = auto()
-    """The Store deletes it from disk."""
+    """The Store actor deletes the mesh from disk."""
 
 
 class MeshEvent(Enum):
     RESTART = auto()
     ACTORS_ENDED = auto()
-    """This comes only when the wait before a restart is over, too."""
+    """All actors have stopped, and any restart backoff is over."""
     LOADED = auto()
     LOAD_FAILED = auto()
     PAUSE = auto()
@@ -70,7 +69,7 @@ _NEXT_PHASE = {
     (MeshPhase.PAUSED_UNREADABLE, MeshEvent.ACTORS_ENDED): MeshPhase.PAUSED_LOADING,
     (MeshPhase.PAUSED_LOADING, MeshEvent.LOADED): MeshPhase.PAUSED,
     (MeshPhase.PAUSED, MeshEvent.RESUME): MeshPhase.RUNNING,
-    # A failed write looks like a failed read, so the mesh may arrive after all.
+    # `DiskFailed` also reports failed writes, so the load may still succeed after LOAD_FAILED.
     (MeshPhase.RESTARTING, MeshEvent.LOADED): MeshPhase.RUNNING,
     (MeshPhase.PAUSED_UNREADABLE, MeshEvent.LOADED): MeshPhase.PAUSED,
     **{(phase, MeshEvent.END): MeshPhase.STOPPING for phase in MeshPhase if phase not in _ENDING},
@@ -87,12 +86,12 @@ class MeshEntry(Struct):
     progress: MeshProgress
     token: Token | None = None
     request_ids: list[int] = field(default_factory=list)
-    """The requests to create, join or leave the mesh. They are answered when it works, or when it is gone."""
+    """The pending requests to create, join or leave the mesh. They are answered when it is up, or deleted."""
     phase: MeshPhase = MeshPhase.RUNNING
     deadline: float = 0.0
     """While `is_waiting`, the earliest time to read the mesh again. Otherwise, when to give up on stopping actors."""
     is_ephemeral: bool = False
-    had_extra_device: bool = False
+    started_cleanup_actor: bool = False
     """Whether a WireGuard device actor was started only to remove the interface."""
     port: int = 0
     """The UDP port of its interface, or the one that the interface will try first. 0 if there is none yet."""
@@ -102,7 +101,7 @@ class MeshEntry(Struct):
     """The same reason, if the Store has to save it for `status`."""
 
     def advance(self, event: MeshEvent) -> bool:
-        """Returns whether the event has an effect in the present phase."""
+        """Take the transition for `event`. Returns whether the current phase has one."""
         next_phase = _NEXT_PHASE.get((self.phase, event))
         self.phase = next_phase or self.phase
         return next_phase is not None
@@ -132,8 +131,8 @@ class MeshEntry(Struct):
         return self.origin is Origin.RESUMED and not self.is_ending
 
     @property
-    def is_joining_unasked(self) -> bool:
-        """Whether this is an attempt of `configured_join.py`."""
+    def is_configured_join(self) -> bool:
+        """Whether this is an automatic join with the configured token, for which no command waits."""
         return self.progress is MeshProgress.JOINING and not self.request_ids
 
     @property
@@ -148,11 +147,14 @@ class MeshEntry(Struct):
     def announcement(self) -> m.MeshAnnounced:
         """The state of the mesh, for `status`."""
         state = "joining" if self.progress is MeshProgress.JOINING else "starting"
-        state = "restarting" if self.is_restarting else state
-        return m.MeshAnnounced(self.stored.id, self.stored.name, "paused" if self.is_paused else state)
+        if self.is_paused:
+            state = "paused"
+        elif self.is_restarting:
+            state = "restarting"
+        return m.MeshAnnounced(self.stored.id, self.stored.name, state)
 
     def store_requests(self) -> list[Message]:
-        """The request to the Store whose answer ends this phase, if there is one."""
+        """The request to the Store actor whose reply ends this phase, if there is one."""
         if self.phase in _LOADING:
             return [m.LoadMesh(self.stored.id)]
         return [m.ForgetMesh(self.stored.id, self.ended)] if self.phase is MeshPhase.DELETING else []

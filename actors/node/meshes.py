@@ -1,9 +1,9 @@
-"""The life of each mesh on this node. This is a part of `Node`.
+"""Starts, restarts, pauses and deletes the meshes of this node, by the state machine in `mesh_entry.py`.
 
 A mesh is created, joined or read from disk, and its five actors are started together. If one of them fails, all five
-are stopped and started again from what is on disk. The interface stays meanwhile, and no other mesh notices. When a
-mesh ends, its interface is removed and its actors stop, and then the Store deletes it. A paused mesh has
-neither actors nor an interface, but stays on disk. `mesh_entry.py` has these states as a table.
+are restarted from the state on disk, while the interface stays up. When a membership ends, the interface is removed,
+the actors stop, and then the Store actor deletes the mesh. A paused mesh has neither actors nor an interface, but stays
+on disk.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ from math import inf
 
 from actors.node.factory import ActorFactory
 from actors.node.mesh_entry import MeshEntry, MeshEvent, MeshPhase, MeshProgress
-from actors.node.supervision import DAY, STOP_TIMEOUT, NodeProblems, Supervisor
+from actors.node.node_problems import NodeProblems
+from actors.node.supervision import DAY, STOP_TIMEOUT, Supervisor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.runtime import Runtime
 from actors.runtimes.wiring import ActorRegistry, Slot
@@ -39,8 +40,7 @@ PORTS_TRIED = 16
 LOAD_RETRY = 5.0
 """Seconds until a mesh that could not be read is read again."""
 END_SHOWN_FOR = 7 * DAY
-"""Seconds for which `status` shows that a mesh has ended, if the node is in other meshes. If it is in none, this is
-shown until it enters one."""
+"""Seconds for which `status` shows why a membership has ended. A node in no mesh shows it until it joins one."""
 
 
 class Meshes(dict[str, MeshEntry]):
@@ -110,7 +110,7 @@ class Meshes(dict[str, MeshEntry]):
         self.start(entry)
 
     def start(self, entry: MeshEntry) -> None:
-        entry.had_extra_device = False
+        entry.started_cleanup_actor = False
         self._start_device(entry)
         for actor in self._factory.make_cores(entry.stored, entry.origin, entry.token):
             self._supervisor.start(actor)
@@ -139,7 +139,7 @@ class Meshes(dict[str, MeshEntry]):
         return (*own, *free[:PORTS_TRIED]) or (0,)
 
     def started(self, started: m.MeshStarted) -> list[Message]:
-        """The mesh works. Answer the request that has created or joined it."""
+        """Mark the mesh as up, and answer the request that has created or joined it."""
         entry = self.get(started.mesh)
         if entry is None or entry.is_ending or entry.progress is MeshProgress.HAS_WORKED:
             return []
@@ -185,7 +185,9 @@ class Meshes(dict[str, MeshEntry]):
 
     def loaded(self, stored: StoredMesh) -> None:
         entry = self.get(stored.id)
-        if entry is None or not self._supervisor.have_ended(entry.slots) or not entry.advance(MeshEvent.LOADED):
+        if entry is None or not self._supervisor.have_ended(entry.slots):
+            return
+        if not entry.advance(MeshEvent.LOADED):
             return
         entry.stored = stored
         if entry.progress is not MeshProgress.HAS_WORKED:
@@ -201,7 +203,8 @@ class Meshes(dict[str, MeshEntry]):
         self.pause_reason = reason
         out: list[Message] = []
         for mesh, entry in self.items():
-            if entry.is_member and entry.advance(MeshEvent.PAUSE):
+            if entry.is_member:
+                entry.advance(MeshEvent.PAUSE)
                 entry.deadline = now + STOP_TIMEOUT
                 self._remove_interface(entry, entry.deadline)
                 self._supervisor.stop(entry.slots, entry.deadline)
@@ -222,21 +225,21 @@ class Meshes(dict[str, MeshEntry]):
         """End the mesh on this node. `problem` is None if the node has left it."""
         entry = self.get(mesh)
         # The `MeshStopped` that a pause causes comes back to Node, too.
-        if entry is None or (problem is None and entry.is_paused) or not entry.advance(MeshEvent.END):
+        if entry is None or (problem is None and entry.is_paused) or entry.is_ending:
             return
+        entry.advance(MeshEvent.END)
         entry.deadline = now + STOP_TIMEOUT
         entry.problem = problem
         if problem is not None and entry.origin is Origin.RESUMED:
             entry.ended = EndedMesh(mesh, problem, self._runtime.wall())
             self.show_ended(entry.ended, now)
         elif problem is not None and (earlier := self._problems.why_ended(mesh)) is not None:
-            # This node tried to return to the mesh. The refusal of its old token does not explain what happened before.
+            # A rejoin has failed. Also say why the earlier membership ended, which the refusal does not explain.
             entry.problem = replace(problem, message=f"{earlier.message}; {problem.message}")
         self._remove_interface(entry, entry.deadline)
         self._supervisor.stop(entry.slots, entry.deadline)
 
     def leave_ephemeral(self) -> None:
-        """Leave the meshes in which this node is ephemeral."""
         for entry in self.ephemeral():
             self._supervisor.tell((ActorKind.MESH, entry.stored.id), m.StoppedForGood())
 
@@ -253,19 +256,19 @@ class Meshes(dict[str, MeshEntry]):
             self._problems.add(ended.problem, now + remaining, ended.mesh)
 
     def remove_interfaces(self, deadline: float) -> None:
-        """For the end of the daemon. The meshes stay on disk."""
+        """Remove all interfaces at the daemon's shutdown. The meshes stay on disk."""
         for entry in self.values():
             if entry.phase not in (MeshPhase.DELETING, MeshPhase.PAUSED):
                 self._remove_interface(entry, deadline)
 
     def _remove_interface(self, entry: MeshEntry, deadline: float) -> None:
-        """Let the WireGuard device actor remove the interface and run the hooks. If it has ended without doing so, one
-        more is started for this. Call this repeatedly until the slot is empty, because the actor may still fail."""
+        """Have the WireGuard device actor remove the interface and run the hooks. If the actor has died before that,
+        start one more. Call this repeatedly until the actor has stopped, because it may still fail."""
         supervisor, slot = self._supervisor, (ActorKind.WIREGUARD_DEVICE, entry.stored.id)
-        if supervisor.have_ended([slot]) and not supervisor.was_released(slot) and not entry.had_extra_device:
-            entry.had_extra_device = True
+        if supervisor.have_ended([slot]) and not supervisor.was_released(slot) and not entry.started_cleanup_actor:
+            entry.started_cleanup_actor = True
             self._start_device(entry)
-            # With an empty directory, its messages reach nobody.
+            # With an empty registry, its messages reach nobody.
             supervisor.tell(slot, ActorRegistry(0, {}))
         supervisor.release([slot])
         supervisor.stop([slot], deadline)
@@ -292,8 +295,10 @@ class Meshes(dict[str, MeshEntry]):
                 self._remove_interface(entry, entry.deadline)
             if not self._supervisor.have_ended(entry.slots):
                 continue
+            if entry.is_waiting and not schedule.is_due(entry.deadline):
+                continue
             before = entry.phase
-            if (entry.is_waiting and not schedule.is_due(entry.deadline)) or not entry.advance(MeshEvent.ACTORS_ENDED):
+            if not entry.advance(MeshEvent.ACTORS_ENDED):
                 continue
             if before in (MeshPhase.STOPPING, MeshPhase.PAUSING):
                 self._supervisor.forget(entry.slots)

@@ -1,7 +1,7 @@
-"""Chooses the actors of a daemon that its configuration asks for, at the start and for every reload.
+"""Selects the optional actors that a configuration enables, at the start and for every reload.
 
-Those that few hosts use are imported only here. With dnspython and the clients for routers, they would make every
-daemon a tenth larger and slower to start.
+Rarely used actors are imported lazily. With dnspython and the port mapping clients, they would make every daemon a
+tenth larger and slower to start.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ def optional_actors(config: Config, runtime: Runtime) -> dict[ActorKind, Optiona
     """Raises `LocalError` if their code cannot be loaded."""
     with late_imports():
         if config.routes.uses_exit or config.exit.paused_until:
-            # These are needed when the exit fails, and by then an upgrade may have replaced their files.
+            # These are needed when the exit node fails, and by then an upgrade may have replaced their files.
             import_module("smeg.edges.dns.direct_lookups")
             import_module("smeg.edges.underlay.exit_probe")
-        return _configured(config, runtime)
+        return _enabled_actors(config, runtime)
 
 
-def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
+def _enabled_actors(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalActor]:
     actors = {}
     networks = config.routes.behind | {mapped(share.network) for share in config.shared_in_force.ipv4}
     if config.exit_probe or networks:
@@ -56,8 +56,12 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
         registers = config.dns_resolved and config.has_interfaces
         checks = config.has_interfaces
         dns = (config.dns_address, config.dns_port, registers, config.dns_zone, config.metered, upstream, checks)
-        meanings = config.state_dir / (short_names_file.DNS_SERVER_FILE if config.hosts_file else short_names_file.FILE)
-        actors[ActorKind.DNS] = OptionalActor(lambda _: DnsActor(runtime, meanings, *dns), (*dns, meanings))
+        short_names_path = config.state_dir / (
+            short_names_file.DNS_SERVER_FILE if config.hosts_file else short_names_file.FILE
+        )
+        actors[ActorKind.DNS] = OptionalActor(
+            lambda _: DnsActor(runtime, short_names_path, *dns), (*dns, short_names_path)
+        )
     if config.metrics_listen:
         from actors.metrics import MetricsActor
 
@@ -65,10 +69,10 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
         metrics = (ip_address(endpoint.host), endpoint.port or 0)
         actors[ActorKind.METRICS] = OptionalActor(lambda _: MetricsActor(runtime, *metrics), metrics)
     if config.hosts_file or (config.dns_address and config.dns_resolved and config.has_interfaces):
-        actors[ActorKind.HOSTS] = _hosts(runtime, config)
+        actors[ActorKind.HOSTS] = _hosts_actor(runtime, config)
     if config.has_interfaces:
         actors[ActorKind.HOST] = OptionalActor(lambda _: HostActor(runtime, host_settings(config), config.state_dir))
-        actors[ActorKind.EXIT_DNS] = _exit_dns(runtime, config)
+        actors[ActorKind.EXIT_DNS] = _exit_dns_actor(runtime, config)
     if config.has_interfaces and config.container_dns:
         from actors.dns.container_actor import ContainerDnsActor
 
@@ -82,8 +86,8 @@ def _configured(config: Config, runtime: Runtime) -> dict[ActorKind, OptionalAct
     return actors
 
 
-def _hosts(runtime: Runtime, config: Config) -> OptionalActor:
-    """In place of systemd-resolved, this actor continues with the short names that the DNS actor has saved."""
+def _hosts_actor(runtime: Runtime, config: Config) -> OptionalActor:
+    """The actor that writes the hosts file: always with `hostsFile`, otherwise as the fallback for systemd-resolved."""
     from actors.dns.hosts_actor import HostsActor
     from smeg.edges.dns import resolved
     from smeg.edges.dns.host_resolver import HOSTS_FILE
@@ -99,8 +103,8 @@ def _hosts(runtime: Runtime, config: Config) -> OptionalActor:
     return ResolvedFallbackActor(make, hosts, has_leftovers=resolved.is_running() and has_own_lines(HOSTS_FILE))
 
 
-def _exit_dns(runtime: Runtime, config: Config) -> OptionalActor:
-    """An exit always has this actor. Any other node has it only for devices."""
+def _exit_dns_actor(runtime: Runtime, config: Config) -> OptionalActor:
+    """The DNS forwarder for members and devices. It always runs on an exit node, and elsewhere only for devices."""
     is_exit = bool(config.exit_in_force.offer)
     device_server = next(((each.host, each.port) for each in config.device_dns if each.port), None)
     settings = (config.dns_zone, is_exit, device_server)

@@ -1,11 +1,10 @@
-"""Changes the configuration while the daemon runs. This is a part of `Node`.
+"""Applies configuration changes to the running daemon: reloads of the file, and runtime overrides (`overrides.py`).
 
-1. `reload` reads the file again (`config_file.py`). A file with a mistake changes nothing, and `status` shows the
-   mistake until the next attempt. The same holds if the code for a new setting cannot be loaded (`optional_actors.py`).
-   The commands of `overrides.py` change the configuration without its file.
+1. `reload` reads the file again. An invalid file changes nothing, and `status` shows the error until the next attempt.
+   The same holds if the code for a new setting cannot be imported.
 2. Keys that are marked with `restart` in `smeg/config/keys.py` keep their old values.
 3. The running actors get the new values as messages. An optional actor whose values have changed is stopped instead,
-   and `Node` starts a new one.
+   and the Node actor starts a new one.
 """
 
 from __future__ import annotations
@@ -13,8 +12,9 @@ from __future__ import annotations
 from actors.node.environment import ActorEnvironment
 from actors.node.factory import ActorFactory, host_settings
 from actors.node.meshes import Meshes
+from actors.node.node_problems import NodeProblems
 from actors.node.overrides import OVERRIDE_HANDLERS, save_overrides
-from actors.node.supervision import NodeProblems, Supervisor
+from actors.node.supervision import Supervisor
 from actors.runtimes.address import ActorKind
 from actors.runtimes.runtime import Runtime
 from smeg import messages as m
@@ -53,7 +53,7 @@ class ReloadHandler:
         self._problems = problems
         self._meshes = meshes
         self._unconfirmed: list[m.Request] = []
-        """Commands of `overrides.py` that were saved, and are yet to be passed to the Host actor."""
+        """Override commands that were saved, and are yet to be forwarded to the Host actor."""
 
     def reload(self, ticket: int | None, now: float) -> list[Message]:
         """`ticket` is None after SIGHUP, when nobody waits for an answer."""
@@ -68,22 +68,22 @@ class ReloadHandler:
         result = Reloaded(changed=list(change.at_once), restart=list(change.restart))
         return [*out, m.Reply(ticket, result)] if ticket is not None else out
 
-    def switch(self, request: m.Request, now: float) -> list[Message]:
-        """Carry out a command of `overrides.py`. Raises `LocalError`, and then nothing has changed."""
+    def apply_override(self, request: m.Request, now: float) -> list[Message]:
+        """Execute and save a runtime override. Raises `LocalError`, and then nothing has changed."""
         if self._factory.environment.for_config is None:
             raise LocalError("no-exits", "this daemon offers nothing to members")
         config = self._factory.config
-        function = OVERRIDE_HANDLERS[find(request.command, request.arguments)]
-        switched, result = function(config, request.arguments, self._runtime.wall())
+        handler = OVERRIDE_HANDLERS[find(request.command, request.arguments)]
+        overridden, result = handler(config, request.arguments, self._runtime.wall())
         if request.arguments.get("use") is True:
             self._factory.environment.check_exit_use()
-        change = compare(config, switched)
+        change = compare(config, overridden)
         environment = self._environment_for(change)
-        save_overrides(config, switched)
+        save_overrides(config, overridden)
         self._unconfirmed.append(replace(request, result=result))
         if self._supervisor.restart_time(_HOST_ACTOR) is not None:
-            # That actor has failed. `exit off` must not have to wait for its restart.
-            self._supervisor.replace(_HOST_ACTOR, now)
+            # The Host actor has failed. Skip its backoff, so that `exit off` takes effect at once.
+            self._supervisor.retire(_HOST_ACTOR, now)
         return self._apply(change, environment, now)
 
     def accept(self, ticket: int, domain: str, mesh: str, now: float) -> list[Message]:
@@ -114,55 +114,54 @@ class ReloadHandler:
         change = compare(self._factory.config, wanted)
         out = self._apply(change, self._environment_for(change), now)
         answer = ChangedDomain(domain=domain, changed=bool(change.at_once))
-        return [*out, *self.accepted_names(), m.Reply(ticket, answer)]
+        return [*out, *self.domain_state(), m.Reply(ticket, answer)]
 
-    def accepted_names(self) -> list[Message]:
-        """A simulated host serves no names, and needs no message."""
+    def domain_state(self) -> list[Message]:
+        """The state message with the accepted split DNS domains. A simulated host serves no DNS, and sends none."""
         if self._factory.environment.for_config is None:
             return []
         return [m.DomainsAccepted(self._factory.config.domains_in_force(self._meshes.names()))]
 
     def confirm_overrides(self) -> list[Message]:
-        """Let the Host actor reply once it has set up the host. Until then, packets can bypass an exit."""
+        """Have the Host actor reply once the overrides are in effect. Until then, packets can bypass an exit node."""
         requests, self._unconfirmed = self._unconfirmed, []
         if _HOST_ACTOR not in self._supervisor.slots:
             return [m.Reply(request.ticket, request.result) for request in requests]
         return [reply for request in requests for reply in self._supervisor.forward(_HOST_ACTOR, request, _NOT_SET_UP)]
 
     def end_pause(self, schedule: Schedule) -> list[Message]:
-        """Use the exit again if the time of `exit off --for` is over."""
+        """Use the exit node again if the time of `exit off --for` is over."""
         config = self._factory.config
         if not config.exit.paused_until:
             return []
         left = config.exit.paused_until - self._runtime.wall()
         if 0 < left <= LONGEST_PAUSE:
-            # The monotonic clock stands still while a laptop sleeps.
+            # Poll the wall clock, because the monotonic clock stops during suspend.
             schedule.wake_at(schedule.now + 1.0)
             return []
-        switch = replace(config.exit, paused_until=0)
-        self._try_to_save(switch)
-        change = compare(config, replace(config, exit=switch))
+        override = replace(config.exit, paused_until=0)
+        self._try_to_save(override)
+        change = compare(config, replace(config, exit=override))
         return self._apply(change, self._environment_for(change), schedule.now)
 
     def expire_exit_off(self) -> None:
-        """`exit off` overrides `exitUse` only until that key changes, even if it later has the old value again."""
+        """Forget `exit off` once `exitUse` has changed, so that it does not return with the key's old value."""
         config = self._factory.config
         if config.exit.turned_off not in ("", config.exit_use):
-            switch = replace(config.exit, turned_off=config.exit_use if config.is_exit_turned_off else "")
-            self._try_to_save(switch)
+            override = replace(config.exit, turned_off=config.exit_use if config.is_exit_turned_off else "")
+            self._try_to_save(override)
             # The settings in force stay the same.
-            self._factory.environment = replace(self._factory.environment, config=replace(config, exit=switch))
+            self._factory.environment = replace(self._factory.environment, config=replace(config, exit=override))
 
-    def _try_to_save(self, switch: ExitOverride) -> None:
-        """For a change that the next daemon would make by itself, too."""
+    def _try_to_save(self, override: ExitOverride) -> None:
+        """Only log a failure, because the next daemon would derive the same change by itself."""
         try:
-            write_exit_override(self._factory.config.state_dir, switch)
+            write_exit_override(self._factory.config.state_dir, override)
         except LocalError as error:
             self._runtime.log("warning", "the exit node setting was not saved", problem=str(error.problem))
 
     def warn_of_unused(self) -> None:
-        """Log a warning for each mesh that has settings although this node is not in it. The node may join it later, or
-        the name is misspelt."""
+        """Warn of settings for meshes that this node is not in. The name may be misspelt."""
         for name in without_mesh(self._factory.config.routes.meshes, self._meshes.names()):
             text = "the configuration has settings for a mesh that this node is not in"
             self._runtime.log("warning", text, mesh=name)
@@ -194,10 +193,11 @@ class ReloadHandler:
         changed, restart = (" ".join(keys) or "nothing" for keys in (change.at_once, change.restart))
         self._runtime.log("info", "reloaded", changed=changed, restart=restart)
         self.warn_of_unused()
-        if ActorKind.DNS in outdated_actors(before, environment) and not (config.dns_address and config.dns_resolved):
+        outdated = outdated_actors(before, environment)
+        if ActorKind.DNS in outdated and not (config.dns_address and config.dns_resolved):
             self._supervisor.tell((ActorKind.DNS, ""), m.ResolvedTurnedOff())
-        for kind in outdated_actors(before, self._factory.environment):
-            self._supervisor.replace((kind, ""), now)
+        for kind in outdated:
+            self._supervisor.retire((kind, ""), now)
         self._supervisor.tell(_HOST_ACTOR, m.HostConfigured(host_settings(config)))
         out: list[Message] = [m.Reconfigured(config.name, config.keep_alive_wg, config.routes, config.dns_zone)]
         out.append(m.ListenAt(*config.gossip_endpoint))

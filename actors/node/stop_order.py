@@ -1,7 +1,7 @@
-"""Stops the actors of a daemon in stages.
+"""Stops the actors of a daemon in stages, for a graceful shutdown.
 
-Each stage begins when all actors of the one before have ended, or when that one has timed out. Before an actor is
-stopped, it gets a `Release`, unless what it holds stays for the next daemon. No actor that fails is started again.
+A stage begins when the previous one has finished or timed out. Before its `Stop`, an actor gets `Release`, which makes
+it remove its external state, unless that state is left for the next daemon. Failed actors are not restarted.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ STAGES: tuple[tuple[tuple[ActorKind, ...], float], ...] = (
             ActorKind.METRICS,
             ActorKind.HOSTS,
         ),
-        # Closing firewalld again takes several commands, and each takes seconds on a slow machine.
+        # Removing the rules from firewalld takes several commands, and each takes seconds on a slow machine.
         20.0,
     ),
     ((ActorKind.GOSSIP,), 3.0),
@@ -47,7 +47,8 @@ HOLD_TUNNELS = frozenset({ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS})
 
 class StagedStop:
     def __init__(self, supervisor: Supervisor, meshes: Meshes, stays: m.Leftovers, problem: Problem | None) -> None:
-        """`problem`: why the daemon ends, unless the user has asked for it."""
+        """`stays`: what to leave for the next daemon. `problem`: why the daemon exits; None if the user asked for
+        it."""
         self.stays = stays
         self.problem = problem
         self._supervisor = supervisor
@@ -56,7 +57,7 @@ class StagedStop:
         self._stage_deadline: float | None = None
 
     def advance(self, now: float) -> bool:
-        """Go through as many stages as is possible now. Returns whether the last one is over."""
+        """Run as many stages as possible without waiting. Returns whether the shutdown is complete."""
         while self._stages_left:
             kinds, timeout = self._stages_left[0]
             if self._stage_deadline is None:
@@ -69,7 +70,7 @@ class StagedStop:
         return True
 
     def _stop(self, kinds: tuple[ActorKind, ...], deadline: float) -> None:
-        """A second call does no harm: an actor that is stopping gets no more messages."""
+        """Idempotent, because the supervisor sends nothing to an actor that is already stopping."""
         for kind, mesh in self._slots(kinds):
             if kind is ActorKind.HEARTBEAT and self.stays is not m.Leftovers.NOTHING:
                 self._supervisor.tell((kind, mesh), m.Restarting())
@@ -80,7 +81,7 @@ class StagedStop:
         self._supervisor.stop(self._slots(kinds), deadline)
 
     def _releases(self, kinds: tuple[ActorKind, ...]) -> bool:
-        """Whether the actors of this stage remove what they hold outside the process."""
+        """Whether the actors of this stage remove their external state."""
         if self.stays is m.Leftovers.TUNNELS:
             return HOLD_TUNNELS.isdisjoint(kinds)
         return self.stays is m.Leftovers.NOTHING

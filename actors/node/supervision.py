@@ -1,14 +1,13 @@
-"""Starts and stops single actors, and records which of them run, stop or have failed.
+"""Starts and stops individual actors, and tracks their state and restart backoff.
 
-The supervisor is a plain object that belongs to `Node`, which decides what to start and when. It calls nothing back:
-when its inbox is empty, `Node` looks at the state of the slots and takes the next step. Times are monotonic seconds.
+An actor occupies a slot: the pair of its kind and its mesh id, which is empty for daemon-wide actors. `Supervisor` is
+passive: the Node actor inspects the slots, and decides what to start and when. Times are monotonic seconds.
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Collection, Iterable
-from math import inf
 
 from msgspec import Struct, field
 
@@ -26,13 +25,12 @@ from smeg.schedule import Schedule
 DAY = 86400.0
 STOP_TIMEOUT = 8.0
 """Seconds that an actor may take to stop while the daemon keeps running."""
-MAX_PROBLEMS = 20
 MAX_PENDING_REQUESTS = 256
-"""Requests that are remembered for each actor. Control lets no more than this wait."""
+"""Forwarded requests that are remembered for each actor. The control socket admits no more than this at a time."""
 
 
 class Child(Struct):
-    """The actor in one slot, and the failures of the actors that were there before it."""
+    """The current actor in one slot, and the failure history of the slot."""
 
     backoff: Backoff
     address: Address | None = None
@@ -40,14 +38,14 @@ class Child(Struct):
     stop_deadline: float | None = None
     """Set while the actor is stopping. After this time it counts as ended."""
     was_released: bool = False
-    """Whether the actor was sent `Release`, and has not failed."""
+    """Whether the actor was told to remove its external state (`Release`), and has not failed."""
     restart_at: float | None = None
     """Set from a failure until the next start."""
     last_error: str = ""
     """Deleted after a day without another failure."""
     failed_at: float = 0.0
     fallback_replies: deque[m.Reply] = field(default_factory=lambda: deque(maxlen=MAX_PENDING_REQUESTS))
-    """An error for each request that was forwarded to the actor. They are sent when it ends."""
+    """An error reply for each request that was forwarded to the actor. They are sent when the actor exits."""
 
 
 class Supervisor:
@@ -83,7 +81,7 @@ class Supervisor:
         return self._children[slot].restart_at if slot in self._children else None
 
     def slot_of(self, actor_id: int) -> Slot | None:
-        """None if the actor already counts as ended."""
+        """The slot of a running or stopping actor; otherwise None."""
         for slot, child in self._children.items():
             if child.address is not None and child.address.actor_id == actor_id:
                 return slot
@@ -115,7 +113,8 @@ class Supervisor:
     # Starting, and sending messages.
 
     def start(self, actor: Actor) -> Address:
-        """The actor begins to work when it gets its first `ActorRegistry`."""
+        """Start an actor. It begins to work when it gets its first `ActorRegistry`, with the other actors'
+        addresses."""
         slot = (actor.kind, actor.mesh)
         self._last_id += 1
         actor.address.actor_id = self._last_id
@@ -133,10 +132,10 @@ class Supervisor:
             child.address.tell(message)
 
     def forward(self, slot: Slot, request: Message, if_unanswered: Problem) -> list[Message]:
-        """Pass a message with a `ticket` to the actor that has to answer it.
+        """Forward a request to the actor that has to answer it.
 
-        If that actor is not running, or ends later, the answer is `if_unanswered`. So no command times out because an
-        actor has failed. Control ignores this answer if the actor has sent its own.
+        If that actor is not running, or exits later, the reply is the error `if_unanswered`, so that the command does
+        not time out. Only the first reply to a request reaches the client.
         """
         fallback = m.Reply(request.ticket, problem=if_unanswered)
         if slot not in self.running():
@@ -148,7 +147,7 @@ class Supervisor:
     # Stopping.
 
     def release(self, slots: Collection[Slot]) -> None:
-        """Make these actors remove what they hold outside the process. Actors that are stopping are skipped."""
+        """Tell these actors to remove their external state. Actors that are stopping are skipped."""
         for slot in [slot for slot in self.running() if slot in slots]:
             self._children[slot].was_released = True
             self.tell(slot, m.Release())
@@ -162,15 +161,15 @@ class Supervisor:
                 child.stop_deadline = deadline
                 child.address.tell(m.Stop())
 
-    def replace(self, slot: Slot, now: float) -> None:
-        """Stop an actor whose settings have changed. If it has failed, its successor need not wait any longer."""
+    def retire(self, slot: Slot, now: float) -> None:
+        """Release and stop an actor, and cancel any backoff, so that the Node actor can start its successor at once."""
         self.release([slot])
         self.stop([slot], now + STOP_TIMEOUT)
         if self.restart_time(slot) is not None:
             self._children[slot].restart_at = now
 
     def ended(self, slot: Slot) -> list[Message]:
-        """The actor has ended. Returns the answers to the requests that it may have left open."""
+        """Record that the actor has exited. Returns the error replies for requests that it may have left open."""
         child = self._children[slot]
         child.address = None
         child.stop_deadline = None
@@ -179,7 +178,7 @@ class Supervisor:
         return replies
 
     def failed(self, slot: Slot, problem: Problem, now: float) -> list[Message]:
-        """Like `ended`, and sets the `restart_time`. The wait grows with each failure."""
+        """Like `ended`, and sets the `restart_time` by exponential backoff."""
         child = self._children[slot]
         child.was_released = False
         child.last_error = problem.message
@@ -188,7 +187,7 @@ class Supervisor:
         return self.ended(slot)
 
     def forget(self, slots: Iterable[Slot]) -> None:
-        """No actor will run in these slots again."""
+        """Drop these slots and their failure history."""
         for slot in slots:
             self._children.pop(slot, None)
 
@@ -203,33 +202,3 @@ class Supervisor:
             if child.last_error and child.restart_at is None and schedule.is_due(child.failed_at + DAY):
                 child.last_error = ""
         return out
-
-
-class NodeProblems:
-    """The problems that `Node` reports to `status`. Each is shown until it expires or is cleared."""
-
-    def __init__(self) -> None:
-        self._expiry: dict[tuple[Problem, str], float] = {}
-        """The key also has the id of the mesh whose end the problem explains, if any."""
-
-    def all(self) -> tuple[Problem, ...]:
-        return tuple(problem for problem, _ in self._expiry)
-
-    def add(self, problem: Problem, until: float = inf, ended_mesh: str = "") -> None:
-        """If there are too many problems, the one that would expire first is removed."""
-        self._expiry.pop((problem, ended_mesh), None)
-        self._expiry[problem, ended_mesh] = until
-        if len(self._expiry) > MAX_PROBLEMS:
-            del self._expiry[min(self._expiry, key=lambda key: self._expiry[key])]
-
-    def why_ended(self, mesh: str) -> Problem | None:
-        return next((problem for problem, ended_mesh in self._expiry if ended_mesh == mesh), None)
-
-    def clear(self, code: str) -> None:
-        self._expiry = {(each, mesh): until for (each, mesh), until in self._expiry.items() if each.code != code}
-
-    def clear_ended_meshes(self) -> None:
-        self._expiry = {(each, mesh): until for (each, mesh), until in self._expiry.items() if not mesh}
-
-    def act(self, schedule: Schedule) -> None:
-        self._expiry = {key: until for key, until in self._expiry.items() if not schedule.is_due(until)}

@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
+from actors.node.exit_overrides import overridden_keys
 from actors.node.factory import host_settings
-from actors.node.overrides import OVERRIDE_HANDLERS, overridden_keys
+from actors.node.overrides import OVERRIDE_HANDLERS
 from smeg.commands.catalogue import find
 from smeg.config.configuration import Config, parse
 from smeg.errors import LocalError

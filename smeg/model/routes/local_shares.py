@@ -47,11 +47,13 @@ class LocalShares:
         """The settings without this network. Callers written for release 3 pass the whole `unshare` request. Raises
         `LocalError` (`bad-argument`, `not-shared`)."""
         network = read_network(text if isinstance(text, str) else str(text.get("network", "")))
-        others = self._without(network)
-        if others == self:
+        self.check_is_shared(network)
+        return self._without(network)
+
+    def check_is_shared(self, network: IPv4Network | IPv6Network) -> None:
+        if self._without(network) == self:
             known = ", ".join(map(str, [*(each.network for each in self.ipv4), *self.ipv6])) or "none"
             raise LocalError("not-shared", f"this node does not share {network}", f"it shares: {known}")
-        return others
 
     def _without(self, network: IPv4Network | IPv6Network) -> LocalShares:
         return replace(

@@ -11,7 +11,8 @@ import pytest
 from actors.node.actor import Node
 from actors.node.environment import ActorEnvironment, OptionalActor
 from actors.node.meshes import LOAD_RETRY
-from actors.node.supervision import DAY, STOP_TIMEOUT, NodeProblems
+from actors.node.node_problems import NodeProblems
+from actors.node.supervision import DAY, STOP_TIMEOUT
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.wiring import MESH_ACTORS

@@ -1,0 +1,56 @@
+"""Handles the `exit` commands, which override at runtime whether this host uses or is an exit node.
+
+They refuse to contradict the configuration keys `exitUse` and `exitOffer`. Only `exit off` always works.
+"""
+
+from __future__ import annotations
+
+from smeg.commands.exits import AdvertiseExitRequest, PauseExitRequest, UseExitRequest
+from smeg.config.command_keys import ANY_EXIT, NO_EXIT
+from smeg.config.configuration import Config
+from smeg.errors import Problem, set_in_configuration_error
+from smeg.model.routes.exit_choice import ExitOverride
+from smeg.model.routes.route_policy import names_exit
+from smeg.problems.exits import EXIT_TURNED_OFF
+from smeg.replacing import replace
+
+
+def use_exit(config: Config, arguments: UseExitRequest, wall: int) -> Config:
+    node, or_direct = arguments.get("node", ""), arguments.get("or_direct", False)
+    override = ExitOverride(arguments["use"], node, or_direct, config.exit.offer, arguments.get("local_names", False))
+    if not override.use:
+        return replace(config, exit=replace(override, turned_off=config.exit_use))
+    if not config.exit_use:
+        return replace(config, exit=override)
+    is_same_exit = names_exit(config.exit_use, node, arguments.get("name", "")) if node else config.exit_use == ANY_EXIT
+    if not is_same_exit or (or_direct, override.local_names) != (config.exit_or_direct, config.exit_local_names):
+        otherwise = "" if config.exit_use == NO_EXIT else f"run `{_equivalent_command(config)}`"
+        raise set_in_configuration_error("exitUse", "the exit node of this host", otherwise)
+    return replace(config, exit=replace(config.exit, paused_until=0, turned_off=""))
+
+
+def _equivalent_command(config: Config) -> str:
+    """The command line that has the same effect as the configured `exitUse`."""
+    words = {config.exit_use: config.exit_use != ANY_EXIT, "--or-direct": config.exit_or_direct}
+    words["--local-names"] = config.exit_local_names
+    return " ".join(["smeg-cli exit use", *(word for word, is_given in words.items() if is_given)])
+
+
+def overridden_keys(config: Config) -> list[Problem]:
+    """The note for `status` while `exit off` overrides `exitUse`."""
+    if not config.is_exit_turned_off:
+        return []
+    message = f"internet traffic leaves directly: `smeg-cli exit off` has overridden `exitUse: {config.exit_use}`"
+    return [EXIT_TURNED_OFF.problem(message, command=_equivalent_command(config))]
+
+
+def pause_exit(config: Config, arguments: PauseExitRequest, wall: int) -> Config:
+    return replace(config, exit=replace(config.exit, paused_until=wall + arguments["for"]))
+
+
+def advertise_exit(config: Config, arguments: AdvertiseExitRequest, wall: int) -> Config:
+    if config.exit_offer is None:
+        return replace(config, exit=replace(config.exit, offer=arguments["offer"]))
+    if config.exit_offer != arguments["offer"]:
+        raise set_in_configuration_error("exitOffer", "whether this host is an exit node")
+    return config
