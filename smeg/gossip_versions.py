@@ -118,7 +118,7 @@ class Since:
     UNDIALLABLE_PEERS: Final = 8
     """Older peers do not repair their tunnels when they are asked to, so they count as diallable:
     `smeg/documents/records.py`."""
-    TWINS: Final = 8
+    DUPLICATE_CHECK: Final = 8
     """Older members are not asked to forward the hellos that detect a duplicate identity:
     `smeg/local/identity/reflectors.py`. An older duplicate is detected only by its documents:
     `smeg/local/publisher.py`."""

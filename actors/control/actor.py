@@ -47,7 +47,7 @@ from smeg.errors import LocalError, Problem
 from smeg.local.startup import Keys
 from smeg.problems.catalogue import is_problem
 from smeg.problems.daemon import ACTOR_STUCK
-from smeg.problems.kind import USUAL
+from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.replacing import replace
 from smeg.schedule import Schedule
 
@@ -131,7 +131,7 @@ class ControlActor(Actor):
         return out
 
     def problems(self) -> Iterable[Problem]:
-        remedy = "watchdog" if self._watchdog.is_enabled else USUAL
+        remedy = "watchdog" if self._watchdog.is_enabled else DEFAULT_REMEDY
         return [ACTOR_STUCK.problem(message, remedy) for message in self._stuck_actors.found]
 
     def close(self) -> None:

@@ -176,7 +176,7 @@ class GossipActor(Actor):
             case m.MonitoredMembers():
                 self.transport.end_backing_off(self._watched.set_monitored(message), now)
             case m.IsolationChanged():
-                return self._search.hearing_changed(message, now)
+                return self._search.isolation_changed(message, now)
             case m.Dial():
                 self._address_book.dialled(message)
                 self.outbox.dial(message.curve, message.endpoints, now)
@@ -301,7 +301,7 @@ class GossipActor(Actor):
         return [message]
 
     def _has_backlog(self) -> bool:
-        return bool(self._queue) or self._catch_ups.are_waiting or self.transport.pending()
+        return bool(self._queue) or self._catch_ups.has_pending or self.transport.pending()
 
     def _send_slice(self, now: float) -> None:
         if self._queue:
@@ -320,7 +320,7 @@ class GossipActor(Actor):
     def _read_and_send(self, now: float) -> list[Message]:
         """One batch only: the actors that wait for its messages and answers get them when this returns."""
         out: list[Message] = []
-        self._catch_ups.have_sent(self.transport.fair_queue_round(), now)
+        self._catch_ups.after_send(self.transport.fair_queue_round(), now)
         batch = self.transport.receive(now)
         self._has_received |= bool(batch.messages)
         for inbound in batch.messages:
@@ -330,7 +330,7 @@ class GossipActor(Actor):
                 self._unknown_senders += 1
         out += self._handle_events(batch.events, now)
         # Each socket has given a whole batch, or was empty.
-        answers = self._catch_ups.have_read(self._limits.batch, batch.more)
+        answers = self._catch_ups.poll_replies(self._limits.batch, batch.more)
         self._send_slice(now)
         read_datagrams = self._beats.read_now if answers else self._beats.read
         return [*out, *read_datagrams(self.transport, now), *answers]
@@ -350,7 +350,7 @@ class GossipActor(Actor):
             case m.Channel.HEARTBEAT:
                 return [] if self._beats.intercept(received, self.transport, self._bind[0], now) else [received]
             case m.Channel.DIAL_BACK:
-                return [replace(received, address=inbound.address, line=inbound.rtt)]
+                return [replace(received, address=inbound.address, rtt=inbound.rtt)]
         return [received]
 
     def act(self, schedule: Schedule) -> list[Message]:
@@ -368,8 +368,8 @@ class GossipActor(Actor):
         if self._has_received and now >= self._measure_at:
             self._has_received = False
             self._measure_at = now + MEASURE_EVERY
-            for curve, line in self.transport.rtts().items():
-                self._lines.measured(curve, line)
+            for curve, rtt in self.transport.rtts().items():
+                self._lines.measured(curve, rtt)
         if schedule.is_due(self._count_at, TIMER_SLACK):
             self._counted_at, self._count_at = now, now + QUIET_COUNT_SECONDS
             out.append(self._counters())
@@ -409,14 +409,14 @@ class GossipActor(Actor):
                     self._addresses.discovery.add_report(curve, address)
                     out += self._addresses.changes()
                     self._ask_for_own_address(now)
-                case InboundOpened(curve, line):
-                    self._lines.measured(curve, line)
-                case TcpConnected(curve, line):
-                    self._lines.measured(curve, line)
-                    self.outbox.hold_until(curve, now + self._limits.handshake_timeout(line, handshake_done=True))
+                case InboundOpened(curve, rtt):
+                    self._lines.measured(curve, rtt)
+                case TcpConnected(curve, rtt):
+                    self._lines.measured(curve, rtt)
+                    self.outbox.hold_until(curve, now + self._limits.handshake_timeout(rtt, handshake_done=True))
                     members = {mesh for mesh, _ in self._address_book.members_with(curve)}
                     as_stranger = (mesh for mesh in self._address_book.meshes_of(curve) if mesh not in members)
-                    out += [m.LinkAccepted(mesh, curve, line) for mesh in as_stranger]
+                    out += [m.LinkAccepted(mesh, curve, rtt) for mesh in as_stranger]
                 case ClosedIdle(curve):
                     self._addresses.discovery.forget(curve)
                 case Connected(curve, endpoint):

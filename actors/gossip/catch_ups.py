@@ -25,8 +25,8 @@ class _Question(Struct):
 
 
 class CatchUps:
-    """The actor calls `have_sent` after it has sent a slice, and `have_read` after it has read. It goes on with both
-    while `are_waiting`."""
+    """The actor calls `after_send` after it has sent a slice, and `poll_replies` after it has read. It goes on with
+    both while `has_pending`."""
 
     def __init__(self, queue: SendQueue) -> None:
         self._queue = queue
@@ -34,7 +34,7 @@ class CatchUps:
         self._heard: dict[str, dict[NodeKey, float]] = {}
 
     @property
-    def are_waiting(self) -> bool:
+    def has_pending(self) -> bool:
         return bool(self._questions)
 
     def ask(self, message: m.CatchUp) -> None:
@@ -44,13 +44,13 @@ class CatchUps:
         """A message from this member was read from a connection."""
         self._heard.setdefault(mesh, {})[member] = arrived_at
 
-    def have_sent(self, connections: int, now: float) -> None:
+    def after_send(self, connections: int, now: float) -> None:
         """`connections`: after so many messages, each connection has had its turn."""
         for question in self._questions.values():
             if question.unread is None and self._queue.has_sent(question.last_number):
                 question.unread, question.sent_at = connections, now
 
-    def have_read(self, messages: int, is_more_waiting: bool) -> list[m.CaughtUp]:
+    def poll_replies(self, messages: int, is_more_waiting: bool) -> list[m.CaughtUp]:
         """Returns the answers that are due. The actor passes on the waiting datagrams before it sends them."""
         answers = []
         for mesh, question in list(self._questions.items()):

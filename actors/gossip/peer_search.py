@@ -76,7 +76,7 @@ class PeerSearch:
         self._searches: dict[str, _Search] = {}
         """By mesh."""
 
-    def hearing_changed(self, message: m.IsolationChanged, now: float) -> list[m.PeersDialled]:
+    def isolation_changed(self, message: m.IsolationChanged, now: float) -> list[m.PeersDialled]:
         if message.hears_nobody:
             self._searches.setdefault(message.mesh, _Search(now))
             return []

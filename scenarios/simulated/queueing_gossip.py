@@ -124,14 +124,14 @@ class QueueingGossip(SimulatedGossip):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         """Read a batch and send a slice. The next round begins when the processor has done this work."""
-        self._catch_ups.have_sent(self._unread.connections, schedule.now)
+        self._catch_ups.after_send(self._unread.connections, schedule.now)
         out = self._read_connections(schedule.now) if self._unread.connections else []
-        answers = self._catch_ups.have_read(self._batch, is_more_waiting=bool(self._unread.connections))
+        answers = self._catch_ups.poll_replies(self._batch, is_more_waiting=bool(self._unread.connections))
         if self._queue:
             self._send_slice(schedule.now)
         if self._unread:
             out += self._read_datagrams()
-        if self._unread or self._queue or self._catch_ups.are_waiting:
+        if self._unread or self._queue or self._catch_ups.has_pending:
             schedule.wake_at(schedule.now)
         return [*out, *answers]
 

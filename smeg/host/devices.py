@@ -24,7 +24,7 @@ from smeg.model.host_setup.host_plan import MeshOnHost
 from smeg.model.host_setup.kernel_routing import Network
 from smeg.model.routes.load_balancing import DEFAULT
 from smeg.problems.exits import DEVICE_EXIT_BLOCKED
-from smeg.problems.kind import USUAL
+from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import DEVICE_DNS_UNUSABLE
 from smeg.problems.nftables import nft_remedy
 from smeg.replacing import replace
@@ -82,7 +82,7 @@ def _why_blocked(layout: Layout, mesh: MeshOnHost) -> tuple[str, str] | None:
         return "this host's exit node is unavailable", "gone"
     if layout.settings.exit.paused_until:
         return "this host's use of an exit node is paused", "paused"
-    return "this host neither is an exit node nor uses one", USUAL
+    return "this host neither is an exit node nor uses one", DEFAULT_REMEDY
 
 
 def device_dns_problem(table_error: str) -> Problem:

@@ -16,7 +16,7 @@ from smeg.errors import Problem
 from smeg.host.nft_text import MESHES, Chains, only
 from smeg.host.own_pings import IDENTIFIER
 from smeg.problems.host import FORWARDING_DROPPED, MEMBERS_DROPPED, OWN_TRAFFIC_DROPPED
-from smeg.problems.kind import USUAL, ProblemKind
+from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind
 
 NOTHING_PASSES_SECONDS = 10.0
 """The minimum time from the first drop until it is reported, with no packet passing meanwhile."""
@@ -94,7 +94,9 @@ class DropMonitor:
                 versions = " and ".join(f"IPv{family}" for family in families)
                 message = f"another firewall drops the {versions} {flow.description}"
                 commands = ", ".join(f"`{each}`" for each in suspects(flow.hook, families))
-                yield flow.kind.problem(message, "suspects" if commands else USUAL, commands=commands, hook=flow.hook)
+                yield flow.kind.problem(
+                    message, "suspects" if commands else DEFAULT_REMEDY, commands=commands, hook=flow.hook
+                )
 
     def _is_persistent(self, flow: _Flow, family: int, now: float) -> bool:
         first, last = self._drops.get((flow, family), (now, now))

@@ -32,7 +32,7 @@ from smeg.problems.host import (
     NO_FORWARDING,
     TABLES_NOT_HELD,
 )
-from smeg.problems.kind import USUAL
+from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import CONTAINER_DNS_UNUSABLE
 from smeg.problems.nftables import nft_remedy
 
@@ -139,7 +139,7 @@ class Outcome(Struct, frozen=True, dict=True):
             return None
         between = "its networks and the mesh" if beyond else f"members that reach each other through {mesh.interface}"
         message = f"this host does not forward IPv{family} packets between {between}"
-        return NO_FORWARDING.problem(message, "ipv4" if family == 4 else USUAL)
+        return NO_FORWARDING.problem(message, "ipv4" if family == 4 else DEFAULT_REMEDY)
 
     # Devices.
 

@@ -46,8 +46,8 @@ class Received(Struct, frozen=True):
     curve: bytes
     payload: bytes
     address: str = ""
-    """The source address of the connection. This and `line` are only set for `DIAL_BACK`."""
-    line: RoundTrip = UNKNOWN_RTT
+    """The source address of the connection. This and `rtt` are only set for `DIAL_BACK`."""
+    rtt: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the connection."""
     arrived_at: float | None = None
     """For a message that was not read at once: an upper bound of its arrival time, in monotonic seconds."""
@@ -166,7 +166,7 @@ class DialBack(Struct, frozen=True):
     """The source address of the member's connection to this node."""
     secret: Secret
     """A temporary private key, from which the member's WireGuard expects one handshake."""
-    line: RoundTrip = UNKNOWN_RTT
+    rtt: RoundTrip = UNKNOWN_RTT
     """The round-trip time of the member's connection to this node."""
     pinged: str = ""
     """The member's mesh address, if the member also asks for a ping through the tunnel."""
@@ -272,7 +272,7 @@ class LinkAccepted(Struct, frozen=True):
 
     mesh: str
     curve: bytes
-    line: RoundTrip
+    rtt: RoundTrip
 
 
 class ContactReached(Struct, frozen=True):

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from smeg.errors import LocalError, Problem
 
-USUAL = "usual"
+DEFAULT_REMEDY = "usual"
 """The name of the remedy that is used unless the reporting code selects another."""
 
 
@@ -36,17 +36,17 @@ class ProblemKind:
         self.code = code
         self.severity = severity
         self.meaning = meaning
-        self.remedies = {USUAL: usual, **remedies}
+        self.remedies = {DEFAULT_REMEDY: usual, **remedies}
         self.explains = frozenset(kind.code for kind in explains)
 
-    def hint(self, remedy: str = USUAL, /, **values: object) -> str:
+    def hint(self, remedy: str = DEFAULT_REMEDY, /, **values: object) -> str:
         return encodable(self.remedies[remedy].format(**values))
 
-    def problem(self, message: str, remedy: str = USUAL, /, **values: object) -> Problem:
+    def problem(self, message: str, remedy: str = DEFAULT_REMEDY, /, **values: object) -> Problem:
         """`message` says what was seen."""
         return Problem(self.code, encodable(message), self.hint(remedy, **values))
 
-    def error(self, message: str, remedy: str = USUAL, /, **values: object) -> LocalError:
+    def error(self, message: str, remedy: str = DEFAULT_REMEDY, /, **values: object) -> LocalError:
         return LocalError(self.code, encodable(message), self.hint(remedy, **values))
 
     def caused_by(self, cause: Problem, effect: str) -> Problem:

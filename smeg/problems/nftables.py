@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from smeg.problems.kind import USUAL
+from smeg.problems.kind import DEFAULT_REMEDY
 
 INSTALL_HINT = "install nftables (on Debian: `sudo apt install nftables`)"
 NFT_REMEDIES = {
-    USUAL: "smeg-node tries again; `sudo nft list tables` shows whether nft works at all",
+    DEFAULT_REMEDY: "smeg-node tries again; `sudo nft list tables` shows whether nft works at all",
     "nft_missing": INSTALL_HINT,
     "nft_slow": "smeg-node tries again; `time nft list tables` shows whether nft is slow or hangs",
     "nft_refuses": "check that this host has nftables 1.0.2 and Linux 5.10 or later, and the modules of its running "
@@ -29,4 +29,4 @@ _REMEDY_BY_OUTPUT = {
 
 def nft_remedy(error: str) -> str:
     """The name of the remedy for an error from running `nft`."""
-    return next((remedy for fragment, remedy in _REMEDY_BY_OUTPUT.items() if fragment in error), USUAL)
+    return next((remedy for fragment, remedy in _REMEDY_BY_OUTPUT.items() if fragment in error), DEFAULT_REMEDY)

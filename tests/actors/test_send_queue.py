@@ -119,13 +119,13 @@ def test_a_node_that_is_always_late_catches_up_when_it_has_sent_and_then_read_ea
     for number in range(1, 100):
         queue.put(m.Spread(MESH, HEARTBEAT, CLIENTS, beat(number)))
         reached.update(receiver for receiver, _ in copies(queue.take(SLICE)))
-        catch_ups.have_sent(connections, 3.0)
+        catch_ups.after_send(connections, 3.0)
         read_since += 10 * (len(reached) == len(CLIENTS))
-        if answers := catch_ups.have_read(10, is_more_waiting=True):
+        if answers := catch_ups.poll_replies(10, is_more_waiting=True):
             break
     assert answers == [m.CaughtUp(MESH, 2.0, {PEER: 1.0}, 3.0)]
     assert read_since == connections
-    assert not catch_ups.are_waiting
+    assert not catch_ups.has_pending
 
 
 def test_empty_sockets_end_the_wait_only_after_the_sending(queue) -> None:
@@ -135,11 +135,11 @@ def test_empty_sockets_end_the_wait_only_after_the_sending(queue) -> None:
         catch_ups.heard(MESH, member, 1.0)
     catch_ups.members_changed(MESH, {PEER})
     catch_ups.ask(m.CatchUp(MESH, 2.0))
-    catch_ups.have_sent(100, 2.5)
-    assert catch_ups.have_read(0, is_more_waiting=False) == []
+    catch_ups.after_send(100, 2.5)
+    assert catch_ups.poll_replies(0, is_more_waiting=False) == []
     queue.take(SLICE)
-    catch_ups.have_sent(100, 3.0)
-    assert catch_ups.have_read(0, is_more_waiting=False) == [m.CaughtUp(MESH, 2.0, {PEER: 1.0}, 3.0)]
+    catch_ups.after_send(100, 3.0)
+    assert catch_ups.poll_replies(0, is_more_waiting=False) == [m.CaughtUp(MESH, 2.0, {PEER: 1.0}, 3.0)]
 
 
 def test_a_replaceable_message_gives_way_only_to_the_next_replaceable_one(queue) -> None:

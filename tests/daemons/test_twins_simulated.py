@@ -179,7 +179,7 @@ def test_a_restored_backup_takes_the_place_of_the_original() -> None:
 
 
 def test_a_member_of_release_4_is_sent_no_greeting_and_another_member_is_enough() -> None:
-    world = mesh_of({"protocol": Since.TWINS - 1}, {}, {"role": "client"})
+    world = mesh_of({"protocol": Since.DUPLICATE_CHECK - 1}, {}, {"role": "client"})
     receivers: set[str] = set()
     world.network.recorder = lambda _, to, payload: (
         receivers.add(to) if payload[:1] == PayloadKind.DUPLICATE_HELLO else None

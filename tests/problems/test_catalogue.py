@@ -8,7 +8,7 @@ from pathlib import Path
 
 from smeg.errors import Problem
 from smeg.problems.catalogue import BY_SUBJECT, KINDS, problems_and_notes
-from smeg.problems.kind import USUAL
+from smeg.problems.kind import DEFAULT_REMEDY
 
 ROOT = Path(__file__).parents[2]
 BY_NAME = {code.upper().replace("-", "_"): kind for code, kind in KINDS.items()}
@@ -48,7 +48,7 @@ def test_every_kind_is_used_and_gets_the_facts_of_its_remedy():
         match node:
             case ast.Call(ast.Attribute(ast.Name(name), "problem" | "error"), [_, *chosen], facts) if name in BY_NAME:
                 remedies = BY_NAME[name].remedies
-                for remedy in _possible(chosen[0], remedies) if chosen else [USUAL]:
+                for remedy in _possible(chosen[0], remedies) if chosen else [DEFAULT_REMEDY]:
                     assert set(re.findall("{(.*?)}", remedies[remedy])) <= {each.arg for each in facts}, name
 
 
@@ -57,7 +57,7 @@ def _possible(chosen, remedies):
         case ast.Constant(remedy):
             return [remedy]
         case ast.Name("USUAL") | ast.Call(ast.Name("nft_remedy")):
-            return [USUAL]
+            return [DEFAULT_REMEDY]
         case ast.IfExp(_, one, other):
             return _possible(one, remedies) + _possible(other, remedies)
     return list(remedies)

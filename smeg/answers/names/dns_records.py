@@ -22,7 +22,7 @@ from smeg.model.settings.dns_records import DnsRecord, Machine, full_name
 from smeg.names.external_domains import ExternalDomains
 from smeg.names.hosts_file import may_be_written
 from smeg.names.record_warnings import old_version_warnings
-from smeg.problems.kind import USUAL
+from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.names import (
     NAME_GIVEN,
     NAMES_NEED_DNS,
@@ -37,7 +37,7 @@ NameServices = Mapping[str, DnsRecordsApplied | None]
 _FAILURES = {
     CheckResult.WITHOUT_FILES: ("the line `hosts` in /etc/nsswitch.conf lacks `files`", "files"),
     CheckResult.WITHOUT_DNS: ("the line `hosts` in /etc/nsswitch.conf lacks `dns`", "dns"),
-    CheckResult.NOT_ASKED: ("its resolver does not query smeg-node", USUAL),
+    CheckResult.NOT_ASKED: ("its resolver does not query smeg-node", DEFAULT_REMEDY),
     CheckResult.DROPPED: ("its resolver queries smeg-node, but discards the answer", "dropped"),
     CheckResult.NO_ANSWER: ("a lookup through its resolver got an error or no answer", "no_answer"),
     CheckResult.NOT_FOUND: ("a lookup of a name in /etc/hosts did not give its address", "hosts"),

@@ -14,7 +14,7 @@ from smeg.documents.keys import NodeKey
 from smeg.errors import Problem
 from smeg.gossip_versions import Since
 from smeg.model.tunnels.path_state import AT_REST, Cause, Diagnosis
-from smeg.problems.kind import USUAL, ProblemKind
+from smeg.problems.kind import DEFAULT_REMEDY, ProblemKind
 
 DIAGNOSED_SECONDS = 3.0
 """How long a failure has to last before it is reported, if a test has found its cause."""
@@ -30,19 +30,22 @@ _CAUSES: Mapping[Cause, tuple[str, str]] = {
     Cause.NOT_ARRIVING: ("UDP packets from this host do not arrive at {name}", "outbound"),
     Cause.NO_ENDPOINT: (
         "{name} has no known endpoint in an address family (IPv4 or IPv6) that this host can use",
-        USUAL,
+        DEFAULT_REMEDY,
     ),
     Cause.LOST_NEAR_RELAY: (
         "this host's packets do not arrive at {name}, and it is not known on which side of the relay they are lost",
-        USUAL,
+        DEFAULT_REMEDY,
     ),
     Cause.ANSWERS_LOST: ("{name} receives this host's packets, but its answers do not arrive here", "inbound"),
-    Cause.UNKNOWN_KEY: ("{name} has no tunnel for the WireGuard key of this node", USUAL),
+    Cause.UNKNOWN_KEY: ("{name} has no tunnel for the WireGuard key of this node", DEFAULT_REMEDY),
     Cause.CLOCK_BEHIND: ("{name} refuses the handshake, and this host's clock is {seconds} s behind its own", "clock"),
-    Cause.REFUSED: ("the handshake arrives at {name}, but its WireGuard does not accept it", USUAL),
-    Cause.ANSWERED: ("{name} has answered a test handshake, so small packets get through in both directions", USUAL),
-    Cause.UNWATCHED: ("locating the packet loss needs the capability NET_RAW on both hosts", USUAL),
-    Cause.NO_REPORT: ("{name} has not answered by gossip either, so the cause is not known", USUAL),
+    Cause.REFUSED: ("the handshake arrives at {name}, but its WireGuard does not accept it", DEFAULT_REMEDY),
+    Cause.ANSWERED: (
+        "{name} has answered a test handshake, so small packets get through in both directions",
+        DEFAULT_REMEDY,
+    ),
+    Cause.UNWATCHED: ("locating the packet loss needs the capability NET_RAW on both hosts", DEFAULT_REMEDY),
+    Cause.NO_REPORT: ("{name} has not answered by gossip either, so the cause is not known", DEFAULT_REMEDY),
 }
 """For each cause: its message, and the name of the hint variant in the `ProblemKind`."""
 
@@ -76,7 +79,7 @@ def cause_clause(view: MeshView, member: NodeKey) -> str:
 def diagnosed_problem(kind: ProblemKind, message: str, view: MeshView, member: NodeKey) -> Problem:
     """A problem or a note about a member's tunnel, with the cause and the remedy for that cause."""
     diagnosis = _diagnosis(view, member)
-    remedy = USUAL if diagnosis is None else _CAUSES[diagnosis.cause][1]
+    remedy = DEFAULT_REMEDY if diagnosis is None else _CAUSES[diagnosis.cause][1]
     fields = {"name": view.display_name(member), "port": _port(view, member)}
     return kind.problem(message + cause_clause(view, member), remedy, **fields)
 

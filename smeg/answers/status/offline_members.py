@@ -20,7 +20,7 @@ from smeg.documents.records import Member
 from smeg.errors import Problem
 from smeg.model.devices.static_clients import published
 from smeg.model.routes.load_balancing import DEFAULT
-from smeg.problems.kind import USUAL
+from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.problems.tunnels import NOT_ALIVE
 from smeg.routing.advertisement_labels import advertised
 
@@ -69,7 +69,7 @@ def _dependency_notes(view: MeshView, absent: list[Member]) -> Iterator[Problem]
             purposes = with_and(sorted({purpose for key in needed for purpose in provided[key]}))
             names, verb = first_few(map(view.display_name, needed)), "are" if len(needed) > 1 else "is"
             message = f"{fact} {names} in {view.name}, which {verb} needed for {purposes}"
-            pruned_variant = "internet" if server else USUAL
+            pruned_variant = "internet" if server else DEFAULT_REMEDY
             variant = pruned_variant if needed[0] in view.pruned else "daemon"
             yield NOT_ALIVE.problem(message, variant, names=names, server=server)
 

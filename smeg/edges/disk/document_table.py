@@ -20,7 +20,7 @@ from smeg.edges.disk.keyfiles import PRIVATE_FILE, append_suffix, store_errors, 
 from smeg.edges.disk.schema import MIGRATIONS, copy, newer_database_error, upgrade
 from smeg.errors import LocalError, Problem
 from smeg.problems.daemon import DATABASE_DAMAGED, STORE_FAILED
-from smeg.problems.kind import USUAL
+from smeg.problems.kind import DEFAULT_REMEDY
 
 DATABASE = "state.db"
 """The name of the database in a state folder."""
@@ -232,7 +232,7 @@ class DocumentTable:
             failure = DATABASE_DAMAGED.error(message)
             self._problems.append(failure.problem)
             return failure
-        remedy = "full" if code & 0xFF == sqlite3.SQLITE_FULL else USUAL
+        remedy = "full" if code & 0xFF == sqlite3.SQLITE_FULL else DEFAULT_REMEDY
         return STORE_FAILED.error(f"cannot use the database {self._path}: {error}", remedy)
 
     def _move_aside(self) -> Path:

@@ -23,7 +23,7 @@ from smeg.documents.keys import Secret, from_wireguard_text, wireguard_text
 from smeg.edges.disk.volumes import undo_fs_group
 from smeg.errors import LocalError
 from smeg.problems.daemon import KEY_FILE_DAMAGED, STORE_FAILED
-from smeg.problems.kind import USUAL
+from smeg.problems.kind import DEFAULT_REMEDY
 
 KEY_LINE_BYTES = 45
 """44 characters of base64 for 32 bytes, and the newline."""
@@ -43,7 +43,7 @@ def store_failed(action: str, error: OSError) -> LocalError:
         case errno.EACCES | errno.EPERM | errno.EROFS:
             remedy = "forbidden"
         case _:
-            remedy = USUAL
+            remedy = DEFAULT_REMEDY
     return STORE_FAILED.error(f"cannot {action}: {error.strerror or type(error).__name__}", remedy)
 
 

@@ -123,7 +123,7 @@ def start_attempt(own_key: Secret, request: m.DialBack, resolve: Resolve, now: f
     published = (record.gossip, record.wireguard) if request.member.may_be_peer else ((), ())
     gossip, tunnel = (proven_endpoints(request.address, _resolved(each, resolve, now), network) for each in published)
     echo = Echo(request.pinged, mark=ROUTINE_TEST) if request.pinged else None
-    timeout = max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.line.time_for(ROUND_TRIPS)))
+    timeout = max(MIN_TIMEOUT, min(MAX_TIMEOUT, request.rtt.time_for(ROUND_TRIPS)))
     deadline = now + timeout if gossip.endpoints or echo is not None else now
     families = {family_of(endpoint.host) for endpoint in tunnel.endpoints}
     udp = {each: underlay_socket(each, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) for each in families}

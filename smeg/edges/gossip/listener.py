@@ -29,7 +29,7 @@ from smeg.problems.daemon import (
     SILENT_CONNECTIONS,
 )
 from smeg.problems.interfaces import PORT_IN_USE
-from smeg.problems.kind import USUAL
+from smeg.problems.kind import DEFAULT_REMEDY
 from smeg.schedule import Schedule
 
 ANY = "*"
@@ -179,7 +179,7 @@ class Listener:
             message = (
                 f"nodes are refused at port {self.port}, because the limit of {max_inbound} connections is reached"
             )
-            remedy = "files" if max_inbound < Limits().max_inbound else USUAL
+            remedy = "files" if max_inbound < Limits().max_inbound else DEFAULT_REMEDY
             self._full_problem = CONNECTIONS_FULL.problem(message, remedy, limit=OPEN_FILES)
         if self._full_problem is not None and schedule.is_due(ends_at):
             self._full_problem = None

@@ -144,7 +144,7 @@ class Round:
             return
         tcp, udp, outside = map(bool, result[:RESULT_BYTES])
         # Release 2 gives up after 2 s. On a slow link, no handshake can be complete by then.
-        gave_up_early = not tcp and now - self._began_at < ROUND_TRIPS * message.line.smoothed
+        gave_up_early = not tcp and now - self._began_at < ROUND_TRIPS * message.rtt.smoothed
         if not gave_up_early:
             address = seen_address(result[RESULT_BYTES:])
             self.results[tester] = m.DialBackResult(tcp, udp, outside, str(address) if address else "")
@@ -192,7 +192,7 @@ class DialBackResponder:
         if not (can_be_dialled or pinged) or not self._rate_limits.take(member.key, now):
             return []
         round_number = int.from_bytes(number, "big")
-        return [m.DialBack(self._mesh, member, round_number, message.address, Secret(secret), message.line, pinged)]
+        return [m.DialBack(self._mesh, member, round_number, message.address, Secret(secret), message.rtt, pinged)]
 
     def report_result(
         self, message: m.DialledBack, members: Members, reach: m.UdpReach = m.UdpReach.INTERNET

@@ -69,7 +69,7 @@ class ReflectorChoice(Behaviour):
         """Prefer peers, because a paused daemon can still dial them."""
         members = self._context.directory.members
         monitored = (members[key] for key in self._monitored if key in members)
-        eligible = [member for member in monitored if member.record.protocol >= Since.TWINS]
+        eligible = [member for member in monitored if member.record.protocol >= Since.DUPLICATE_CHECK]
         eligible.sort(key=lambda member: (member.role is not Role.PEER, member.key))
         return [
             Contact(member.certified.curve, member.record.gossip if member.role is Role.PEER else ())
