@@ -233,5 +233,5 @@ class InterfaceController:
 
     def _update_host(self) -> list[Message]:
         view = self._planner.view
-        self._endpoint_problems = self._planner.endpoints.problems(view)
+        self._endpoint_problems = self._planner.endpoints.check_published(view)
         return self._host.report(view) if view.members else []

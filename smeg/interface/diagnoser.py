@@ -66,8 +66,8 @@ class Diagnoser:
     ) -> list[Message]:
         self.initiator.set_troubled(self._troubled(seen), now)
         outgoing = list(self._handle_waiting(stats, now))
-        self._port.await_initiations(self._responder.awaited_indexes(now))
-        due = self.initiator.due(in_use, now)
+        self._port.await_initiations(self._responder.poll_awaited_indexes(now))
+        due = self.initiator.take_due(in_use, now)
         for test in due.handshakes:
             self._send_handshake(test, stats, now)
         for test in due.ended:
@@ -99,11 +99,11 @@ class Diagnoser:
             if member is None:
                 continue
             if isinstance(step, steps.Announcement):
-                if (watching := self._responder.watch(member, step, stats, now)) is not None:
+                if (watching := self._responder.begin(member, step, stats, now)) is not None:
                     yield key, watching
             elif isinstance(step, steps.Question):
                 arrived = self._port.arrived_initiations if self._port.is_usable else None
-                if (report := self._responder.report(member, step, stats, arrived, now)) is not None:
+                if (report := self._responder.finish(member, step, stats, arrived, now)) is not None:
                     self._interface.reset_peers([member.certified.wireguard] if report.has_forgotten else [])
                     yield key, report
             else:

@@ -44,7 +44,7 @@ class DirectProber:
     def act(self, schedule: Schedule) -> None:
         """Send the probes that are due. An answer wakes the actor."""
         if schedule.is_due(self._probes.next_at()):
-            for packet, endpoint in self._probes.due(schedule.now):
+            for packet, endpoint in self._probes.take_due(schedule.now):
                 self._port.send(packet, endpoint)
 
     def awaits_poll(self, working: AbstractSet[NodeKey]) -> bool:

@@ -178,7 +178,9 @@ class InterfacePlanner:
         """The desired state of the interface. None while this node is not a member."""
         self.is_outdated = False
         view, endpoints = self.view, self.endpoints
-        state = self._planned.update(view, endpoints.take_moved(view), lambda members: endpoints.of(members, view, now))
+        state = self._planned.update(
+            view, endpoints.take_moved(view), lambda members: endpoints.choose(members, view, now)
+        )
         if state is None:
             return None
         self._hops = self._planned.hops

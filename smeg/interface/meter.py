@@ -249,7 +249,7 @@ class MeasuredPaths:
                 continue
             if now >= path.used_at + ECHO_INTERVAL and not path.search.is_searching:
                 continue
-            sizes = path.search.due(schedule)
+            sizes = path.search.take_due(schedule)
             if schedule.is_due(path.echo_at) or SMALL in sizes:
                 # All paths share these times, so that one wake-up serves them.
                 path.echo_at = round(now / ECHO_INTERVAL + 1) * ECHO_INTERVAL

@@ -128,7 +128,7 @@ class TunnelMonitor:
             self._poll_at = now + self._interval
 
     def handle(self, message: Message, now: float) -> None:
-        if outdated := self._outdated.after(message):
+        if outdated := self._outdated.apply(message):
             self._udp.forget_failures(outdated, now)
             self._searches.forget_failures(self._planner.wireguard_keys(outdated).values(), now)
             self._meter.restart(outdated)
@@ -375,7 +375,7 @@ class TunnelMonitor:
     def _begin_large_probes(self, key: NodeKey, now: float) -> None:
         """A member that is reached by TCP answers small packets by UDP."""
         view = self._planner.view
-        self._diagnoser.initiator.begin_again(key)
+        self._diagnoser.initiator.reset(key)
         self._prober.update(now)
         has_moved = self._moved_at is not None and now < self._moved_at + RECENT_MOVE
         if has_moved and key in view.members and not view.state_of(key).agreement.is_udp_mtu_low:

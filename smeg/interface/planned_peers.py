@@ -59,7 +59,7 @@ class PlannedPeers:
         if view.own not in view.members:
             self._view = None
             return None
-        if view.members.has_key_collisions or view.paths.is_exceptional:
+        if view.members.has_key_collisions or view.paths.needs_full_plan:
             return self._plan_as_a_whole(view, choose)
         affected = self._affected(view, moved)
         if affected is None:

@@ -55,7 +55,7 @@ class TunnelReports:
             tcp_endpoint = Endpoint(LOCALHOST, planner.tcp.accepted.get(key, 0))
             if tunnel is not None and tunnel.endpoint == tcp_endpoint:
                 # The member has begun to send by TCP, which needs no relay.
-                self._endpoints.answers_at(view.members[key], tcp_endpoint)
+                self._endpoints.pin(view.members[key], tcp_endpoint)
             else:
                 silent[key] = last.silent.get(key) or m.Silence(now, ())
         without_relay = planner.wireguard_keys(view.direct_candidates.keys() - planner.relayed.keys())

@@ -36,9 +36,9 @@ class UdpTester:
     def send_due(self, stats: Mapping[bytes, PeerStats], now: float) -> None:
         """Send the test packets that are due, and the keepalives that follow them."""
         view = self._planner.view
-        for key, packet in self._tests.due(view, self._searches.silent.keys(), stats, now).items():
+        for key, packet in self._tests.take_due(view, self._searches.silent.keys(), stats, now).items():
             self.send_test(key, packet, None, now)
-        self._interface.send_keepalives(self._tests.follow_ups(view, self._interface.planned, stats, now))
+        self._interface.send_keepalives(self._tests.take_follow_ups(view, self._interface.planned, stats, now))
 
     def send_test(self, key: NodeKey, packet: bytes, used: Endpoint | None, now: float) -> bool:
         """Send a test packet to the endpoints in a member's record, and to the one that its tunnel has `used`. Returns
@@ -85,7 +85,7 @@ class UdpTester:
             member = view.members.get(key) if key is not None else None
             if member is None:
                 continue
-            self._planner.endpoints.answers_at(member, endpoint)
+            self._planner.endpoints.pin(member, endpoint)
             if member.key not in view.by_tcp:
                 self._searches.answers_at(member.certified.wireguard, endpoint, now)
         self._tests.update(now)

@@ -1,21 +1,19 @@
-"""Chooses the path to a member: which endpoint its tunnel uses, and why. The planner, `why` and `status` all call
-`choose_path`. The first row that applies decides:
+"""Chooses the path to a member: which endpoint its tunnel uses, and why.
 
-| If | The way is | WireGuard is given |
+The interface's planner and the commands `why` and `status` all call `choose_path`. The first row that applies decides:
+
+| If | The path is | WireGuard is given |
 |---|---|---|
-| the member is dead, or a client has no living relay | `NONE` | |
-| two peers have agreed on a detour | `THIRD_PEER` | the endpoint of the tunnel with that peer |
+| the member is dead, or a client has no live relay | `NONE` | |
+| two peers have agreed that a third one relays | `THIRD_PEER` | the endpoint of the tunnel with that peer |
 | one end is a client, and the two have no direct tunnel (`derived_paths.py`) | `RELAY` | the same for the relay |
-| this node has begun a tunnel by TCP | `TCP` | a local port |
-| the member has begun a tunnel by TCP, and WireGuard answers that way | `TCP` | the same as without TCP |
-| both ends have agreed on a direct path | `THROUGH_NAT` | an endpoint from the agreement |
+| this node has initiated WireGuard over TCP | `TCP` | a local port |
+| the member has initiated it, and WireGuard replies that way | `TCP` | the same as without TCP |
+| both ends have agreed on a hole-punched path | `THROUGH_NAT` | an endpoint from the agreement |
 | otherwise | `PUBLISHED` | an endpoint from the member's record |
 
-`member_endpoints.py` says whose turn it is among several endpoints. `smeg/model/tunnels/path_state.py` has the state
-from which the rest follows: handshakes, probes and agreements change only that state.
-
-WireGuard answers to where the last packet came from. So if it was observed at another endpoint than it was given, the
-observed endpoint decides the way.
+WireGuard roams: it replies to where the last packet came from. If it was observed at another endpoint than it was
+given, the observed endpoint decides the type of path.
 """
 
 from __future__ import annotations
@@ -63,7 +61,7 @@ class ChosenPath(Struct, frozen=True):
     reason: Reason | None
     """None for a direct path that works."""
     next_hop: NodeKey | None = None
-    """The neighbour to which the packets are sent: the member itself or a relay."""
+    """The member to which the packets are sent: the destination itself or a relay."""
     endpoint: Endpoint | None = None
     """The endpoint that WireGuard is given."""
     observed: Endpoint | None = None
@@ -80,9 +78,9 @@ class ChosenPath(Struct, frozen=True):
 def choose_path(
     member: NodeKey, view: View, hops: Hops, candidate: Endpoint | None, observed: Observed = lambda _: None
 ) -> ChosenPath:
-    """`candidate` is the UDP endpoint to try for the member, or for its relay if it has one."""
-    first = view.state_of(hops.relayed.get(member, member))
-    endpoint = first.chosen_tcp or (first.roamed_to if member in hops.relayed else None) or candidate
+    """`candidate` is the UDP endpoint that `member_endpoints.py` has picked for the member, or for its relay."""
+    hop_state = view.state_of(hops.relayed.get(member, member))
+    endpoint = hop_state.chosen_tcp or (hop_state.roamed_to if member in hops.relayed else None) or candidate
     next_hop, used = _next_hop(member, view, hops, observed), observed(member)
     if next_hop is None or member in view.pruned:
         return ChosenPath(
@@ -97,13 +95,11 @@ def choose_path(
 
 
 def _next_hop(member: NodeKey, view: View, hops: Hops, observed: Observed) -> NodeKey | None:
+    """The planned next hop, unless WireGuard has roamed to another one."""
     planned, used = hops.first(member), observed(member)
-    if (
-        used is None
-        or planned is None
-        or hops.via(member) != member
-        or (planned != member and used == observed(planned))
-    ):
+    if used is None or planned is None or hops.via(member) != member:
+        return planned
+    if planned != member and used == observed(planned):
         return planned
     if used in view.members[member].direct_endpoints or used == view.state_of(member).tcp:
         return member

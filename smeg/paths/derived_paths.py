@@ -1,8 +1,9 @@
-"""Works out how this node reaches the other members: by a WireGuard tunnel with each of them.
+"""Computes the next hop to each member: the default path, unless the two ends have agreed on another one.
 
-A relay passes on the encrypted packets of a tunnel where there is no direct path. All nodes derive the relay of each
-client from the members and from who is alive (`relays.py`). Everything else is agreed on by the two ends
-(`smeg/paths`).
+Each pair of members has an end-to-end WireGuard tunnel. Where there is no direct path, a relay forwards its encrypted
+packets. All nodes derive the same relay and standby relay for a client from the members and their liveness
+(`relays.py`). A *detour* is an agreed path between two peers through a third one. Relays of older versions have to
+decrypt.
 """
 
 from __future__ import annotations
@@ -20,12 +21,9 @@ from smeg.paths.relays import Relays
 
 
 class DerivedPaths:
-    """The paths that every node derives, changed by what this node has agreed on with some members.
-
-    `agreed`: member → the neighbour that gets its packets. `dialled`: members with which a direct tunnel is being made.
-    `silent`: for a client, the peers whose direct tunnels do not answer. `down`: members whose daemon is down while
-    their host is up.
-    """
+    """`agreed`: member → the agreed next hop. `dialled`: members with which a direct path is being probed or used.
+    `silent`: on a client, the peers whose direct tunnels do not answer. `down`: members whose daemon is down while
+    their host is up."""
 
     def __init__(
         self,
@@ -49,7 +47,7 @@ class DerivedPaths:
         self.own_relays = self.relays.of(own) if own.role is Role.CLIENT else None
         """None on a peer, and while no peer is alive."""
         self._detours: dict[NodeKey, NodeKey] = {}
-        """On a peer: member → the peer that passes on its packets by agreement, and cannot read them."""
+        """On a peer: member → the peer that forwards its encrypted packets by agreement."""
         self._decrypting_detours: dict[NodeKey, NodeKey] = {}
         if own.role is not Role.CLIENT:
             for key, hop in agreed.items():
@@ -57,8 +55,8 @@ class DerivedPaths:
                     (self._decrypting_detours if hop in members.decrypting_relays else self._detours)[key] = hop
 
     @property
-    def is_exceptional(self) -> bool:
-        """Whether a detour is decrypted, or no living peer can pass on encrypted packets."""
+    def needs_full_plan(self) -> bool:
+        """Whether `hops_to` may be wrong: a detour is decrypted, or no live peer can forward encrypted packets."""
         return bool(self._decrypting_detours) or self.relays.is_short_of_peers
 
     def _gets_packets(self, key: NodeKey) -> bool:
@@ -96,7 +94,7 @@ class DerivedPaths:
             # A standby relay that reaches the client's relay only through others has lost UDP. So its tunnel with the
             # client takes the same path. The client does not notice that, because it sends nothing to a standby relay.
             has_lost_udp = relays.standby == own and relays.relay in self._detours
-            # The client could not dial this node, and uses its relay until the two have found a direct path.
+            # The client cannot dial this node, and uses its relay until the two have found a direct path.
             is_probing = self._own.is_undiallable_peer and own != relays.relay and client.key in self._probed
             if own in relays.all() and not has_lost_udp and not is_probing:
                 # Even if the client is thought dead, because WireGuard learns its new address only from its packets.

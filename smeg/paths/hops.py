@@ -1,4 +1,4 @@
-"""How one node reaches the other members of its mesh."""
+"""Describes one node's next hop to each other member of its mesh."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ from smeg.documents.keys import NodeKey
 
 class Hops(Struct, frozen=True):
     neighbours: AbstractSet[NodeKey]
-    """The members with which this node has tunnels. Clients that are thought dead are included, but get no packets."""
+    """The members that are WireGuard peers of this node. Dead clients are included, but get no packets."""
     to: Mapping[NodeKey, NodeKey]
     """Member → the neighbour whose tunnel gets the packets to it. That is the member itself, unless a relay has to
     decrypt them."""
     default: NodeKey | None = None
     """The neighbour that gets the packets to all other members. Only clients with relays that decrypt have one."""
     relayed: Mapping[NodeKey, NodeKey] = field(default_factory=dict)
-    """Member → the neighbour that passes on the packets of this node's tunnel with the member, and cannot read them."""
+    """Member → the neighbour that forwards the encrypted packets of this node's tunnel with the member."""
 
     def via(self, member: NodeKey) -> NodeKey | None:
-        """The neighbour whose tunnel gets the packets to a member, and to what is behind that member."""
+        """The neighbour whose tunnel gets the packets to a member, and to the prefixes that are routed through it."""
         return self.to.get(member, self.default)
 
     def first(self, member: NodeKey) -> NodeKey | None:

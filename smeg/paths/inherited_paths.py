@@ -1,51 +1,55 @@
-"""Finds the paths that an earlier daemon had agreed on, in the interface that it left.
+"""Recovers the paths that the previous daemon had negotiated, from the WireGuard interface that it left.
 
-If packets to a member take another path than every node derives, this node and that member have agreed on it. The other
-end still uses that path, and accepts packets by no other.
+If packets to a member take another path than the default one, which every node derives from the member list, the two
+ends have agreed on that path. The other end still uses it, and accepts packets by no other.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 
 from smeg.documents.addresses import host_prefix
 from smeg.documents.keys import NodeKey
 from smeg.model.tunnels.interface import WgPeer
 from smeg.paths.derived_paths import DerivedPaths
+from smeg.paths.hops import Hops
 from smeg.paths.view import View
 from smeg.replacing import replace
 
 
 def inherited_paths(view: View, peers: Collection[WgPeer]) -> dict[NodeKey, NodeKey]:
-    """Member → the neighbour that gets its packets, where that was agreed on. `peers`: those of the interface."""
-    own, rings = view.members.get(view.own), view.members.rings
-    prefix_owners = {prefix: peer.public_key for peer in peers for prefix in peer.allowed_ips}
-    if own is None or not prefix_owners:
+    """Member → its agreed next hop, which is the member itself for a direct path. `peers`: those of the interface."""
+    own, is_peer = view.members.get(view.own), view.members.rings.is_peer
+    if own is None or not any(peer.allowed_ips for peer in peers):
         return {}
-    holders = {member.certified.wireguard: key for key, member in view.members.table.items()}
-    tunnels = {holders[peer.public_key]: peer for peer in peers if peer.public_key in holders}
-    # The tunnels that a relay passes on have its endpoint, too.
-    relays = {
-        tunnels[key].endpoint: key
-        for key in rings.peers
-        if key in tunnels and (tunnels[key].keepalive or tunnels[key].endpoint in view.members[key].direct_endpoints)
-    }
-    # A client's record names peers with which it has agreed on a tunnel. Such tunnels are reported, too, although the
-    # record alone would lead to the same path: the next record names them only if the agreement is known.
-    named = own.record.via[1:]
-    with_relay_only = replace(own, record=replace(own.record, via=own.record.via[:1]))
-    derived = DerivedPaths(with_relay_only, view.members, view.pruned, {}, ()).hops()
+    # A client's record lists its relay, and then the peers with which it has agreed on a direct tunnel. These
+    # agreements have to be recovered, too, or the next record would drop the peers.
+    relay, direct_peers = own.record.via[:1], own.record.via[1:]
+    with_relay_only = replace(own, record=replace(own.record, via=relay))
+    default = DerivedPaths(with_relay_only, view.members, view.pruned, {}, ()).hops()
     agreed = {}
-    for key, member in view.members.table.items():
-        hop = holders.get(prefix_owners.get(host_prefix(member.address), b""))
-        if hop is None or key in view.pruned or key == view.own:
-            continue
-        if hop == key and derived.via(key) == key:
-            at = tunnels[key].endpoint
-            hop = relays.get(at, key) if at is not None else key
-        if hop == derived.first(key) and not (hop == key and key in named):
-            continue
+    for key, hop in _actual_hops(view, peers, default):
+        is_default = hop == default.first(key) and not (hop == key and key in direct_peers)
         # A client may change its relay without an agreement. Two peers use a relay only by agreement.
-        if hop == key or (rings.is_peer(key) and rings.is_peer(view.own)):
+        if not is_default and (hop == key or (is_peer(key) and is_peer(view.own))):
             agreed[key] = hop
     return agreed
+
+
+def _actual_hops(view: View, peers: Collection[WgPeer], default: Hops) -> Iterator[tuple[NodeKey, NodeKey]]:
+    """Each other live member with the next hop that its packets take on the interface."""
+    members = view.members
+    by_wireguard = {member.certified.wireguard: key for key, member in members.table.items()}
+    tunnels = {by_wireguard[peer.public_key]: peer for peer in peers if peer.public_key in by_wireguard}
+    prefix_owners = {prefix: key for key, peer in tunnels.items() for prefix in peer.allowed_ips}
+    # A relayed tunnel has the same endpoint as the tunnel with its relay.
+    relays = {
+        tunnels[key].endpoint: key
+        for key in members.rings.peers
+        if key in tunnels and (tunnels[key].keepalive or tunnels[key].endpoint in members[key].direct_endpoints)
+    }
+    for key, member in members.table.items():
+        hop = prefix_owners.get(host_prefix(member.address))
+        if hop is not None and key not in view.pruned and key != view.own:
+            may_be_relayed = hop == key == default.via(key) and tunnels[key].endpoint is not None
+            yield key, relays.get(tunnels[key].endpoint, key) if may_be_relayed else hop

@@ -1,12 +1,12 @@
-"""Decides which of a member's UDP endpoints has its turn, and which is next when the member does not answer.
+"""Picks one of a member's candidate UDP endpoints, and the next one when the member does not answer.
 
-The candidates are the endpoints in the member's record, the one at which its short code was answered, and those that a
-relay has seen. First comes the one where WireGuard worked last, then one at a host that gossip has reached. For a
-direct path that both ends have agreed on, only the endpoints in the agreement count.
+The candidates are the endpoints in the member's record, the one at which it answered a join by short code, and those
+that a relay has observed. First comes the one where WireGuard worked last, then one at a host that gossip has reached.
+For a negotiated direct path, only the candidates in the agreement count.
 
-A choice holds until the underlay may have changed: a host name was resolved, or half a minute has passed. Then the
-caller has to call `choose_again`. An endpoint inside the mesh itself is never chosen, nor is an unpublished one behind
-an overlay in userspace, which may run over the mesh (`smeg/host/loops.py` stops overlays in the kernel).
+A choice holds until the caller calls `choose_again`, after a host name was resolved or half a minute has passed. An
+endpoint inside the mesh itself is never chosen. Nor is an unpublished one that is routed into a userspace VPN, which
+may itself run over the mesh (`smeg/host/loops.py` handles VPNs in the kernel).
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ from smeg.problems.tunnels import ENDPOINT_INSIDE_MESH
 from smeg.replacing import replace
 
 MAX_REMEMBERED = 256
-"""The most endpoints that are remembered because WireGuard has worked there."""
+"""The most endpoints in `_worked`."""
 MAX_NAMED = 3
-"""The most members that a problem names."""
+"""The most members that a problem lists."""
 
 
 class Resolver(Protocol):
@@ -58,12 +58,11 @@ class _Choice(Struct, frozen=True):
     """The endpoints in the member's record when this one was chosen."""
     endpoint: Endpoint | None
     is_pinned: bool = False
-    """Whether a search or an answer has led to this endpoint, and not just the order of the candidates."""
+    """Whether a failover or a reply has led to this endpoint, and not just the order of the candidates."""
 
     @property
-    def stays(self) -> bool:
-        """Whether this endpoint is used whatever changes in the underlay: it is pinned, or it is the only one and has a
-        literal address."""
+    def is_fixed(self) -> bool:
+        """Whether no change in the underlay can affect this choice."""
         return self.is_pinned or self.published == (self.endpoint,)
 
     @property
@@ -77,13 +76,12 @@ class MemberEndpoints:
         self._overlay = overlay_prefix(mesh)
         self._resolver = resolver
         self._worked = tuple(worked)[:MAX_REMEMBERED]
-        """The endpoints where WireGuard has answered although others would have been tried first. The latest is the
-        first. They are remembered without their members, because from one host an endpoint leads to one node."""
+        """The endpoints where WireGuard has worked although others had priority, the latest first. No member is stored
+        with them, because from one host an endpoint leads to one node."""
         self.gossip_hosts: frozenset[str] = frozenset()
         """The addresses at which nodes were reached by gossip."""
         self._choices: dict[NodeKey, _Choice] = {}
         self._unpublished: set[NodeKey] = set()
-        """The members whose choice `is_unpublished`."""
         self._moved: set[NodeKey] = set()
         """The members whose endpoints have changed since `take_moved`, although their records may be the same."""
         self._checked = Members()
@@ -92,26 +90,23 @@ class MemberEndpoints:
         self._inherited: dict[bytes, Endpoint] = {}
         """The endpoints at which an adopted interface reached its peers, by WireGuard key."""
         self._code_endpoints: Mapping[bytes, Endpoint] = {}
-        """The endpoints at which short codes of members were answered, by CURVE key."""
+        """The endpoints at which members answered a join by short code, by their gossip (CURVE) keys."""
         self._direct_choices: dict[NodeKey, Endpoint] = {}
-        """The endpoint that is tried for each member with a tunnel by agreement."""
-
-    # New information about the endpoints of members.
+        """The current candidate of each member with a negotiated direct path."""
 
     def adopt(self, endpoints: Mapping[bytes, Endpoint]) -> None:
-        """These peers answered at these endpoints before this daemon started. Keep the endpoints as long as they
-        work."""
+        """Keep the endpoints at which these WireGuard peers answered the previous daemon, as long as they work."""
         self._inherited = dict(endpoints)
 
     def keep_direct_choices(self, direct_candidates: Container[NodeKey]) -> None:
-        """The agreements on direct paths with all other members have ended."""
+        """Forget the choices for all direct paths but those to these members."""
         self._moved.update(key for key in self._direct_choices if key not in direct_candidates)
         self._direct_choices = {
             key: endpoint for key, endpoint in self._direct_choices.items() if key in direct_candidates
         }
 
     def set_code_endpoints(self, endpoints: Mapping[bytes, Endpoint], members: Members) -> bool:
-        """Short codes of members were answered at these endpoints, by CURVE key. Returns whether any has changed."""
+        """Replace `_code_endpoints`. Returns whether any has changed."""
         moved = {curve for curve, _ in endpoints.items() ^ self._code_endpoints.items()}
         self._code_endpoints = endpoints
         for key in map(members.holder, moved):
@@ -119,7 +114,7 @@ class MemberEndpoints:
                 self._replace_choice(key, None)
         return bool(moved)
 
-    def answers_at(self, member: Member, endpoint: Endpoint) -> None:
+    def pin(self, member: Member, endpoint: Endpoint) -> None:
         """Use this endpoint until the member publishes others."""
         self._replace_choice(member.key, _Choice(member.direct_endpoints, endpoint, is_pinned=True))
 
@@ -140,7 +135,7 @@ class MemberEndpoints:
     def use(self, member: Member, endpoint: Endpoint, view: View) -> None:
         """Use this endpoint for the member from now on."""
         if member.key not in view.direct_candidates:
-            self.answers_at(member, endpoint)
+            self.pin(member, endpoint)
         elif self._direct_choices.get(member.key) != endpoint:
             self._direct_choices[member.key] = endpoint
             self._moved.add(member.key)
@@ -148,7 +143,7 @@ class MemberEndpoints:
     def note_working(
         self, answered: Collection[bytes], stats: Mapping[bytes, PeerStats], view: View, now: float
     ) -> tuple[Endpoint, ...]:
-        """These peers have answered. Returns the endpoints that are tried first from now on, if they have changed."""
+        """Remember where these WireGuard peers have answered. Returns the remembered endpoints if they have changed."""
         before = self._worked
         for key in answered:
             endpoint, member = stats[key].endpoint, view.members.with_wireguard(key)
@@ -157,19 +152,17 @@ class MemberEndpoints:
                 self._worked = tuple(dict.fromkeys((endpoint, *self._worked)))[:MAX_REMEMBERED]
         return self._worked if self._worked != before else ()
 
-    # Choosing endpoints.
-
     def take_moved(self, view: View) -> set[NodeKey]:
         """The members that may have another endpoint than at the last call, for another reason than a new record."""
         moved, self._moved = self._moved, set()
         # The names in an agreement may have been resolved since.
         return moved | (view.direct_candidates.keys() - self._direct_choices.keys())
 
-    def of(self, members: Sequence[Member], view: View, now: float) -> list[Endpoint | None]:
-        """The endpoint for each of these members."""
-        return [self._of(member, view, now) for member in members]
+    def choose(self, members: Sequence[Member], view: View, now: float) -> list[Endpoint | None]:
+        """The endpoint for each of these members. Each choice is remembered."""
+        return [self._current(member, view, now) for member in members]
 
-    def _of(self, member: Member, view: View, now: float) -> Endpoint | None:
+    def _current(self, member: Member, view: View, now: float) -> Endpoint | None:
         key = member.key
         choice = self._choices.get(key)
         if choice is None or choice.published != member.direct_endpoints:
@@ -195,7 +188,7 @@ class MemberEndpoints:
         for key, member in view.members.table.items():
             if member.certified.wireguard in peers:
                 choice = self._choices.get(key)
-                if choice is None or choice.published != member.direct_endpoints or not choice.stays:
+                if choice is None or choice.published != member.direct_endpoints or not choice.is_fixed:
                     choice = self._choose(member, now)
                 chosen[key] = choice
         has_moved = False
@@ -203,7 +196,7 @@ class MemberEndpoints:
             before, choice = self._choices.get(key), chosen.get(key)
             has_moved |= choice is not None and (before is None or before.endpoint != choice.endpoint)
             if before is None:
-                # No plan has used an endpoint of this member.
+                # The interface has had no endpoint for this member, so nothing has moved.
                 self._store_choice(key, choice)
             else:
                 self._replace_choice(key, choice)
@@ -226,8 +219,7 @@ class MemberEndpoints:
         return not self._resolver.may_be_overlay(endpoint, now) or endpoint in self.published(member, now)
 
     def with_keepalives(self, state: InterfaceState, view: View) -> InterfaceState:
-        """The interface with a keepalive for the members that are reached at endpoints that they do not publish. There
-        may be a NAT in front of these members."""
+        """Add a keepalive for the members that are reached at unpublished endpoints, and so may be behind NAT."""
         unpublished = map(view.members.get, self._unpublished)
         keys = {member.certified.wireguard for member in unpublished if member is not None}
         kept_open = {key: replace(state.peers[key], keepalive=view.keepalive) for key in keys if key in state.peers}
@@ -252,10 +244,10 @@ class MemberEndpoints:
         return restarted
 
     def _try_next(self, member: Member, search: Search, view: View, now: float) -> bool:
-        """Choose the next endpoint for a member without a relay. Returns False at the end of a round."""
+        """Choose the next endpoint for a member without a relay. Returns False once all have been tried."""
         endpoints = () if view.waits_for(member) else self._all(member, view, now)
         by_tcp = view.by_tcp.get(member.key)
-        latest = self._of(member, view, now)
+        latest = self._current(member, view, now)
         self._moved.add(member.key)
         candidates = self._candidates(endpoints, now) if by_tcp is None else [by_tcp]
         # A tunnel that fell silent may only need another handshake at the same endpoint, so this one is tried first.
@@ -268,27 +260,23 @@ class MemberEndpoints:
         return True
 
     def _published_and_code(self, member: Member) -> tuple[Endpoint, ...]:
-        """The endpoints at which the member's WireGuard may be: those in its record, and where its short code was
-        answered."""
         return tunnel_endpoints(self._code_endpoints.get(member.certified.curve), member.direct_endpoints)
 
     def _candidates(self, endpoints: tuple[Endpoint, ...], now: float) -> list[Endpoint]:
         return self._in_order(self._resolver.candidates(endpoints, now), self.gossip_hosts)
 
     def _in_order(self, endpoints: tuple[Endpoint, ...], gossip_hosts: Container[str] = ()) -> list[Endpoint]:
-        """First where WireGuard worked last, then at these hosts, then the others."""
+        """Sort the endpoints: first where WireGuard worked last, then those at `gossip_hosts`, then the others."""
         if len(endpoints) < 2:
             return list(endpoints)
         ranks = {endpoint: rank for rank, endpoint in enumerate(self._worked)}
         return sorted(endpoints, key=lambda each: (ranks.get(each, MAX_REMEMBERED), each.host not in gossip_hosts))
 
-    # Reports.
-
     def silences(
         self, searches: Mapping[bytes, Search], relayed: Container[NodeKey], view: View
     ) -> dict[NodeKey, m.Silence]:
-        """These searches by member, as other actors get them. Members behind relays are left out, and so are the local
-        ports of tunnels by TCP: both say nothing about the direct path."""
+        """These endpoint searches as reports for other actors. Relayed members and the local ports of tunnels over TCP
+        are left out, because they say nothing about the direct path."""
         silences = {}
         for wireguard, search in searches.items():
             member = view.members.with_wireguard(wireguard)
@@ -297,8 +285,8 @@ class MemberEndpoints:
                 silences[member.key] = m.Silence(search.since, tried)
         return silences
 
-    def problems(self, view: View) -> list[Problem]:
-        """Reports members that publish an endpoint inside the mesh."""
+    def check_published(self, view: View) -> list[Problem]:
+        """Check the changed records, and return a problem if members publish an endpoint inside the mesh."""
         members = view.members
         for key in members.changed_since(self._checked):
             self._inside.discard(key)

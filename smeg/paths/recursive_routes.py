@@ -1,12 +1,10 @@
-"""Decides which table a route belongs in, so that it never captures the packets that carry the mesh itself.
+"""Chooses the routing table for a route, so that it never captures WireGuard's own packets (recursive routing).
 
-WireGuard's packets to a member must not be routed into a tunnel, least of all into their own. So they have a mark, and
-routes that could capture them are in a table that marked packets skip. These are the default route, and the routes to
-all networks behind members. Such a network may contain the underlay address of a member. It may also contain a link of
-this host, whose own routes are then used first.
+These packets have an fwmark, and routes that could capture them go into a table that marked packets skip: the default
+route, and all routes to shared subnets. Such a subnet may contain the underlay address of a member. It may also contain
+a link of this host, whose own routes are then used first.
 
-The main table, with the host's own routes, gets only the overlays of other meshes. They are proven to be overlays, and
-no member has an underlay address in them.
+The main table gets only the overlay prefixes of other meshes, and only if no member has an underlay address in them.
 """
 
 from __future__ import annotations
@@ -21,7 +19,7 @@ from smeg.documents.records import Route
 from smeg.model.tunnels.interface import Table
 
 CACHED = 1 << 14
-"""The most addresses whose number is cached, because each plan needs those of all members."""
+"""The most addresses whose integer value is cached, because each update of the interface needs them all."""
 
 
 def table_for(route: Route, endpoints: Sequence[int]) -> Table:
@@ -30,7 +28,7 @@ def table_for(route: Route, endpoints: Sequence[int]) -> Table:
 
 
 def ipv6_numbers(endpoints: Iterable[Endpoint]) -> list[int]:
-    """The IPv6 addresses among these endpoints, as numbers, sorted."""
+    """The IPv6 addresses among these endpoints, as sorted integers."""
     return sorted(number for endpoint in endpoints if (number := _number(endpoint.host)) is not None)
 
 

@@ -1,22 +1,14 @@
-"""Derives the relay and the standby relay of each client, and chooses the relay that a client's own record names.
+"""Derives the relay and the standby relay of each client, and chooses the relay that a client publishes in its record.
 
-Every node derives the same relays from the members and from who is alive. The peer that a client's record names first
-is its relay for as long as that peer lives. Otherwise the relay is the client's best living peer
-(`Rings.preferred_peers`).
+Every node derives the same relays from the members and their liveness. The first peer in a client's record (`via`) is
+its relay for as long as that peer is alive. Otherwise consistent hashing picks the relay (`Rings.preferred_peers`).
 
-When a relay dies, nobody has to be asked:
+So failover needs no negotiation. When a relay is pruned, `relays_of` returns the former standby on every node, and the
+client already has an open tunnel with that. `smeg/interface/handshakes.py` restarts the relayed tunnels, because the
+new relay does not know their sessions. `RelayChoice` then publishes the new relay, so the client does not flap back.
 
-1. `smeg/liveness` declares it dead, and every node gets `LivenessChanged` with the relay in `pruned`.
-2. On every node, `relays_of` now returns the former standby, with which the client already has an open tunnel.
-3. `derived_paths.py` gives the tunnels from and to the client the endpoint of the new relay, and the WireGuard device
-   actor applies that like any other change of the interface.
-4. The new relay does not know the sessions of these tunnels, so `smeg/interface/handshakes.py` restarts them
-   (`change_relays`).
-5. On the client, `RelayChoice` names the new relay in the next record. So the client stays there if the old relay
-   returns, until that has been alive for a minute.
-
-A client also leaves a living relay whose tunnel is silent. If it sends nothing itself, it learns that from the other
-members (`smeg/paths/agreements/silent_clients.py`).
+A client also leaves a live relay whose tunnel does not answer. If it sends nothing itself, it learns that from the
+other members (`smeg/paths/agreements/silent_clients.py`).
 """
 
 from __future__ import annotations
@@ -42,7 +34,7 @@ RELAY_TIMEOUT = 5.0
 MAX_TRIED = 8
 """The most relays that are tried in one search."""
 SEARCH_PAUSE = 600.0
-"""Seconds between two searches."""
+"""Seconds between two searches for a relay that answers."""
 
 
 class ClientRelays(Struct, frozen=True):
@@ -50,7 +42,7 @@ class ClientRelays(Struct, frozen=True):
 
     relay: NodeKey
     standby: NodeKey | None
-    """The standby relay. Its tunnel carries nothing until the relay dies."""
+    """Its tunnel carries nothing until the relay fails."""
     direct: frozenset[NodeKey]
     """The peers that the client's record names in addition to its relay."""
     restarting: frozenset[NodeKey] = frozenset()
@@ -74,19 +66,20 @@ def relays_of(
 ) -> ClientRelays | None:
     """The relays of a client. None while no peer is alive.
 
-    `unable`: members that relay for nobody. `avoided`: these, and members that relay only for clients that name them.
-    Without these two arguments, all living peers relay, as older versions assume."""
+    `unable`: members that relay for nobody. `avoided`: these, and members that relay only for clients whose records
+    list them. Both default to `pruned`: all live peers relay, as older versions assume.
+    """
     unable = pruned if unable is None else unable
     rings = members.rings
     preferred_peers = rings.preferred_peers(client.key, unable if avoided is None else avoided)
     if not preferred_peers:
         return None
     via = client.record.via
-    named = [key for key in via if key not in pruned and rings.is_peer(key)]
-    keeps_named_relay = bool(via) and via[0] in named and via[0] not in unable
-    relay = via[0] if keeps_named_relay else preferred_peers[0]
+    listed = [key for key in via if key not in pruned and rings.is_peer(key)]
+    keeps_listed_relay = bool(via) and via[0] in listed and via[0] not in unable
+    relay = via[0] if keeps_listed_relay else preferred_peers[0]
     standby = next((key for key in preferred_peers if key != relay), None)
-    return ClientRelays(relay, standby, frozenset(named) - {relay})
+    return ClientRelays(relay, standby, frozenset(listed) - {relay})
 
 
 class Relays:
@@ -95,7 +88,7 @@ class Relays:
     def __init__(
         self, members: Members, pruned: AbstractSet[NodeKey], down: AbstractSet[NodeKey] = frozenset()
     ) -> None:
-        """`down`: members whose daemon is down while their host is up. They cannot pass on handshakes, so they relay
+        """`down`: members whose daemon is down while their host is up. They cannot forward handshakes, so they relay
         only if there is nobody else."""
         self._members = members
         self._pruned = pruned
@@ -120,7 +113,7 @@ class Relays:
 
     def is_decrypted(self, key: NodeKey) -> bool:
         """Whether relays decrypt the packets of this member: it runs an older version, or is a client whose relay
-        cannot pass on encrypted packets."""
+        cannot forward encrypted packets."""
         decrypting, member = self._members.decrypting_relays, self._members.get(key)
         if not decrypting or member is None:
             return False
@@ -140,11 +133,8 @@ def direct_peers(agreed: Mapping[NodeKey, NodeKey], members: Members) -> frozens
 
 
 class RelayChoice:
-    """Chooses the relay that a client's own record should name.
-
-    The client keeps its relay as long as the relay is alive and the tunnel to it answers. The exception is a better
-    peer that has been alive for `RETURN_AFTER`.
-    """
+    """Chooses the relay that a client publishes: the current one while it is alive and its tunnel answers, unless a
+    more preferred peer has been alive for `RETURN_AFTER`."""
 
     def __init__(self, own: NodeKey, relay: NodeKey | None = None) -> None:
         """`relay` is the one that the last record named."""
@@ -170,9 +160,9 @@ class RelayChoice:
     ) -> None:
         """Update `relay`. If no peer is alive, it stays the same.
 
-        `down`: peers whose daemon is down while their host is up. Clients go on naming them, and use the standby relay.
+        `down`: peers whose daemon is down while their host is up. Clients keep them listed, and use the standby relay.
         `silent`: peers whose tunnels do not answer. `unfit`: peers that another member asked this client to avoid.
-        `lag`: the seconds by which the client's peers are late.
+        `lag`: the seconds by which the client's overloaded peers are behind with their work.
         """
         best = next(iter(members.rings.preferred_peers(self._own, Relays(members, pruned, down).avoided)), None)
         if best is None:
@@ -198,7 +188,10 @@ class RelayChoice:
         self._end_search()
         if best == self.relay or best in silent | unfit:
             self._better = None
-            return
+        else:
+            self._return_to(best, schedule)
+
+    def _return_to(self, best: NodeKey, schedule: Schedule) -> None:
         if self._better is None or self._better[0] != best:
             self._better = best, schedule.now + RETURN_AFTER
         if schedule.is_due(self._better[1]):
@@ -233,8 +226,7 @@ class RelayChoice:
         self._next_try_at = None
 
     def via(self, exits: Iterable[NodeKey]) -> tuple[NodeKey, ...]:
-        """The peers that the record should name. `exits`: the peers through which the routes lead that the client
-        uses."""
+        """The peers that the record should list: the relay, then `exits`, the next hops of the routes in use."""
         if self.relay is None:
             return ()
         return (self.relay, *sorted({*exits} - {self.relay, self._own}))[:MAX_VIA]

@@ -1,4 +1,4 @@
-"""Collects the state of each member's path from the agreements, the tunnels by TCP and the polls of WireGuard."""
+"""Builds each member's `PathState` from the negotiated paths, the tunnels over TCP and the last poll of WireGuard."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from smeg.model.tunnels.path_state import LOCALHOST, NO_AGREEMENT, PathState
 
 
 def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, seen: m.TunnelsPolled) -> dict[NodeKey, PathState]:
-    """Members at rest are left out."""
-    not_at_rest = {*paths.agreements, *tcp.all(), *seen.silent, *seen.silent_through_relay, *seen.roamed_relays}
+    """Members on a working default path are left out."""
+    keys = {*paths.agreements, *tcp.all(), *seen.silent, *seen.silent_through_relay, *seen.roamed_relays}
     return {
         key: PathState(
             paths.agreements.get(key, NO_AGREEMENT),
@@ -21,7 +21,7 @@ def path_states(paths: m.PathsChanged, tcp: m.TcpTunnels, seen: m.TunnelsPolled)
             seen.roamed_relays.get(key),
             seen.diagnoses.get(key),
         )
-        for key in sorted(not_at_rest)
+        for key in sorted(keys)
     }
 
 

@@ -1,4 +1,4 @@
-"""One mesh as the WireGuard device actor knows it. The paths and the plan of the interface follow from this value."""
+"""Holds the WireGuard device actor's snapshot of one mesh, from which the paths and the interface are computed."""
 
 from __future__ import annotations
 
@@ -20,8 +20,6 @@ from smeg.paths.hops import Hops
 
 
 class View(Struct, frozen=True, dict=True):
-    """Everything that the interface of one mesh depends on."""
-
     mesh: str
     own: NodeKey
     members: Members
@@ -34,9 +32,9 @@ class View(Struct, frozen=True, dict=True):
     own_routes: tuple[Route, ...] = ()
     """Routes for packets from this node's own address, where they differ from `routes`."""
     static_clients: tuple[StaticClient, ...] = ()
-    """Static clients that have their tunnel with this node."""
+    """The devices (plain WireGuard clients, such as phones) that have their tunnel with this node."""
     standby_keys: tuple[bytes, ...] = ()
-    """The keys of devices that their other peer serves. They may shake hands here, but get no addresses."""
+    """The keys of devices for which this node is the backup peer. They may handshake here, but get no allowed IPs."""
     ipv4: tuple[Route, ...] = ()
     """IPv4 networks that are reached through members, as mapped IPv6 prefixes. They only become allowed IPs of peers:
     the Host actor makes the routes."""
@@ -45,9 +43,9 @@ class View(Struct, frozen=True, dict=True):
     device_ipv4: Mapping[IPv6Network, IPv6Network] = field(default_factory=dict)
     """The IPv4 addresses of devices, by their IPv6 addresses. Both take the same tunnel."""
     states: Mapping[NodeKey, PathState] = field(default_factory=dict)
-    """The state of the path to each member that is not at rest."""
+    """The path state of each member that is not on a working default path."""
     dial_back_keys: tuple[bytes, ...] = ()
-    """WireGuard keys with which other nodes shake hands once, to test whether their packets get through."""
+    """Temporary WireGuard keys with which other nodes handshake once, to test whether this node is reachable."""
     rekeyed: frozenset[NodeKey] = frozenset()
     """Members that can still be reached by their former keys, too."""
     down: frozenset[NodeKey] = frozenset()
@@ -57,17 +55,17 @@ class View(Struct, frozen=True, dict=True):
         return self.states.get(member, AT_REST)
 
     def waits_for(self, member: Member | None) -> bool:
-        """Whether only that member can mend its tunnel with this node."""
+        """Whether that member is behind NAT, so that only it can start or repair its tunnel with this node."""
         return member is not None and self.own in self.members and self.members[self.own].waits_for(member)
 
     @cached_property
     def agreed_hops(self) -> Mapping[NodeKey, NodeKey]:
-        """Member → the neighbour that gets its packets by agreement. For a direct path that is the member itself."""
+        """Member → the agreed next hop. For a direct path that is the member itself."""
         return {key: hop for key, state in self.states.items() if (hop := state.agreement.hop_to(key))}
 
     @cached_property
     def direct_candidates(self) -> Mapping[NodeKey, tuple[Endpoint, ...]]:
-        """Members with which a direct path is being tried or used, and the endpoints where they may be."""
+        """The candidate endpoints of each member with which a hole-punched path is being probed or used."""
         agreements = ((key, state.agreement) for key, state in self.states.items())
         return {key: each.endpoints for key, each in agreements if each.has_candidates}
 
@@ -82,13 +80,13 @@ class View(Struct, frozen=True, dict=True):
 
     @cached_property
     def silent_peers(self) -> frozenset[NodeKey]:
-        """The peers that a client reaches through its relay, because their tunnels are silent and do not take TCP."""
+        """On a client: the peers that it reaches through its relay, because their direct tunnels do not answer."""
         silent = (key for key, state in self.states.items() if state.silence and not state.agreement.initiates_tcp)
         return frozenset(filter(self.members.rings.is_peer, silent) if self.is_client else ())
 
     @cached_property
     def neighbours_by_endpoint(self) -> Mapping[Endpoint, NodeKey]:
-        """The members that may relay."""
+        """The members that may relay, by their endpoints."""
         published = {at: key for key in self.members.rings.peers for at in self.members[key].direct_endpoints}
         return published | {state.tcp: key for key, state in self.states.items() if state.tcp is not None}
 

@@ -73,7 +73,7 @@ class Datagrams(Target):
     def examples(self):
         alice = PathProbes(relaying.ALICE, bytes, lambda key, source: True)
         alice.set_members({relaying.KEYS[relaying.BOB]: (relaying.B,)}, 0)
-        yield from (packet for packet, _ in alice.due(0))
+        yield from (packet for packet, _ in alice.take_due(0))
         yield from (relaying.initiate(relaying.CAROL), relaying.answer(7, relaying.ONE), relaying.cookie(relaying.ONE))
         yield relaying.data(relaying.TWO) * 3
         yield sealed_beats.seal(bytes(4), bytes(16), 1, [(b"mesh", Beat(1, bytes(8), 0, 0).pack(b"B"))])

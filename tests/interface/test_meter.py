@@ -223,7 +223,7 @@ def test_a_reply_with_an_impossible_time_counts_as_lost(claimed: float) -> None:
 def test_an_outage_that_ends_between_the_large_packets_and_a_small_one_does_not_lower_the_size(silent_rounds) -> None:
     search, now, rounds = PathMtuSearch(MTU), 0.0, 0
     while rounds < silent_rounds + 3:
-        if sizes := search.due(Schedule(now)):
+        if sizes := search.take_due(Schedule(now)):
             rounds += 1
             for size in sizes if rounds > silent_rounds else [SMALL] if rounds == silent_rounds else []:
                 search.answered(size, now + 0.5)

@@ -26,7 +26,7 @@ def apply(mesh: ChangingMesh) -> InterfaceState:
 
 def full_plan(mesh: ChangingMesh) -> InterfaceState:
     view, endpoints = replace(mesh.planner.view), mesh.planner.endpoints
-    state = desired_state(view, lambda members: endpoints.of(members, view, 0.0))
+    state = desired_state(view, lambda members: endpoints.choose(members, view, 0.0))
     assert state is not None
     peers = endpoints.with_keepalives(state, view).peers
     return replace(state, peers={key: replace(peer, preshared=mesh.preshared.get(key)) for key, peer in peers.items()})
@@ -76,8 +76,10 @@ def test_a_client_is_decrypted_as_soon_as_its_relay_cannot_pass_on_encrypted_pac
 def test_a_join_or_a_death_plans_a_few_members_of_hundreds(role: Role, monkeypatch: pytest.MonkeyPatch) -> None:
     mesh = ChangingMesh(1, role, 400)
     mesh.name_relays()
-    before, choose, planned = apply(mesh), mesh.planner.endpoints.of, []
-    monkeypatch.setattr(mesh.planner.endpoints, "of", lambda *given: planned.append(len(given[0])) or choose(*given))
+    before, choose, planned = apply(mesh), mesh.planner.endpoints.choose, []
+    monkeypatch.setattr(
+        mesh.planner.endpoints, "choose", lambda *given: planned.append(len(given[0])) or choose(*given)
+    )
     for change in (mesh.join, mesh.die) * 5:
         change()
         state = apply(mesh)

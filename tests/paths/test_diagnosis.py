@@ -62,11 +62,11 @@ class OtherEnd:
         self.answering = Responder(Random(1).randbytes, lambda: WALL)
 
     def question(self, now, asker=ASKER, index=INDEX):
-        watching = self.answering.watch(asker, steps.Announcement(index, KEY), self._stats(100), now)
+        watching = self.answering.begin(asker, steps.Announcement(index, KEY), self._stats(100), now)
         return steps.Question(index, watching.challenge, asks_to_forget=True)
 
     def report(self, question, now, received=100, asker=ASKER):
-        return self.answering.report(asker, question, self._stats(received), {INDEX}, now)
+        return self.answering.finish(asker, question, self._stats(received), {INDEX}, now)
 
     def _stats(self, received):
         return {member.certified.wireguard: PeerStats(None, None, received, 0) for member in (ASKER, OTHER)}
@@ -97,7 +97,7 @@ def test_the_cause_for_a_direct_path_is_not_taken_for_the_cause_when_the_other_p
     """A cause counts as a sign that the member is alive, but the member may have lost its power just now."""
     asking = Initiator(KEY, Random(1).randbytes, lambda _: 0.0)
     asking.set_troubled({OTHER.key: False}, 0.0)
-    asking.due((), 100.0)
+    asking.take_due((), 100.0)
     asking.conclude(OTHER.key, Diagnosis(Cause.NOT_ARRIVING))
     asking.set_troubled({OTHER.key: True}, 101.0)
     assert (asking.diagnoses, asking.next_poll()) == ({}, 101.0 + FIRST_TEST_AFTER)

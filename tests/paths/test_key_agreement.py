@@ -49,9 +49,9 @@ def test_a_public_key_with_impossible_coefficients_is_refused() -> None:
     "believed",
     [
         replace(ENDS, mesh="work"),
-        replace(ENDS, asker=TWO, answerer=ONE),
-        replace(ENDS, asker=(ONE[0], b"c" * 32)),
-        replace(ENDS, answerer=(NodeKey(b"3" * 32), TWO[1])),
+        replace(ENDS, initiator=TWO, responder=ONE),
+        replace(ENDS, initiator=(ONE[0], b"c" * 32)),
+        replace(ENDS, responder=(NodeKey(b"3" * 32), TWO[1])),
     ],
 )
 def test_ends_that_disagree_about_identities_get_different_keys(believed: Ends) -> None:

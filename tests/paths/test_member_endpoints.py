@@ -66,7 +66,7 @@ class Reached:
         self.view = View(HOME.id, self.member.key, members, frozenset(), (), 51820, 1420, KEEPALIVE)
 
     def at(self) -> Endpoint | None:
-        return self.endpoints.of([self.member], self.view, 0.0)[0]
+        return self.endpoints.choose([self.member], self.view, 0.0)[0]
 
     def choose_again(self) -> bool:
         return self.endpoints.choose_again([self.member.certified.wireguard], self.view, 0.0)
@@ -132,9 +132,9 @@ def test_a_member_that_answered_before_a_restart_keeps_its_endpoint_until_it_pub
 
 def test_nat_mappings_to_members_at_endpoints_that_they_do_not_publish_are_kept_open() -> None:
     reached = Reached(Underlay(HERE), HERE)
-    reached.endpoints.answers_at(reached.member, Endpoint("198.51.100.7", 1))
+    reached.endpoints.pin(reached.member, Endpoint("198.51.100.7", 1))
     assert reached.is_kept_open()
-    reached.endpoints.answers_at(reached.member, HERE)
+    reached.endpoints.pin(reached.member, HERE)
     assert not reached.is_kept_open()
 
 
@@ -143,12 +143,12 @@ def test_an_endpoint_inside_the_mesh_is_never_used_and_its_owner_is_reported() -
     reached = Reached(underlay, INSIDE, THERE)
     assert reached.at() == THERE
     assert underlay.asked == [(THERE,)]
-    (problem,) = reached.endpoints.problems(reached.view)
+    (problem,) = reached.endpoints.check_published(reached.view)
     assert problem.code == "endpoint-inside-mesh"
     assert reached.member.record.name in problem.message
     reached.publish(THERE)
     assert reached.at() == THERE
-    assert reached.endpoints.problems(reached.view) == []
+    assert reached.endpoints.check_published(reached.view) == []
 
 
 @QUICK

@@ -33,8 +33,8 @@ class Pair:
     def run(self, until: float) -> None:
         now = 0.0
         while now < until:
-            packets = [(packet, HERE, endpoint) for packet, endpoint in self.one.due(now)]
-            packets += [(packet, self._other_from, endpoint) for packet, endpoint in self.other.due(now)]
+            packets = [(packet, HERE, endpoint) for packet, endpoint in self.one.take_due(now)]
+            packets += [(packet, self._other_from, endpoint) for packet, endpoint in self.other.take_due(now)]
             for packet, source, endpoint in packets:
                 answer = self._reached[endpoint].receive(packet, source) if endpoint in self._reached else None
                 if answer is not None and source in self._reached:
@@ -49,7 +49,7 @@ def test_both_ends_find_each_other() -> None:
     pair = Pair()
     pair.run(FIRST_INTERVAL)
     assert pair.found() == [THERE, HERE]
-    assert pair.one.due(100.0) == []
+    assert pair.one.take_due(100.0) == []
     assert pair.one.next_at() == inf
 
 
@@ -69,7 +69,7 @@ def test_strangers_get_no_answer_and_prove_nothing() -> None:
     pair = Pair()
     stranger = PathProbes(secret("stranger"), Random(2).randbytes, is_member)
     stranger.set_members({x25519_public(ONE): (HERE,)}, 0.0)
-    ((unknown, _),), ((sent, _),) = stranger.due(0.0), pair.one.due(0.0)
+    ((unknown, _),), ((sent, _),) = stranger.take_due(0.0), pair.one.take_due(0.0)
     answer = pair.other.receive(sent, HERE)
     assert answer is not None
     late = PathProbes(ONE, Random(3).randbytes, is_member)
@@ -83,14 +83,14 @@ def test_strangers_get_no_answer_and_prove_nothing() -> None:
 def test_a_member_with_an_impossible_key_is_left_out() -> None:
     probes = PathProbes(ONE, Random(1).randbytes, is_member)
     probes.set_members({bytes(32): (HERE,), x25519_public(OTHER): (THERE,)}, 0.0)
-    assert [endpoint for _, endpoint in probes.due(0.0)] == [THERE]
+    assert [endpoint for _, endpoint in probes.take_due(0.0)] == [THERE]
 
 
 def test_attempts_become_rarer_but_never_end() -> None:
     probes, now, times = PathProbes(ONE, Random(1).randbytes, is_member), 0.0, list[float]()
     probes.set_members({x25519_public(OTHER): (THERE,)}, now)
     while now < 3600.0:
-        assert len(probes.due(now)) == 1
+        assert len(probes.take_due(now)) == 1
         times.append(now)
         now = probes.next_at()
     pauses = [round(after - before, 3) for before, after in pairwise(times)]
@@ -102,7 +102,7 @@ def test_attempts_become_rarer_but_never_end() -> None:
 def test_a_member_is_answered_by_a_node_that_does_not_probe_it() -> None:
     pair = Pair()
     pair.other.set_members({}, 0.0)
-    ((packet, _),) = pair.one.due(0.0)
+    ((packet, _),) = pair.one.take_due(0.0)
     assert x25519_public(ONE) not in packet
     assert pair.other.receive(packet[:-1] + bytes([packet[-1] ^ 1]), HERE) is None
     pair.one.receive(pair.other.receive(packet, HERE), THERE)
@@ -112,7 +112,7 @@ def test_a_member_is_answered_by_a_node_that_does_not_probe_it() -> None:
 def test_probes_rest_once_for_longer_than_a_nat_keeps_a_stale_mapping() -> None:
     probes = Pair().one
     probes.suspect_stale_mapping(x25519_public(OTHER), 0.0)
-    times = [now for now in range(1000) if probes.due(now)]
+    times = [now for now in range(1000) if probes.take_due(now)]
     (rest,) = [(before, after) for before, after in pairwise(times) if after - before > LONGEST_INTERVAL]
     assert rest[0] < 60
     assert rest[1] - rest[0] > 180

@@ -201,7 +201,7 @@ def test_at_a_new_address_udp_is_tested_soon_whatever_failed_before(is_on_tcp: b
 def follow_up(node: Node, now: float, planned: Endpoint | None, used: Endpoint) -> Endpoint | None:
     """Where WireGuard sends something to the first member."""
     peer = {SILENT: WgPeer(SILENT, (), planned)}
-    return node.udp.follow_ups(node.view, peer, {SILENT: PeerStats(used, 1.0, 0, 0)}, now).get(SILENT)
+    return node.udp.take_follow_ups(node.view, peer, {SILENT: PeerStats(used, 1.0, 0, 0)}, now).get(SILENT)
 
 
 def after_a_test(by_tcp: bool) -> Node:

@@ -29,7 +29,7 @@ class Node:
 
     def poll(self, silent: Iterable[bytes], now: float) -> dict[NodeKey, bytes]:
         used = {everybody()[key].certified.wireguard: PeerStats(None, 200.0, 0, 0) for key in OTHERS}
-        packets = self.udp.due(self.view, {*silent}, used, now)
+        packets = self.udp.take_due(self.view, {*silent}, used, now)
         for key in packets:
             self.udp.sent_to(key, now)
         return packets

@@ -18,11 +18,10 @@ from scenarios.script.reading import read
 from scenarios.searching.attempt import Outcome, attempt
 from scenarios.searching.shrinking import Shrinker, Shrunk
 from scenarios.simulated.simulated_host import SimulatedHost
-from smeg.documents.keys import NodeKey
 from smeg.liveness import failure_detector
 from smeg.liveness.core import Heartbeat
 from smeg.liveness.local_health import LocalHealth
-from smeg.liveness.refresh import _HEAD, Refresh, _bits
+from smeg.liveness.refresh import _HEAD, Refresh, _unpack_ranks
 from smeg.model.routes.advertised_routes import MAX_HOPS
 from smeg.paths.view import View
 from smeg.routing.path_vector import CandidateRoute, PathVector
@@ -99,14 +98,14 @@ def test_a_merge_that_is_not_commutative_is_found(monkeypatch: pytest.MonkeyPatc
     """With this bug, the set of answers that arrives last replaces the earlier one, instead of being merged with it."""
     right = Refresh.merge
 
-    def wrong(self: Refresh, sender: NodeKey, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
+    def wrong(self: Refresh, tag: bytes, items: Iterable[bytes]) -> list[tuple[int, int]]:
         received = list(items)
-        news = right(self, sender, tag, received)
-        if self._list_named(tag) is self.ranks:
+        news = right(self, tag, received)
+        if tag == self.ranks.tag:
             for item in received:
                 epoch, form = _HEAD.unpack_from(item)
                 if epoch in self._answers:
-                    self._answers[epoch] = _bits(item[_HEAD.size :], form, self.ranks)
+                    self._answers[epoch] = _unpack_ranks(item[_HEAD.size :], form, self.ranks)
         return news
 
     monkeypatch.setattr(Refresh, "merge", wrong)

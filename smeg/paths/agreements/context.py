@@ -1,4 +1,7 @@
-"""The state that all parts of the core share: what is known about other members, and how messages reach them."""
+"""Holds the state that all parts of path negotiation share, and routes their messages to other members.
+
+A tunnel is *silent* while it does not answer. A *detour* is a path between two peers through a third one.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ from smeg.paths.relays import ClientRelays, Relays
 from smeg.schedule import Schedule
 
 CONNECTED_FOR = 10.0
-"""Seconds after a client's message for which the further steps of an agreement go through its relay only."""
+"""Seconds after a client's message for which follow-up messages to that client go through its relay only."""
 
 
 class PathContext:
@@ -33,7 +36,6 @@ class PathContext:
         self.numbers = SequenceNumbers(wall)
         self.members = Members()
         self.margin = TimeoutMargin[NodeKey]()
-        """How much longer than on a fast link the answers of members take."""
         self.pruned: frozenset[NodeKey] = frozenset()
         self.offline: frozenset[NodeKey] = frozenset()
         """Members from which no gossip is expected, including the pruned ones."""
@@ -41,15 +43,15 @@ class PathContext:
         """Members whose daemon is down while their host is up."""
         self.relays = Relays(self.members, self.pruned, self.down)
         self._returned_at: dict[NodeKey, float] = {}
-        """When daemons came back, or paths may have changed, if that was just now or the tunnels are still silent."""
+        """The start of each tunnel's grace period (`grant_grace`), while that is recent or the tunnel is silent."""
         self._connected_to_relay: dict[NodeKey, float] = {}
         """The clients that have just sent a message through their relays, and until when that counts."""
         self.silent: Mapping[NodeKey, m.Silence] = {}
         self.silent_through_relay: frozenset[NodeKey] = frozenset()
         self.direct_works: frozenset[NodeKey] = frozenset()
-        """Members to which a direct path works that was agreed on."""
+        """Members whose negotiated direct path has answered."""
         self.stats: Mapping[bytes, PeerStats] = {}
-        """The state of each peer according to WireGuard, by the peer's key."""
+        """WireGuard's counters at the last poll, by public key."""
         self.detours: Mapping[NodeKey, NodeKey] = {}
         """Peers whose tunnel does not answer → the peer that relays to them."""
         self.own_endpoints: tuple[Endpoint, ...] = ()
@@ -100,12 +102,8 @@ class PathContext:
             case m.TcpTunnels():
                 self.tcp = message
 
-    def note_returns(self, message: m.LivenessChanged, now: float) -> None:
-        """Call this before `update`."""
-        self.grant_grace(self.down - message.down, now)
-
     def grant_grace(self, members: Iterable[NodeKey], now: float) -> None:
-        """The silence of these tunnels until now is no reason for another path."""
+        """Discount the silence of these tunnels until now, because a daemon is back or an address has changed."""
         returns = self._returned_at | dict.fromkeys(members, now)
         self._returned_at = {key: at for key, at in returns.items() if key in self.silent or now < at + AFTER_RETURN}
 
@@ -115,8 +113,8 @@ class PathContext:
         return max(since, self._returned_at.get(key, since))
 
     def may_ask(self, key: NodeKey, schedule: Schedule) -> bool:
-        """Whether a silent tunnel is a reason to ask this member for another path. It is none while the member's daemon
-        is down, because the request would arrive after its return, when the tunnel works again."""
+        """Whether a silent tunnel is a reason to ask this member for another path. It is not while the member's daemon
+        is down or just back, because the request would arrive when the tunnel works again."""
         returned_at = self._returned_at.get(key)
         if returned_at is not None and schedule.now < returned_at + AFTER_RETURN:
             schedule.wake_at(returned_at + AFTER_RETURN)
@@ -124,7 +122,6 @@ class PathContext:
         return key not in self.down
 
     def is_live_peer(self, key: NodeKey) -> bool:
-        """Whether this member is another peer and is alive."""
         return key != self.own and key not in self.pruned and self.members.rings.is_peer(key)
 
     def reaches(self, key: NodeKey) -> bool:
@@ -132,8 +129,8 @@ class PathContext:
         return self.is_live_peer(key) and (self.serves_by_tcp(key) or not self.is_unreachable(key))
 
     def serves_by_tcp(self, key: NodeKey) -> bool:
-        """Whether a member has begun to send by TCP, and WireGuard here sends to it the same way. The socket for it
-        stays open for longer than that, so the socket alone does not show it."""
+        """Whether the member has initiated WireGuard over TCP, and WireGuard here replies that way. The open socket
+        alone does not show that, because it outlives its use."""
         return key in self.tcp.accepted and self.endpoint_of(key) == Endpoint(LOCALHOST, self.tcp.accepted[key])
 
     def endpoint_of(self, key: NodeKey) -> Endpoint | None:
@@ -147,7 +144,6 @@ class PathContext:
         return key in self.silent or (self.udp_blocked and key not in self.tcp.initiated)
 
     def unreachable_peers(self) -> AbstractSet[NodeKey]:
-        """All peers for which `is_unreachable` is true."""
         if not self.udp_blocked:
             return self.silent.keys()
         return {key for key in self.members.rings.peers if self.is_unreachable(key)}
@@ -168,7 +164,7 @@ class PathContext:
         return own is not None and own.role is Role.CLIENT and self.client_relays(self.own) is None
 
     def waits_for(self, key: NodeKey) -> bool:
-        """Whether a member is a live peer, and only that peer can mend its tunnel with this node."""
+        """Whether a member is a live peer behind NAT, so that only it can start or repair its tunnel with this node."""
         own = self.members.get(self.own)
         return own is not None and self.is_live_peer(key) and own.waits_for(self.members[key])
 
@@ -204,15 +200,13 @@ class PathContext:
         self._connected_to_relay = {key: until for key, until in self._connected_to_relay.items() if now < until}
 
     def next_hops(self, message: PathMessage) -> list[NodeKey]:
-        """The members to which this node gives a message.
+        """The members to which this node sends a negotiation message.
 
-        - A client gives it to its own relay, which sees where the client's packets come from. If the addressee is in
-          the same network, the client also gives it to the addressee itself. While it hears no member, it sends
-          the relay nothing, because outdated requests and their retries would pile up there.
-        - A peer gives a message for another peer to that peer, or to the relay between the two.
-        - A peer gives a message for a client to all peers to which the client may be connected. If the client has just
-          sent a message through its relay, that relay is enough for the further steps of an agreement.
-        - A node that has left the mesh gives it to nobody.
+        - A client sends it to its own relay, which observes the client's public endpoint, and also straight to an
+          addressee on the same LAN. While it hears no member, it skips the relay, where stale retries would pile up.
+        - A peer sends a message for another peer to that peer, or to the relay between the two.
+        - A peer sends a message for a client to all peers to which the client may be connected. If the client has just
+          sent a message through its relay, that relay is enough for follow-up messages.
         """
         if self.own not in self.members:
             return []
@@ -220,29 +214,29 @@ class PathContext:
         own_relays, their_relays = self.client_relays(self.own), self.client_relays(key)
         if own_relays is not None or self.has_no_relay:
             hops = [own_relays.relay] if own_relays is not None and not self._hears_nobody else []
-            # A member in the same network gets it at once, and even while no relay answers.
             return [*hops, key] if self.is_on_same_lan(key) else hops
         if key not in self.members or key in self.pruned:
             return []
         if their_relays is None:
             return [self.detours.get(key, key)]
-        near = {their_relays.relay, *self.members.rings.upstream(key, self.pruned)}
+        return self._hops_to_client(message, their_relays.relay)
+
+    def _hops_to_client(self, message: PathMessage, relay: NodeKey) -> list[NodeKey]:
+        key = message.to
+        near = {relay, *self.members.rings.upstream(key, self.pruned)}
         if message.author == self.own and self.members[self.own].is_undiallable_peer:
             # Only another peer can tell the client where this node's packets come from.
             near = near - {self.own} or near
-        is_first_peer = message.author == self.own or (
-            message.hops == 0 and not self.members.rings.is_peer(message.author)
-        )
-        if self.own in near and not is_first_peer:
+        is_straight_from_client = message.hops == 0 and not self.members.rings.is_peer(message.author)
+        if self.own in near and message.author != self.own and not is_straight_from_client:
             # The other peers near the client have got the message, too.
             return [key]
-        if message.kind in FOLLOW_UPS and their_relays.relay in near and key in self._connected_to_relay:
-            near = {their_relays.relay}
+        if message.kind in FOLLOW_UPS and relay in near and key in self._connected_to_relay:
+            near = {relay}
         return [key if peer == self.own else self.detours.get(peer, peer) for peer in sorted(near)]
 
     def awaits_endpoint(self, message: PathMessage) -> bool:
-        """Whether to wait before passing on this message. That is so if this node is the first to pass it on, does not
-        know yet where its author's packets come from, and should know soon."""
+        """Whether to delay forwarding this message until the next poll of WireGuard shows its author's endpoint."""
         author = self.members[message.author]
         if message.kind in NOT_ABOUT_PATHS or message.hops:
             return False
@@ -255,7 +249,7 @@ class PathContext:
         return self.endpoint_of(author.key) is None
 
     def new_message(self, kind: Kind, to: NodeKey, body: bytes = b"") -> PathMessage:
-        """A new message with the next number."""
+        """A new message with the next sequence number."""
         return PathMessage(kind, self.own, to, self.numbers.next_for(to), () if body else self.own_endpoints, body=body)
 
     def agreement(self, message: PathMessage) -> PathMessage:
@@ -266,6 +260,5 @@ class PathContext:
         return m.SendMember(self.mesh, m.Channel.PATHS, hop, write(self.mesh, message, self._identity))
 
     def send_via_relays(self, message: PathMessage) -> list[Message]:
-        """Send a message by the path that every node derives. That path works whatever happens to the tunnel between
-        the two."""
+        """Send a message along the default path, which does not depend on the tunnel between the two ends."""
         return [self.send(hop, message) for hop in self.next_hops(message)]

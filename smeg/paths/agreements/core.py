@@ -1,15 +1,13 @@
-"""The core of the paths in one mesh: what this node agrees on with single members about the path between them.
+"""Negotiates paths with single members: the sans-I/O logic of the Paths actor, which dispatches to these parts.
 
 - If the tunnel between two peers does not answer, a third peer relays (`detours.py`).
-- A client seeks direct paths to the members that it exchanges packets with (`direct_paths.py`).
+- A client punches holes for direct paths to the members that it exchanges packets with (`direct_paths.py`).
 - If UDP does not get through, a tunnel goes over TCP (`tcp_fallback.py`).
 - A client that does not answer is asked to test the tunnel with its relay (`silent_clients.py`).
 - The two ends of a tunnel in use agree on a preshared key for it (`preshared_keys.py`).
-- The messages with which two WireGuard device actors test their tunnel pass through here (`smeg/paths/diagnosis`).
 
-The WireGuard device actor reports the state of the tunnels, and applies the result, `PathsChanged`. All other paths are
-derived by every node from the list of members. A peer also passes on the messages between other members, if it could
-relay their packets.
+The WireGuard device actor reports the state of the tunnels, and applies the result, `PathsChanged`. A peer also
+forwards the negotiation messages between other members, if it could relay their packets.
 """
 
 from __future__ import annotations
@@ -37,7 +35,7 @@ from smeg.rate_limits import TokenBuckets
 from smeg.schedule import Schedule, Scheduled
 
 MESSAGE_RATE = 50.0
-"""The messages that one member may send or pass on to this node per second."""
+"""The messages that one member may send or forward to this node per second."""
 MESSAGE_BURST = 200.0
 MAX_SENDERS = 1024
 """The most members whose rate is tracked."""
@@ -74,15 +72,15 @@ class Paths(Scheduled):
         self._waiting: list[tuple[PathMessage, bytes]] = []
         """Messages that wait until it is known where their authors' packets come from."""
         self._move_requests: dict[tuple[NodeKey, NodeKey], int] = {}
-        """The number of the last message in which one member asked another for a direct path."""
+        """The sequence number of the last forwarded request for a direct path, by its author and addressee."""
         self._inherited: m.PathsInherited | None = None
         self._relays_until: float | None = None
         """Until when this node counts as the relay of other peers."""
         self._reported: m.PathsChanged | None = m.PathsChanged(mesh)
-        """None if the interface has inherited paths. It keeps them until the next `PathsChanged`."""
+        """The last report. None forces the next one, which replaces the paths inherited from the previous daemon."""
 
     def handle(self, message: Message, now: float) -> list[Message]:
-        if outdated := self._outdated.after(message):
+        if outdated := self._outdated.apply(message):
             self._tcp.forget_failures(outdated)
             self._direct.forget_failures(outdated)
             self._context.grant_grace(self._context.silent.keys() & outdated, now)
@@ -96,10 +94,10 @@ class Paths(Scheduled):
                 }
                 return self._resume(now)
             case m.LivenessChanged():
-                doubts = self._direct.doubt(message.pruned - self._context.pruned)
-                self._context.note_returns(message, now)
+                suspicions = self._direct.suspect(message.pruned - self._context.pruned)
+                self._context.grant_grace(self._context.down - message.down, now)
                 self._context.update(message)
-                return doubts
+                return suspicions
             case m.RttsMeasured() | m.PeerLagChanged() | m.TunnelsPolled() | m.TcpTunnels() | m.PathsMeasured():
                 self._context.update(message)
             case m.HostsReached() | m.IsolationChanged():
@@ -113,7 +111,7 @@ class Paths(Scheduled):
                 self._preshared.applied(message)
             case m.TunnelsUsed():
                 self._context.own_endpoints = message.own_endpoints
-                return [out for key in sorted(message.members) for out in self._used(key, now)]
+                return [out for key in sorted(message.members) for out in self._note_traffic(key, now)]
             case m.SendTestStep():
                 return self._send_by_all_routes(self._context.new_message(Kind.TEST, message.member, message.body))
             case m.InterfaceApplied():
@@ -128,15 +126,15 @@ class Paths(Scheduled):
         return []
 
     def _answer_request(self, request: m.Request, now: float) -> list[Message]:
-        """Answers which members have applied an eviction. This actor gets no other requests."""
+        """Reply which members have applied an eviction. This actor gets no other requests."""
         try:
-            answer, checks = self._evictions.progress(request.arguments.get("wireguard"), now)
+            answer, checks = self._evictions.poll(request.arguments.get("wireguard"), now)
         except LocalError as error:
             return [m.Reply(request.ticket, problem=error.problem)]
         return [*checks, m.Reply(request.ticket, answer)]
 
     def _resume(self, now: float) -> list[Message]:
-        """Go on with what an earlier daemon had agreed on, as soon as the members are known."""
+        """Resume the paths that the previous daemon had agreed on, as soon as the members are known."""
         if self._inherited is None or self._context.own not in self._context.members:
             return []
         inherited, self._inherited = self._inherited, None
@@ -144,9 +142,8 @@ class Paths(Scheduled):
         self._reported = None
         return self._direct.resume(inherited.dialled, now)
 
-    def _used(self, key: NodeKey, now: float) -> list[Message]:
-        """Packets between this node and a member, or packets that this node relays to it, pass the interface."""
-        return [*self._direct.used(key, now), *self._unfit.used(key, now)]
+    def _note_traffic(self, key: NodeKey, now: float) -> list[Message]:
+        return [*self._direct.note_traffic(key, now), *self._unfit.note_traffic(key, now)]
 
     def act(self, schedule: Schedule) -> list[Message]:
         self._context.expire(schedule.now)
@@ -160,7 +157,8 @@ class Paths(Scheduled):
         out += self._silent_clients.notify(schedule)
         if schedule.is_due(self._relays_until):
             self._relays_until = None
-        report = m.PathsChanged(self._mesh, agreements, self._relays_until is not None, self._unfit.avoided(schedule))
+        avoided = self._unfit.poll_avoided(schedule)
+        report = m.PathsChanged(self._mesh, agreements, self._relays_until is not None, avoided)
         if report != self._reported:
             self._reported = report
             out.append(report)
@@ -171,7 +169,7 @@ class Paths(Scheduled):
         return self._direct.end()
 
     def _receive(self, payload: bytes, sender: NodeKey, now: float) -> list[Message]:
-        """`sender` has brought the message. It is the author, or a relay."""
+        """`sender` is the last hop of the message: its author, or a relay."""
         context = self._context
         if not self._rate_limits.take(sender, now):
             return []
@@ -191,6 +189,7 @@ class Paths(Scheduled):
         return self._forward(message, payload, now)
 
     def _correct_number(self, message: PathMessage, now: float) -> list[Message]:
+        """If the author's sequence numbers have gone back, tell it where to continue."""
         context, author = self._context, message.author
         if message.kind in WITHOUT_OWN_NUMBER:
             return []
@@ -200,7 +199,7 @@ class Paths(Scheduled):
         return self._send_by_all_routes(PathMessage(Kind.RENUMBER, context.own, author, highest))
 
     def _send_by_all_routes(self, message: PathMessage) -> list[Message]:
-        """Two peers with a detour may or may not have a connection for gossip."""
+        """Two peers with a relay between them may or may not have a gossip connection, so both routes are tried."""
         context = self._context
         direct = [message.to] if context.is_live_peer(message.to) and message.to in context.detours else []
         return [context.send(hop, message) for hop in (*context.next_hops(message), *direct)]
@@ -243,7 +242,8 @@ class Paths(Scheduled):
         return self._direct.handle_request(message, now)
 
     def _forward(self, message: PathMessage, payload: bytes, now: float) -> list[Message]:
-        """Pass on a message between two other members, and add where the author's packets come from."""
+        """Forward a message between two other members, and add the author's observed endpoint, as STUN would report
+        it."""
         context = self._context
         between_peers = context.is_live_peer(message.author) and context.is_live_peer(message.to)
         if between_peers and not (context.reaches(message.author) and context.reaches(message.to)):

@@ -1,8 +1,8 @@
-"""If the tunnel between two peers does not answer, both agree on a third peer as relay: a *detour*.
+"""Negotiates a *detour* when the tunnel between two peers does not answer: a third peer relays its packets.
 
-One end sends `RELAY` through a random peer that it reaches. That peer passes it on only if it reaches the other end,
-too. The other end uses it as relay and answers `AGREED`. Without an answer, the next peer is tried. Meanwhile the
-WireGuard device actor probes the direct path. When that works again, `DIRECT` ends the detour in the same way.
+One end sends `RELAY` through a random peer that it reaches. That peer forwards the request only if it reaches the other
+end, too. The other end adopts it as the relay and replies `AGREED`. Without a reply, the next peer is tried. Meanwhile
+the WireGuard device actor probes the direct path. When that works again, `DIRECT` ends the detour in the same way.
 """
 
 from __future__ import annotations
@@ -31,31 +31,28 @@ PAUSE = 5.0
 """Seconds before all relays are tried again if none was suitable. This time doubles with each round."""
 LONGEST_PAUSE = 60.0
 STABLE_AFTER = 60.0
-"""Seconds that a path has to last. After that, the next pause is short again."""
+"""Seconds that a path has to last before the backoff is reset."""
 MAX_RELAYS_TRIED = 8
 """The most relays that are tried before a pause."""
 
 
 class PendingRequest(Struct):
-    """A message that waits for its answer."""
-
     kind: Kind
     number: int
     relay: NodeKey
-    """The member that passes it on."""
+    """The member that forwards the request."""
     until: float
 
 
 class Detour(Struct):
     state: State = State.DEFAULT
     relay: NodeKey | None = None
-    """The member through which packets go. None for the path that every node derives."""
+    """The member through which packets go. None for the direct path."""
     last_request: PendingRequest | None = None
     """The last request, even if it was answered or has expired."""
-    refused: set[NodeKey] = field(default_factory=set)
-    """Members through which no answer came recently."""
+    failed_relays: set[NodeKey] = field(default_factory=set)
+    """The relays through which a request has timed out in this round."""
     paused_until: float = 0.0
-    """Nothing is asked before this time."""
     pauses: Backoff = field(default_factory=lambda: Backoff(None, PAUSE, LONGEST_PAUSE, inf))
     changed_at: float = -inf
     endpoints: tuple[Endpoint, ...] = ()
@@ -65,27 +62,24 @@ class Detour(Struct):
     def pending(self) -> PendingRequest | None:
         return self.last_request if self.state in (State.RELAY_ASKED, State.RETURN_ASKED) else None
 
-    def moved(self, relay: NodeKey | None, now: float) -> None:
-        """Packets take this path from now on."""
+    def switch_to(self, relay: NodeKey | None, now: float) -> None:
         if now - self.changed_at >= STABLE_AFTER:
             self.pauses.succeeded()
         self.state = self.state.after(Event.ENDED if relay is None else Event.RELAY_AGREED)
         self.relay = relay
         self.changed_at = now
-        self.refused.clear()
+        self.failed_relays.clear()
 
     def timed_out(self, now: float) -> None:
-        """The other end has not agreed in time."""
         request, self.state = self.pending, self.state.after(Event.NO_ANSWER)
         if request is not None:
-            self.refused.add(request.relay)
-        # If the other end does not agree to return to the tunnel, the tunnel does not answer there. It will ask itself
-        # when the tunnel does.
-        if len(self.refused) >= MAX_RELAYS_TRIED or (request is not None and request.kind is Kind.DIRECT):
+            self.failed_relays.add(request.relay)
+        # An unanswered `DIRECT` means that the direct path still fails at the other end, which will ask once it works.
+        if len(self.failed_relays) >= MAX_RELAYS_TRIED or (request is not None and request.kind is Kind.DIRECT):
             self.pause(now)
 
     def pause(self, now: float) -> None:
-        self.refused.clear()
+        self.failed_relays.clear()
         self.paused_until = now + self.pauses.failed(now)
 
 
@@ -94,7 +88,7 @@ class Detours:
         self._context = context
         self._random = random
         self._detours: dict[NodeKey, Detour] = {}
-        """The peers to which packets take another path, or should."""
+        """The peers whose packets take a detour, or should."""
         self._by_tcp: frozenset[NodeKey] = frozenset()
         """The peers that are reached by TCP and can relay."""
 
@@ -109,7 +103,7 @@ class Detours:
         }
 
     def resume(self, hops: Mapping[NodeKey, NodeKey], now: float) -> None:
-        """An earlier daemon had agreed on these relays."""
+        """Adopt the relays that the previous daemon had agreed on."""
         for key, relay in hops.items():
             self._detours.setdefault(key, Detour(State.DETOUR, relay, changed_at=now))
 
@@ -131,41 +125,39 @@ class Detours:
         for key, detour in list(self._detours.items()):
             if not context.is_live_peer(key):
                 del self._detours[key]
+                continue
+            self._expire(detour, schedule)
+            if detour.pending is not None or not self._may_ask(key, detour, schedule):
+                continue
+            if not context.is_unreachable(key):
+                if detour.relay is None:
+                    del self._detours[key]
+                else:
+                    out += self._ask(key, detour, Kind.DIRECT, detour.relay, now)
+            elif (relay := self._choose_relay(key, detour)) is not None:
+                out += self._ask(key, detour, Kind.RELAY, relay, now)
             else:
-                out += self._act_on(key, detour, schedule)
+                detour.pause(now)
         return out
 
-    def _act_on(self, key: NodeKey, detour: Detour, schedule: Schedule) -> list[Message]:
-        now, is_lost = schedule.now, self._context.is_unreachable(key)
+    def _expire(self, detour: Detour, schedule: Schedule) -> None:
+        """Give up a relay that is no longer reachable, and a request that has timed out."""
         if detour.relay is not None and not self._context.reaches(detour.relay):
-            detour.moved(None, now)
-        if detour.pending is not None:
-            if not schedule.is_due(detour.pending.until):
-                return []
-            detour.timed_out(now)
-        if is_lost and (detour.relay is not None or not self._context.may_ask(key, schedule)):
-            return []
-        if not schedule.is_due(self._asks_at(key, detour)):
-            return []
-        if is_lost:
-            relay = self._choose_relay(key, detour)
-            if relay is not None:
-                return self._ask(key, detour, Kind.RELAY, relay, now)
-            detour.pause(now)
-        elif detour.relay is None:
-            del self._detours[key]
-        else:
-            return self._ask(key, detour, Kind.DIRECT, detour.relay, now)
-        return []
+            detour.switch_to(None, schedule.now)
+        if detour.pending is not None and schedule.is_due(detour.pending.until):
+            detour.timed_out(schedule.now)
 
-    def _asks_at(self, key: NodeKey, detour: Detour) -> float:
-        """The time from which this end may ask."""
-        return max(detour.paused_until, detour.changed_at + (HIGHER_KEY_DELAY if key < self._context.own else 0.0))
+    def _may_ask(self, key: NodeKey, detour: Detour, schedule: Schedule) -> bool:
+        context = self._context
+        if context.is_unreachable(key) and (detour.relay is not None or not context.may_ask(key, schedule)):
+            return False
+        delay = HIGHER_KEY_DELAY if key < context.own else 0.0
+        return schedule.is_due(max(detour.paused_until, detour.changed_at + delay))
 
     def _choose_relay(self, key: NodeKey, detour: Detour) -> NodeKey | None:
-        """A peer that this node reaches, and that was not tried yet. Relays that cannot read the packets come first."""
+        """A peer that this node reaches, and that was not tried yet. Relays that need not decrypt come first."""
         able = [peer for peer in self._context.members.rings.peers if peer != key and self._context.reaches(peer)]
-        untried = [peer for peer in able if peer not in detour.refused]
+        untried = [peer for peer in able if peer not in detour.failed_relays]
         cannot_read = [peer for peer in untried if peer not in self._context.members.decrypting_relays]
         return self._random.choice(cannot_read or untried) if untried else None
 
@@ -183,12 +175,12 @@ class Detours:
         """Look for another relay to this peer."""
         detour = self._detours[key]
         before = detour.relay
-        detour.moved(None, now)
+        detour.switch_to(None, now)
         if before is not None:
-            detour.refused.add(before)
+            detour.failed_relays.add(before)
 
     def handle_request(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
-        """The other end asks for another path. `sender` brought its message, so it can also relay its packets."""
+        """Handle the other end's request for another path. `sender` has forwarded it, and so is a working relay."""
         if not self._context.is_live_peer(message.author):
             return []
         detour = self._detours.setdefault(message.author, Detour())
@@ -200,17 +192,18 @@ class Detours:
             return []
         detour.endpoints = candidate_endpoints(message, self._context.own_endpoints)
         before = detour.relay
-        detour.moved(sender if message.kind is Kind.RELAY else None, now)
-        # The relay stops when it passes on that both have agreed on a direct path.
+        detour.switch_to(sender if message.kind is Kind.RELAY else None, now)
+        # The former relay stops relaying when it forwards this agreement on a direct path.
         hop = before if message.kind is Kind.DIRECT and before is not None else sender
         return [self._context.send(hop, self._context.agreement(message))]
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
         detour = self._detours.get(message.author)
-        # Up to release 6, the end with the lower key may wait for an answer to its own request before it agrees. So
-        # its answer counts even if it is late.
-        late = detour.last_request if detour is not None and message.author < self._context.own else None
-        request = (detour.pending if detour is not None else None) or late
-        if detour is not None and request is not None and request.number == message.number:
+        if detour is None:
+            return
+        # Up to release 6, the end with the lower key may wait for a reply to its own request before it agrees. So its
+        # agreement counts even after the timeout.
+        request = detour.last_request if message.author < self._context.own else detour.pending
+        if request is not None and request.number == message.number:
             detour.endpoints = candidate_endpoints(message, self._context.own_endpoints)
-            detour.moved(request.relay if request.kind is Kind.RELAY else None, now)
+            detour.switch_to(request.relay if request.kind is Kind.RELAY else None, now)

@@ -1,7 +1,7 @@
-"""Finds out whether the other members have removed their tunnels to an evicted node. An admin's node asks each of them.
+"""Asks all members to confirm that they have removed their tunnels to an evicted node, while an admin waits for that.
 
-A member answers once the evicted node is not in its list of members and not a peer of its interface. Until then it does
-not answer, and is asked again. Nothing is asked unless a person waits for the result.
+A member confirms once the evicted node is neither in its member list nor a peer of its interface. Until then it does
+not reply, and is asked again.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ MAX_REMEMBERED = 64
 
 
 def eviction_id(wireguard: bytes) -> int:
-    """The number by which messages refer to the evicted node: the beginning of its WireGuard key."""
+    """The id by which messages refer to an evicted node: the first 8 bytes of its WireGuard key."""
     return int.from_bytes(wireguard[:8], "big")
 
 
@@ -38,58 +38,58 @@ class EvictionChecks:
         self._context = context
         self.peers: Collection[bytes] = ()
         """The WireGuard keys of the peers of this node's interface."""
-        self._gone: dict[int, set[NodeKey]] = {}
-        """The members that have no tunnel to an evicted node any more, by the number of that node."""
+        self._confirmed: dict[int, set[NodeKey]] = {}
+        """By eviction id, the least recently polled first: the members that have confirmed it."""
         self._ask_at = 0.0
 
-    def progress(self, text: object, now: float) -> tuple[EvictionProgress, list[Message]]:
-        """The members by whether they have applied the eviction of this WireGuard key, and the requests to send.
-        Raises `LocalError`."""
-        context = self._context
-        number = eviction_id(_parse_key(text))
-        is_new = number not in self._gone
-        gone = self._gone[number] = self._gone.pop(number, set())
-        while len(self._gone) > MAX_REMEMBERED:
-            del self._gone[next(iter(self._gone))]
-        if self.is_gone(number):
-            gone.add(context.own)
-        left = {key: member for key, member in context.members.items() if key not in gone}
-        unreached = context.offline & left.keys()
-        unknown = {key for key, member in left.items() if member.record.protocol < Since.EVICTION_ANSWERS} - unreached
-        waiting = left.keys() - unreached - unknown
-        out: list[Message] = []
-        if is_new or now >= self._ask_at:
-            self._ask_at = now + REQUEST_INTERVAL
-            for key in sorted(waiting - {context.own})[:MAX_ASKED]:
-                out += context.send_via_relays(PathMessage(Kind.EVICTED, context.own, key, number))
-        applied, named = self._named(gone), self._named
-        return {
-            "applied": applied,
-            "waiting": named(waiting),
-            "unreached": named(unreached),
-            "unknown": named(unknown),
-        }, out
+    def poll(self, wireguard_base64: object, now: float) -> tuple[EvictionProgress, list[Message]]:
+        """Track the eviction of this key. Returns its progress, and the requests that are due. Raises `LocalError`."""
+        context, eviction = self._context, eviction_id(_parse_key(wireguard_base64))
+        is_new = eviction not in self._confirmed
+        confirmed = self._track(eviction)
+        others = context.members.keys() - confirmed
+        offline = others & context.offline
+        too_old = {key for key in others - offline if context.members[key].record.protocol < Since.EVICTION_ANSWERS}
+        waiting = others - offline - too_old
+        progress = EvictionProgress(
+            applied=self._names(confirmed),
+            waiting=self._names(waiting),
+            unreached=self._names(offline),
+            unknown=self._names(too_old),
+        )
+        if not is_new and now < self._ask_at:
+            return progress, []
+        self._ask_at = now + REQUEST_INTERVAL
+        asked = sorted(waiting - {context.own})[:MAX_ASKED]
+        requests = (PathMessage(Kind.EVICTED, context.own, key, eviction) for key in asked)
+        return progress, [out for request in requests for out in context.send_via_relays(request)]
 
-    def _named(self, keys: Iterable[NodeKey]) -> list[NodeName]:
+    def _track(self, eviction: int) -> set[NodeKey]:
+        confirmed = self._confirmed[eviction] = self._confirmed.pop(eviction, set())
+        if len(self._confirmed) > MAX_REMEMBERED:
+            del self._confirmed[next(iter(self._confirmed))]
+        if self._is_applied_here(eviction):
+            confirmed.add(self._context.own)
+        return confirmed
+
+    def _names(self, keys: Iterable[NodeKey]) -> list[NodeName]:
         members = self._context.members
         rows = [NodeName(name=members[key].record.name, node=node_id(key)) for key in keys if key in members]
         return sorted(rows, key=lambda row: (row["name"], row["node"]))
 
-    def is_gone(self, number: int) -> bool:
-        """Whether the evicted node is neither a member nor a peer of the interface any more, as far as this node
-        knows."""
+    def _is_applied_here(self, eviction: int) -> bool:
         known = (member.certified.wireguard for member in self._context.members.values())
-        return all(eviction_id(key) != number for key in chain(self.peers, known))
+        return all(eviction_id(key) != eviction for key in chain(self.peers, known))
 
     def handle_request(self, message: PathMessage) -> list[Message]:
-        """Another member asks whether an eviction has been applied here."""
+        """Confirm an eviction to the member that asks, if it has been applied here."""
         context = self._context
         answer = PathMessage(Kind.GONE, context.own, message.author, message.number)
-        return context.send_via_relays(answer) if self.is_gone(message.number) else []
+        return context.send_via_relays(answer) if self._is_applied_here(message.number) else []
 
     def handle_answer(self, message: PathMessage) -> None:
-        if message.number in self._gone:
-            self._gone[message.number].add(message.author)
+        if message.number in self._confirmed:
+            self._confirmed[message.number].add(message.author)
 
 
 def _parse_key(text: object) -> bytes:

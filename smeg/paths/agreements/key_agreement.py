@@ -1,8 +1,7 @@
-"""Lets two members agree on a key that even a quantum computer cannot find, with ML-KEM-768 (FIPS 203).
+"""Derives a post-quantum preshared key for the tunnel between two members, with ML-KEM-768 (FIPS 203).
 
-One member sends a public key. The other sends the ciphertext of a secret that only the holder of the private key can
-open. The two mix a preshared key into their WireGuard handshakes. It is derived from this secret (HKDF, RFC 5869), from
-their identities, and from what they sent. So it is valid for no other pair and no other exchange.
+The initiator sends a public key, and the responder encapsulates a secret to it. HKDF (RFC 5869) derives the key from
+this secret, both identities and the transcript, so the key is valid for no other pair and no other exchange.
 """
 
 from __future__ import annotations
@@ -18,29 +17,27 @@ from smeg.errors import RemoteError
 from smeg.paths.agreements.ml_kem import CIPHERTEXT_BYTES, SEED_BYTES, MlKem
 
 FINGERPRINT_BYTES = 16
-"""Bytes of the name by which messages refer to a key."""
 NO_KEY = bytes(FINGERPRINT_BYTES)
-"""The name that stands for no key."""
+"""The fingerprint that stands for no key."""
 _DOMAIN = b"smegmesh/1/preshared\0"
 
 
 class Ends(Struct, frozen=True):
-    """The two members that share a key, and their mesh: the one that asked and the one that answered, each with its
-    WireGuard key."""
+    """The mesh, and the node key and the WireGuard key of each of the two members."""
 
     mesh: str
-    asker: tuple[NodeKey, bytes]
-    answerer: tuple[NodeKey, bytes]
+    initiator: tuple[NodeKey, bytes]
+    responder: tuple[NodeKey, bytes]
 
 
 def offer(entropy: Entropy, ml_kem: MlKem) -> tuple[Secret, bytes]:
-    """The seed that the asker keeps, and the public key that it sends."""
+    """The seed that the initiator keeps, and the public key that it sends."""
     seed = Secret(entropy(SEED_BYTES))
     return seed, ml_kem.public_key(seed.reveal())
 
 
 def accept(public: bytes, ends: Ends, ml_kem: MlKem) -> tuple[bytes, Secret]:
-    """The ciphertext that the answerer sends, and the key. Raises `RemoteError`."""
+    """The ciphertext that the responder sends, and the key. Raises `RemoteError`."""
     try:
         shared, ciphertext = ml_kem.encapsulate(public)
     except ValueError as error:
@@ -49,7 +46,7 @@ def accept(public: bytes, ends: Ends, ml_kem: MlKem) -> tuple[bytes, Secret]:
 
 
 def complete(seed: Secret, ciphertext: bytes, ends: Ends, ml_kem: MlKem) -> Secret:
-    """The same key, for the asker. A false ciphertext gives a different key. Raises `RemoteError`."""
+    """The same key, for the initiator. A false ciphertext gives a different key. Raises `RemoteError`."""
     if len(ciphertext) != CIPHERTEXT_BYTES:
         raise RemoteError("bad-key", "this is not a ciphertext of ML-KEM-768")
     shared = ml_kem.decapsulate(seed.reveal(), ciphertext)
@@ -57,7 +54,7 @@ def complete(seed: Secret, ciphertext: bytes, ends: Ends, ml_kem: MlKem) -> Secr
 
 
 def fingerprint(key: Secret | None) -> bytes:
-    """The name of a key in messages. It reveals nothing about the key."""
+    """The hash by which messages refer to a key. It reveals nothing about the key."""
     if key is None:
         return NO_KEY
     return hashlib.blake2b(key.reveal(), digest_size=FINGERPRINT_BYTES, person=b"smeg-preshared").digest()
@@ -65,5 +62,5 @@ def fingerprint(key: Secret | None) -> bytes:
 
 def _derive(shared: bytes, public: bytes, ciphertext: bytes, ends: Ends) -> Secret:
     salt = hashlib.sha256(public + ciphertext).digest()
-    info = _DOMAIN + b"\0".join((ends.mesh.encode(), *ends.asker, *ends.answerer))
+    info = _DOMAIN + b"\0".join((ends.mesh.encode(), *ends.initiator, *ends.responder))
     return Secret(HKDF(SHA256(), KEY_BYTES, salt, info).derive(shared))

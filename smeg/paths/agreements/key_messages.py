@@ -1,7 +1,6 @@
-"""The body of a message about the preshared key of a tunnel.
+"""Encodes the messages by which two members negotiate the preshared key of their tunnel.
 
-One of the two members leads: it offers new keys, and says when to change keys. Messages contain only the names of keys
-(`key_agreement.fingerprint`).
+One of the two coordinates: it offers new keys, and says when to switch. Messages carry only the fingerprints of keys.
 """
 
 from __future__ import annotations
@@ -20,19 +19,19 @@ _HEAD = struct.Struct(f">c B Q {FINGERPRINT_BYTES}s")
 
 
 class Step(bytes, Enum):
-    # The steps of the member that leads.
+    # The steps of the coordinator.
 
     OFFER = b"o"
     """Offers a public key."""
     TAKE = b"t"
-    """Asks the other to use the named key from now on if it knows the key, otherwise none, and to confirm it."""
+    """Asks the other to use this key from now on if it knows the key, otherwise none, and to confirm it."""
 
     # The steps of the other member.
 
     ACCEPT = b"a"
-    """Answers an offer with the ciphertext, and with the name of the key that results from it."""
+    """Answers an offer with the ciphertext, and with the fingerprint of the key that results from it."""
     HAS = b"h"
-    """Names the key that is in use here now."""
+    """Confirms `TAKE` with the key that is in use here now."""
     ASK = b"w"
     """The same without being asked, because something is wrong or no key was offered."""
 
@@ -46,9 +45,9 @@ REFUSALS = (None, NoKeyReason.OFF, NoKeyReason.UNSUPPORTED)
 class KeyMessage(Struct, frozen=True):
     step: Step
     key: bytes = NO_KEY
-    """The name of a key."""
+    """The fingerprint of a key."""
     reply_to: int = 0
-    """The number of the message that this one answers. 0 for none."""
+    """The sequence number of the message that this one answers. 0 for none."""
     refusal: NoKeyReason | None = None
     """Why the author does not agree on keys. None if it does."""
     data: bytes = b""

@@ -1,29 +1,30 @@
-"""Remembers until when nothing is tried with a member, because an attempt has failed."""
+"""Keeps an exponential backoff for each member: a pause that doubles with each attempt, until it is reset."""
 
 from __future__ import annotations
 
 from math import inf
 
-from smeg.backoff import Backoff
 from smeg.documents.keys import NodeKey
 
 
 class MemberBackoffs:
-    """`first` and `longest` are the limits of a pause in seconds. It doubles each time."""
+    """`first` and `longest` are the limits of a pause in seconds."""
 
     def __init__(self, first: float, longest: float) -> None:
         self._first = first
         self._longest = longest
-        self._failed: dict[NodeKey, tuple[float, Backoff]] = {}
-        """When the pause is over, and how long the next one is."""
+        self._pauses: dict[NodeKey, tuple[float, float]] = {}
+        """The end and the length of each member's last pause."""
 
     def until(self, key: NodeKey) -> float:
         """When the pause is over. `-inf` if there is none."""
-        return self._failed[key][0] if key in self._failed else -inf
+        return self._pauses[key][0] if key in self._pauses else -inf
 
-    def failed(self, key: NodeKey, now: float) -> None:
-        _, backoff = self._failed.get(key, (now, Backoff(None, self._first, self._longest, inf)))
-        self._failed[key] = now + backoff.failed(now), backoff
+    def extend(self, key: NodeKey, now: float) -> None:
+        """Begin the next, longer pause."""
+        length = min(self._longest, 2 * self._pauses[key][1] if key in self._pauses else self._first)
+        self._pauses[key] = now + length, length
 
-    def succeeded(self, key: NodeKey) -> None:
-        self._failed.pop(key, None)
+    def reset(self, *keys: NodeKey) -> None:
+        for key in keys:
+            self._pauses.pop(key, None)

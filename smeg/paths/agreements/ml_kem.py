@@ -1,4 +1,4 @@
-"""ML-KEM-768 (FIPS 203), from the package `cryptography`.
+"""Wraps ML-KEM-768 (FIPS 203) from the package `cryptography`.
 
 Older versions of that package lack it, and so do some builds of OpenSSL. Then `INSTALLED` is None, tunnels get no
 preshared keys, and `status` says why.

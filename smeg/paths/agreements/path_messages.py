@@ -1,7 +1,7 @@
-"""The messages that two members send each other about the path between them.
+"""Encodes, signs and verifies the messages by which two members negotiate the path between them.
 
-A message is signed by its author and addressed to one member. A member that passes it on may add where the author's
-WireGuard packets come from. In this way the addressee learns the outer address and port of an author behind a NAT.
+A message is signed by its author and addressed to one member. A member that forwards it may add the source of the
+author's WireGuard packets. So the addressee learns the public endpoint of an author behind NAT, as with STUN.
 """
 
 from __future__ import annotations
@@ -21,32 +21,29 @@ from smeg.wire import PayloadKind, pack, unpack
 MAX_ENDPOINTS = 8
 """The most endpoints in a message."""
 MAX_HOPS = 3
-"""A message is passed on at most by the relays of its author and its addressee, and by a relay between these two."""
+"""A message is forwarded at most by the relays of its author and its addressee, and by a relay between these two."""
 _DOMAIN = b"smegmesh/1/path\0"
 _NUMBER = struct.Struct(">Q")
 
 
 class Kind(bytes, Enum):
     RELAY = b"r"
-    """Asks that packets between the two go through the member that brings this message."""
+    """Asks that packets between the two go through the member that forwards this message."""
     DIRECT = b"d"
     """Asks that packets take the direct path between the two, which has answered."""
     DIAL = b"p"
     """Asks to try a direct path. The author may be reached at the endpoints in the message."""
     DEFAULT = b"x"
-    """Asks that packets take the path that every node derives, because the direct path is given up."""
+    """Asks that packets take the default path through a relay again, because the direct path is given up."""
     AVOID = b"a"
-    """Asks a client to choose another relay, because packets between the two do not get through with the present
-    one. This message gets no answer."""
+    """Asks a client to choose another relay, because packets do not get through the current one. Gets no reply."""
     TCP = b"t"
-    """Asks the addressee to take the author's packets from the gossip connection, and to answer over it, because UDP
-    does not get through."""
+    """Asks for WireGuard over TCP, on the gossip connection, because UDP does not get through."""
     SILENT = b"s"
-    """Asks the relays, and a client as addressee, to test their tunnels, because the author's packets get no answer.
-    Nothing is sent back."""
+    """Asks the relays and the addressee to test their tunnels, because the author's packets are lost. Gets no reply."""
     EVICTED = b"e"
-    """Asks for an answer once the addressee has no tunnel to an evicted node any more. The number of the message is the
-    first 8 bytes of that node's WireGuard key."""
+    """Asks to confirm that the tunnel to an evicted node is gone. `number` is the first 8 bytes of its WireGuard
+    key."""
     GONE = b"g"
     """The answer to `EVICTED`, with the same number."""
     AGREED = b"y"
@@ -56,15 +53,15 @@ class Kind(bytes, Enum):
     TEST = b"h"
     """About a test handshake between the two (see `smeg/paths/diagnosis/steps.py`)."""
     RENUMBER = b"n"
-    """Tells the addressee that its numbers are too low. The number of this message is the highest that was seen."""
+    """Tells the addressee that its sequence numbers are too low. `number` is the highest that was seen."""
 
 
 NOT_ABOUT_PATHS = frozenset({Kind.EVICTED, Kind.GONE, Kind.KEY, Kind.TEST, Kind.RENUMBER})
-"""Messages that can be passed on without knowing where their author's packets come from."""
+"""Messages that can be forwarded without knowing where their author's packets come from."""
 FOLLOW_UPS = frozenset({Kind.AGREED, Kind.DIRECT, Kind.KEY})
 """Messages that usually follow one from their addressee."""
 WITHOUT_OWN_NUMBER = frozenset({Kind.EVICTED, Kind.GONE, Kind.AGREED, Kind.RENUMBER})
-"""Messages whose number is not the author's next one."""
+"""Messages whose `number` is not the author's next sequence number."""
 
 
 class PathMessage(Struct, frozen=True):
@@ -72,18 +69,18 @@ class PathMessage(Struct, frozen=True):
     author: NodeKey
     to: NodeKey
     number: int
-    """Later messages of an author have higher numbers. An `AGREED` has the number of the message that it answers."""
+    """The author's sequence number. An `AGREED` has that of the message that it answers."""
     endpoints: tuple[Endpoint, ...] = ()
     """The endpoints at which the author's WireGuard may be reached, according to the author."""
     observed: tuple[Endpoint, ...] = ()
-    """The endpoints from which its packets came, according to the members that passed the message on."""
+    """The endpoints from which its packets came, according to the members that forwarded the message."""
     hops: int = 0
-    """How many members have passed it on."""
+    """How many members have forwarded it."""
     body: bytes = b""
     """Data that only some kinds have. Nodes of older versions drop a message that has a body."""
 
     def forwarded(self, source: Endpoint | None) -> PathMessage:
-        """The message as the next member gets it. Raises `RemoteError` if it was passed on too often."""
+        """The message as the next member gets it. Raises `RemoteError` if it was forwarded too often."""
         if self.hops >= MAX_HOPS:
             raise RemoteError("path-too-long", "the message was passed on too often")
         observed = (*self.observed, source)[:MAX_ENDPOINTS] if source is not None else self.observed
@@ -102,7 +99,7 @@ def write(mesh: str, message: PathMessage, seed: Secret) -> bytes:
 
 
 def forward(message: PathMessage, payload: bytes) -> bytes:
-    """The payload of a message that is passed on, with the author's original signature."""
+    """The payload of a message that is forwarded, with the author's original signature."""
     return _payload(message, unpack(payload)[1][-1])
 
 

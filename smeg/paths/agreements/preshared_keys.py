@@ -1,18 +1,14 @@
-"""Agrees on preshared keys for the tunnels that carry packets, with the other end of each tunnel.
+"""Negotiates and rotates post-quantum preshared keys for the tunnels that carry traffic.
 
-WireGuard mixes such a key into its handshakes, which take place every two minutes. Between two handshakes, both ends
-can change the key without any effect on the session. But a handshake fails if the two ends have different keys. So one
-of the two members leads:
+WireGuard mixes the key into its handshakes, every two minutes. Between two handshakes, both ends can change the key
+without any effect on the session. But a handshake fails if their keys differ. So one end is the *coordinator*:
 
-1. It offers a new key.
+1. It offers a new key (`key_agreement.py`).
 2. When both know the key, it waits for a handshake, and then tells the other end to take the key.
-3. As soon as the other end has confirmed this, it takes the key itself.
+3. As soon as the other end has confirmed, it takes the key itself. Without a confirmation, it asks again.
 
-If the confirmation is lost, the leader asks again. The session then still lasts for a minute.
-
-If the handshake of a tunnel fails, or a member is back, the two ends compare their keys. A key that only one of them
-knows, because the other was restarted, is then dropped by both. Messages are signed and contain the names of the keys.
-So an attacker who can only stop packets cannot cause this.
+If a handshake fails, or a member is back, the two ends compare key fingerprints, and drop a key that one has lost in a
+restart. The messages are signed, so an attacker who can only drop packets cannot force this downgrade.
 """
 
 from __future__ import annotations
@@ -47,7 +43,7 @@ ANSWER_TIMEOUT = 2.0
 USED_FOR = 10.0
 """Seconds after the last packets for which a tunnel counts as in use."""
 ASK_FOR_OFFER_AFTER = 30.0
-"""Seconds for which the end that does not lead waits for an offer before it asks for one."""
+"""Seconds for which the other end waits for the coordinator's offer before it asks for one."""
 FORGET_AFTER = 600.0
 """Seconds after which a pair is forgotten if it has no tunnel, or neither packets nor a key."""
 MAX_PAIRS = 1000
@@ -85,13 +81,11 @@ class KeyNegotiator:
         self._silent_since: dict[NodeKey, float] = {}
         """The members whose tunnels do not complete a handshake, directly or through a relay."""
         self._early: dict[NodeKey, tuple[PathMessage, NodeKey]] = {}
-        """The last comparison that each member asked for before the interface was ready, and who brought it."""
+        """The last comparison that each member asked for before the interface was ready, and its last hop."""
         self._wanted = m.PresharedWanted(context.mesh, 0, {})
 
-    # Keys and pairs.
-
     def applied(self, message: m.PresharedApplied) -> None:
-        """The interface has these keys."""
+        """Note the keys that the interface has now."""
         if self._applied is None:
             self._inherited = message.keys
             self._wanted = m.PresharedWanted(message.mesh, message.wanted, message.keys)
@@ -102,23 +96,23 @@ class KeyNegotiator:
         return self._applied is not None and self._applied.wanted == self._wanted.version
 
     def stats_changed(self, now: float) -> None:
-        """The state of all tunnels was read from WireGuard."""
+        """Note which tunnels carry traffic, after a poll of WireGuard."""
         self._polled_at = now
         in_use = self._in_use.update(self._context.stats, now)
-        if self._is_ready(now):
+        if self._try_initialise(now):
             for pair in self._pairs_of(in_use):
                 pair.used(now)
 
     def _pairs_of(self, wireguard: Collection[bytes]) -> list[Pair]:
-        """The pairs with these WireGuard keys, if the keys belong to members."""
+        """The pairs for those of these WireGuard keys that belong to members. Missing ones are created."""
         pairs = {pair.wireguard: pair for pair in self._pairs.values()}
         for member in [self._context.members.with_wireguard(key) for key in sorted(wireguard) if key not in pairs]:
-            if member is not None and (pair := self._pair(member.key)) is not None:
+            if member is not None and (pair := self._ensure_pair(member.key)) is not None:
                 pairs[pair.wireguard] = pair
         return [pairs[key] for key in wireguard if key in pairs]
 
-    def _pair(self, key: NodeKey) -> Pair | None:
-        """The pair with a member. None if there are too many pairs."""
+    def _ensure_pair(self, key: NodeKey) -> Pair | None:
+        """The pair with a member, created if necessary. None if there are too many pairs."""
         wireguard = self._context.members[key].certified.wireguard
         pair = self._pairs.get(key)
         if pair is not None and pair.wireguard == wireguard:
@@ -128,9 +122,9 @@ class KeyNegotiator:
         pair = self._pairs[key] = Pair(wireguard)
         return pair
 
-    def _is_ready(self, now: float) -> bool:
-        """Whether the members and the preshared keys on the interface are known. If this node has a new WireGuard key,
-        all pairs start again."""
+    def _try_initialise(self, now: float) -> bool:
+        """Set up the pairs for this node's current WireGuard key. False until the members and the interface are
+        known."""
         own = self._context.members.get(self._context.own)
         if own is None or self._applied is None:
             return False
@@ -141,7 +135,7 @@ class KeyNegotiator:
         if self._inherited:
             for key, member in self._context.members.table.items():
                 inherited = self._inherited.get(member.certified.wireguard)
-                if inherited is not None and (pair := self._pair(key)) is not None:
+                if inherited is not None and (pair := self._ensure_pair(key)) is not None:
                     pair.use_key(inherited, now)
                     # The age of this key is unknown.
                     pair.since = None
@@ -149,26 +143,23 @@ class KeyNegotiator:
         self._wanted = replace(self._wanted, own=own.certified.wireguard)
         return True
 
-    # The next steps.
-
     def act(self, schedule: Schedule) -> list[Message]:
         now = schedule.now
-        if not self._is_ready(now):
+        if not self._try_initialise(now):
             return []
         context, early, self._early = self._context, self._early, {}
         out = [each for key in early if key in context.members for each in self.receive(*early[key], now)]
         relayed = {key: self._silent_since.get(key, now) for key in sorted(context.silent_through_relay)}
         self._silent_since = {key: silence.since for key, silence in context.silent.items()} | relayed
         for key in islice(self._silent_since, REQUEST_BURST):
-            # The pair is needed even if there is no key here, because the other end may have one that this host has
-            # lost.
+            # The pair is needed even without a key here, because the other end may have one that this host has lost.
             if key in context.members:
-                self._pair(key)
+                self._ensure_pair(key)
         for key, pair in list(self._pairs.items()):
             member = context.members.get(key)
             if member is None or member.certified.wireguard != pair.wireguard or self._is_expired(key, pair, now):
                 del self._pairs[key]
-        out += self._wanted_keys()
+        out += self._publish_wanted_keys()
         for key, pair in sorted(self._pairs.items()):
             if key in context.pruned or key in context.down:
                 # A member that returns may have lost its key.
@@ -178,7 +169,7 @@ class KeyNegotiator:
             else:
                 out += [*self._confirm(key, pair), *self._act_on(key, pair, now)]
                 schedule.wake_at(self._deadline(pair))
-        return [*out, *self._wanted_keys(), *self._report()]
+        return [*out, *self._publish_wanted_keys(), *self._report()]
 
     def _is_expired(self, key: NodeKey, pair: Pair, now: float) -> bool:
         assert self._applied is not None
@@ -192,7 +183,7 @@ class KeyNegotiator:
         if pair.pending is not None or now < pair.paused_until:
             return []
         must_compare = self._needs_comparison(key, pair, now)
-        leads = self._leads(key)
+        is_coordinator = self._coordinates(key)
         if self._context.members[key].record.protocol < Since.PRESHARED_KEYS:
             pair.no_key_reason = m.NoKeyReason.OLDER
             pair.needs_sync = False
@@ -204,12 +195,15 @@ class KeyNegotiator:
             pair.no_key_reason = None
         if self._no_key_reason is not None and pair.key is not None:
             pair.propose(None)
-        elif must_compare or (leads and pair.new is not None and self._has_fresh_session(pair, now)):
+        elif must_compare or (is_coordinator and pair.new is not None and self._has_fresh_session(pair, now)):
             pair.propose(pair.new or pair.key)
-        used = now < pair.last_used_at + USED_FOR and now >= pair.offers_at and self._no_key_reason is None
+        return self._send_next_request(key, pair, is_coordinator, now)
+
+    def _send_next_request(self, key: NodeKey, pair: Pair, is_coordinator: bool, now: float) -> list[Message]:
+        may_offer = now < pair.last_used_at + USED_FOR and now >= pair.offers_at and self._no_key_reason is None
         used_for = now - pair.first_used_at - self._context.margin.key_delay
-        if not leads:
-            awaits_offer = used and pair.key is None and used_for >= ASK_FOR_OFFER_AFTER
+        if not is_coordinator:
+            awaits_offer = may_offer and pair.key is None and used_for >= ASK_FOR_OFFER_AFTER
             body = KeyMessage(Step.ASK, fingerprint(pair.key), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if pair.needs_sync or awaits_offer else []
         if pair.needs_sync:
@@ -217,7 +211,7 @@ class KeyNegotiator:
             body = KeyMessage(Step.TAKE, fingerprint(pair.proposed), refusal=self._no_key_reason)
             return self._ask(key, pair, body, now) if self._is_applied() else []
         due = used_for >= 0 if pair.since is None else now >= pair.since + RENEW_AFTER
-        if self._ml_kem is None or not used or not due or pair.new is not None:
+        if self._ml_kem is None or not may_offer or not due or pair.new is not None:
             return []
         seed, public = offer(self._entropy, self._ml_kem)
         return self._ask(key, pair, KeyMessage(Step.OFFER, data=public), now, seed)
@@ -228,14 +222,13 @@ class KeyNegotiator:
             return pair.pending.until
         return pair.paused_until if pair.needs_sync and self._is_applied() else None
 
-    def _leads(self, key: NodeKey) -> bool:
-        """Whether this node leads, of the two. If one of them is a client, the client leads, because its messages go
-        straight to its relay."""
+    def _coordinates(self, key: NodeKey) -> bool:
+        """Whether this node is the pair's coordinator. A client is preferred, because it sends straight to its
+        relay."""
         own, other = self._context.members[self._context.own], self._context.members[key]
         return own.role is Role.CLIENT if own.role is not other.role else own.key < key
 
     def _last_handshake(self, pair: Pair) -> float | None:
-        """The time of the last handshake between the two."""
         tunnel = self._context.stats.get(pair.wireguard)
         return self._polled_at - tunnel.age if tunnel is not None and tunnel.age is not None else None
 
@@ -251,8 +244,6 @@ class KeyNegotiator:
         is_used = now < pair.last_used_at + USED_FOR
         return is_used and handshake_at is not None and pair.compared_at < handshake_at + OVERDUE_AFTER <= now
 
-    # Messages.
-
     def _ask(self, key: NodeKey, pair: Pair, body: KeyMessage, now: float, seed: Secret | None = None) -> list[Message]:
         if not self._rate_limit.take(now):
             pair.paused_until = now + RATE_LIMIT_PAUSE
@@ -263,19 +254,19 @@ class KeyNegotiator:
         peers = all(self._context.members.rings.is_peer(one) for one in (self._context.own, key))
         return [self._context.send(key, message)] if peers else self._context.send_via_relays(message)
 
-    def _ends(self, asker: NodeKey, answerer: NodeKey) -> Ends:
-        one, two = ((key, self._context.members[key].certified.wireguard) for key in (asker, answerer))
+    def _ends(self, initiator: NodeKey, responder: NodeKey) -> Ends:
+        one, two = ((key, self._context.members[key].certified.wireguard) for key in (initiator, responder))
         return Ends(self._context.mesh, one, two)
 
     def receive(self, message: PathMessage, sender: NodeKey, now: float) -> list[Message]:
         """Handles a message from the other end. Raises `RemoteError`."""
         body = read(message.body)
-        if not self._is_ready(now):
+        if not self._try_initialise(now):
             # After a reboot the others ask at once whether this node still has their keys.
             if body.step in (Step.ASK, Step.TAKE) and len(self._early) < MAX_PAIRS:
                 self._early[message.author] = message, sender
             return []
-        pair = self._pair(message.author)
+        pair = self._ensure_pair(message.author)
         if pair is None:
             return []
         request = pair.pending if pair.pending is not None and pair.pending.number == body.reply_to else None
@@ -284,7 +275,7 @@ class KeyNegotiator:
         pair.last_number = max(pair.last_number, message.number)
         pair.received_at = now
         pair.no_key_reason = REMOTE_REASONS[body.refusal]
-        match body.step, self._leads(message.author):
+        match body.step, self._coordinates(message.author):
             case Step.OFFER, False:
                 return self._accept(pair, message, body, sender)
             case Step.TAKE, False:
@@ -354,10 +345,8 @@ class KeyNegotiator:
             out.append(m.RestartTunnel(self._context.mesh, pair.wireguard))
         return out
 
-    # Messages to other actors.
-
-    def _wanted_keys(self) -> list[Message]:
-        """The keys that the interface should have, if they have changed."""
+    def _publish_wanted_keys(self) -> list[Message]:
+        """Tell the interface which keys it should have, if they have changed."""
         keys = {pair.wireguard: pair.key for pair in self._pairs.values() if pair.key is not None}
         if keys == self._wanted.keys:
             return []

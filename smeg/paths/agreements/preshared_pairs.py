@@ -1,4 +1,4 @@
-"""The state of the agreement on a preshared key between this node and one other member."""
+"""Holds the state of the preshared key of one tunnel. The end that offers and switches keys is the *coordinator*."""
 
 from __future__ import annotations
 
@@ -21,13 +21,11 @@ PAUSE_AFTER_REFUSAL = 3600.0
 
 
 class KeyRequest(Struct, frozen=True):
-    """A message that waits for its answer."""
-
     step: Step
     number: int
     until: float
     seed: Secret | None = None
-    """For an offer: the seed with which the answer is opened."""
+    """For an offer: the seed of the ML-KEM private key that decapsulates the reply."""
 
 
 class Pair(Struct):
@@ -47,17 +45,16 @@ class Pair(Struct):
 
     pending: KeyRequest | None = None
     needs_sync: bool = False
-    """Whether the other end may have another key. If this node leads, the other end has to take the key `proposed`."""
+    """Whether the other end may have another key. A coordinator then tells it to take the key `proposed`."""
     proposed: Secret | None = None
     differs: bool = False
     """Whether the other end was found to have another key."""
     pending_reply: tuple[int, NodeKey] | None = None
-    """The number of the message to answer as soon as the interface has the key, and the member that brought the
-    message."""
+    """The sequence number and the last hop of the request to confirm, once the interface has the key."""
     needs_handshake: bool = False
     """Whether to start a handshake at that time."""
     last_number: int = 0
-    """The highest number of a message from the other end."""
+    """The highest sequence number of a message from the other end."""
     received_at: float = -inf
     compared_at: float = -inf
     """When both ends were last known to have the same key."""
@@ -72,7 +69,6 @@ class Pair(Struct):
         self.first_used_at, self.last_used_at = min(self.first_used_at, now), now
 
     def use_key(self, key: Secret | None, now: float) -> None:
-        """Use this key from now on."""
         self.new = None
         if key == self.key:
             return
@@ -82,13 +78,12 @@ class Pair(Struct):
         self.key = key
 
     def propose(self, key: Secret | None) -> None:
-        """The two ends have to compare their keys. If this node leads, it asks the other end to take this one."""
+        """Have the two ends compare their keys. A coordinator asks the other end to take this one."""
         self.needs_sync = True
         self.proposed = key
 
-    def key_with_fingerprint(self, name: bytes) -> Secret | None:
-        """The key with this name. None if it is not known here."""
-        return next((key for key in (self.key, self.new) if name != NO_KEY and fingerprint(key) == name), None)
+    def key_with_fingerprint(self, wanted: bytes) -> Secret | None:
+        return next((key for key in (self.key, self.new) if wanted != NO_KEY and fingerprint(key) == wanted), None)
 
     def timed_out(self, now: float) -> None:
         self.pending = None
@@ -108,7 +103,6 @@ class Pair(Struct):
         self.reset_pause()
 
     def reset_pause(self) -> None:
-        """Ask again without waiting."""
         self.paused_until = -inf
         self.pause = PAUSE
 

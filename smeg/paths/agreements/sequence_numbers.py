@@ -1,7 +1,7 @@
-"""Numbers the requests between members, so that a repeated or recorded request is not obeyed again.
+"""Assigns sequence numbers to the requests between members, to detect duplicates and replays.
 
-Numbers follow the author's clock, and so keep growing after a restart. If the clock has gone back, the addressee drops
-the author's requests. It then tells the author the highest number that it has seen, and the author goes on from there.
+The numbers follow the author's wall clock, and so keep growing after a restart. If the clock has gone back, the
+addressee drops the requests, and tells the author the highest number that it has seen. The author continues from there.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from smeg.rate_limits import TokenBuckets
 
 PER_SECOND = 1000
 REORDER_WINDOW = 2 * PER_SECOND
-"""By so much a number may be lower than the highest one, because a later message has overtaken it."""
+"""A number may be this much lower than the highest one because messages were reordered."""
 MAX_NUMBER = 2**63
 MAX_CORRECTED = 1024
 """The most members whose corrections are limited to one a second."""
@@ -29,12 +29,12 @@ class SequenceNumbers:
         """The last number for each member that has corrected this node. No member can change the numbers for others."""
         self._highest: dict[NodeKey, int] = {}
         """The highest number in any message of each member."""
-        self._obeyed: dict[NodeKey, int] = {}
+        self._accepted: dict[NodeKey, int] = {}
         """The same for its requests about paths."""
         self._corrections = TokenBuckets(1.0, 1, None, MAX_CORRECTED)
 
     def keep_only(self, members: Container[NodeKey]) -> None:
-        for numbers in (self._last_to, self._highest, self._obeyed):
+        for numbers in (self._last_to, self._highest, self._accepted):
             for key in [key for key in numbers if key not in members]:
                 del numbers[key]
 
@@ -46,7 +46,7 @@ class SequenceNumbers:
         return self._last_to[addressee]
 
     def continue_from(self, addressee: NodeKey, number: int) -> None:
-        """This member has seen that number from this node."""
+        """Use higher numbers than this one for this addressee."""
         self._last_to[addressee] = max(self._last_to.get(addressee, 0), min(number, MAX_NUMBER))
 
     def note_number(self, author: NodeKey, number: int, now: float) -> int | None:
@@ -55,8 +55,8 @@ class SequenceNumbers:
         return highest if number < highest - REORDER_WINDOW and self._corrections.take(author, now) else None
 
     def take_if_new(self, author: NodeKey, number: int) -> bool:
-        """Whether a request about a path is later than all that this node has obeyed."""
-        if number <= self._obeyed.get(author, 0):
+        """Accept a request about a path if its number is higher than that of all accepted ones."""
+        if number <= self._accepted.get(author, 0):
             return False
-        self._obeyed[author] = number
+        self._accepted[author] = number
         return True

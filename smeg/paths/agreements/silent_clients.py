@@ -1,11 +1,9 @@
-"""Has the tunnels tested that carry the packets to a silent member behind a relay.
+"""Has every hop tested on the relayed path to a member that does not answer.
 
-A node that sends nothing through a tunnel cannot notice that it is broken, because keepalives get no answer. So a
-member that gets no answer sends `SILENT` by gossip, along the way of its packets. Each relay that passes the message on
-tests its tunnel to the next hop, and a client restarts the tunnel with its relay. A tunnel that fails counts as silent
-there, too, and its ends look for another path. The message is repeated for as long as the silence lasts.
-
-A peer that cannot be dialled gets the message from other peers, too, and restarts its tunnel with the author.
+A node that sends nothing through a tunnel cannot notice that it is broken, because keepalives get no reply. So a member
+that gets no reply sends `SILENT` by gossip, along the path of its packets, until the path works. Each relay that
+forwards the message tests its tunnel to the next hop, and a client restarts the tunnel with its relay. If a test fails,
+the ends of that tunnel look for another path. A peer behind NAT restarts its tunnel with the message's author.
 """
 
 from __future__ import annotations
@@ -33,23 +31,22 @@ class SilentClients:
         self._context = context
         self._notified: set[NodeKey] = set()
         self._repeats = MemberBackoffs(FIRST_PAUSE, LONGEST_PAUSE)
-        self._pauses = MemberBackoffs(RESTART_INTERVAL, RESTART_INTERVAL)
+        self._next_restart_at: dict[NodeKey, float] = {}
 
     def notify(self, schedule: Schedule) -> list[Message]:
-        """Send a message to each living client, and each member behind a relay, that does not answer."""
+        """Send a message to each live client, and each relayed member, that does not answer."""
         context, before = self._context, self._notified
         # A direct path that fails says nothing about the client's relays.
-        served = {key for key in context.silent if (its := context.client_relays(key)) and context.own in its.all()}
+        served = {key for key in context.silent if (via := context.client_relays(key)) and context.own in via.all()}
         served.update(filter(context.waits_for, context.silent.keys() - context.down))
         silent = (served | context.silent_through_relay) - context.pruned
         self._notified = {key for key in silent if key in context.members}
-        for key in before - self._notified:
-            self._repeats.succeeded(key)
+        self._repeats.reset(*(before - self._notified))
         out: list[Message] = []
         for key in sorted(self._notified):
             may_repeat = context.members[key].record.protocol >= Since.TUNNEL_TESTS
             if key not in before or (may_repeat and schedule.is_due(self._repeats.until(key))):
-                self._repeats.failed(key, schedule.now)
+                self._repeats.extend(key, schedule.now)
                 schedule.wake_at(self._repeats.until(key))
                 out += context.send_via_relays(context.new_message(Kind.SILENT, key, AGAIN if key in before else b""))
         return out
@@ -67,7 +64,7 @@ class SilentClients:
         for peer in sorted(peers - context.silent.keys()):
             if message.body == AGAIN:
                 out.append(m.TunnelSuspected(context.mesh, peer))
-            elif now >= self._pauses.until(peer):
-                self._pauses.failed(peer, now)
+            elif now >= self._next_restart_at.get(peer, now):
+                self._next_restart_at[peer] = now + RESTART_INTERVAL
                 out.append(m.RestartTunnel(context.mesh, context.members[peer].certified.wireguard))
         return out

@@ -1,17 +1,12 @@
-"""If UDP does not get through, the packets of a tunnel go over the TCP connection that gossip uses.
+"""Negotiates WireGuard over TCP, on the gossip connection, for tunnels whose UDP packets do not get through.
 
-That is slow, so it is done only if nothing else is left: no member answers this node by UDP, no relay to a peer was
-found for a long time, or only small packets get through to it.
+That is slow, so it is the last resort: no member answers this node by UDP, no relay to a peer was found for a long
+time, or the path MTU is too small for a tunnel. A tunnel is *silent* while it does not answer.
 
-1. The WireGuard device actor reports that (`smeg/paths/evidence/udp_tests.py`, `smeg/interface/meter.py`), and this
-   node sends `TCP` to some peers. The first one that agrees gets the tunnel, and relays to the others.
-2. `PathsChanged.by_tcp` makes the Gossip actor open a local port for that peer
-   (`smeg/edges/gossip/wireguard_over_tcp.py`), which becomes the peer's endpoint. The peer only has to agree, because
-   WireGuard answers where packets come from.
-3. The WireGuard device actor goes on testing UDP. When it reports `udp_restored`, the tunnel by TCP ends.
-
-`negotiation.py` has the states of both ends. Only the end that has asked tests UDP, so a tunnel must not stay on TCP
-without such an end: `datagrams.py` sees to that.
+1. This node, the initiator, sends `TCP` to some peers. The first that agrees gets the tunnel, and relays to the others.
+2. `PathsChanged.by_tcp` makes the Gossip actor open a local UDP port (`smeg/edges/gossip/wireguard_over_tcp.py`), which
+   becomes that peer's endpoint. The responder only has to agree, because its WireGuard roams to the new source.
+3. The initiator goes on testing UDP (`smeg/paths/evidence/udp_tests.py`), and leaves TCP on `udp_restored`.
 """
 
 from __future__ import annotations
@@ -54,7 +49,7 @@ LONGEST_PAUSE = 600.0
 SMALL = b"small"
 """The body of a request that is made because only small packets get through. Older nodes expect none."""
 MAX_TCP_TUNNELS = 16
-"""The most tunnels by TCP that one node begins."""
+"""The most tunnels over TCP that one node initiates."""
 
 
 class _Tunnel(Struct):
@@ -71,14 +66,14 @@ class TcpFallback:
         self._context = context
         self._random = random
         self._tunnels: dict[NodeKey, _Tunnel] = {}
-        """The tunnels by TCP that either end has asked for or begun."""
+        """The tunnels over TCP that either end has requested."""
         self._next_at = 0.0
         """No other peer is asked before this time."""
         self._delays: dict[NodeKey, float] = {}
         self._pauses = MemberBackoffs(PAUSE, LONGEST_PAUSE)
 
     @property
-    def _begun(self) -> list[NodeKey]:
+    def _initiated(self) -> list[NodeKey]:
         return [key for key, tunnel in self._tunnels.items() if tunnel.state.sends_by_tcp]
 
     @property
@@ -109,27 +104,26 @@ class TcpFallback:
                 )
 
     def forget_failures(self, members: Iterable[NodeKey]) -> None:
-        for key in members:
-            self._pauses.succeeded(key)
+        self._pauses.reset(*members)
 
     def act(self, schedule: Schedule) -> list[Message]:
         """Give up tunnels that do not answer or are not needed any more, and ask for those that are needed."""
         context, now = self._context, schedule.now
         needed = self._needed()
-        for key in self._begun:
+        for key in self._initiated:
             tunnel = self._tunnels[key]
             if key not in needed or key in context.udp_restored or context.waits_for(key):
                 self._step(key, Event.ENDED)
             elif key not in context.silent:
                 self._step(key, Event.TUNNEL_ANSWERED)
-                self._pauses.succeeded(key)
+                self._pauses.reset(key)
             elif tunnel.state is State.TCP:
                 self._step(key, Event.TUNNEL_FELL_SILENT)
                 tunnel.fails_at = now + HANDSHAKE_TIMEOUT
                 schedule.wake_at(tunnel.fails_at)
             elif schedule.is_due(tunnel.fails_at):
                 self._step(key, Event.NO_ANSWER)
-                self._pauses.failed(key, now)
+                self._pauses.extend(key, now)
         for key in self._tunnels.keys() - context.tcp.accepted.keys():
             if self._tunnels[key].state is State.TCP_SERVED and schedule.is_due(self._tunnels[key].fails_at):
                 self._step(key, Event.ENDED)
@@ -137,21 +131,21 @@ class TcpFallback:
 
     def _ask(self, schedule: Schedule) -> list[Message]:
         context, now = self._context, schedule.now
-        candidates = self._candidates() if len(self._begun) < MAX_TCP_TUNNELS else []
+        candidates = self._candidates() if len(self._initiated) < MAX_TCP_TUNNELS else []
         if now < self._next_at:
             if candidates:
                 schedule.wake_at(self._next_at)
             return []
         for key in self._asked:
             self._step(key, Event.NO_ANSWER)
-            self._pauses.failed(key, now)
+            self._pauses.extend(key, now)
         due = [key for key in candidates if context.may_ask(key, schedule) and schedule.is_due(self._asks_at(key))]
         if not due:
             return []
         self._next_at = now + REQUEST_TIMEOUT + context.margin.least
         # The peers that are not reached through the first tunnel may need TCP themselves. All such nodes ask the lowest
         # of them, and so meet there.
-        one_is_enough = self._begun and not self._is_client()
+        one_is_enough = self._initiated and not self._is_client()
         chosen = [min(due)] if one_is_enough else self._random.sample(sorted(due), min(PEERS_ASKED, len(due)))
         messages = [
             context.new_message(Kind.TCP, key, b"" if key in context.silent or context.is_decrypted(key) else SMALL)
@@ -168,9 +162,9 @@ class TcpFallback:
             # Both ends ask at once. The request of the lower key counts.
             return []
         self._step_with_request(key, Event.TCP_GRANTED, message).fails_at = now + HANDSHAKE_TIMEOUT
-        # This end has probably seen the same fault. Its own request would end the tunnel that it has just agreed to.
-        self._pauses.succeeded(key)
-        self._pauses.failed(key, now)
+        # Pause this end's own request for the same fault, which would replace the tunnel that it has just agreed to.
+        self._pauses.reset(key)
+        self._pauses.extend(key, now)
         return [self._context.send(key, self._context.agreement(message))]
 
     def handle_agreement(self, message: PathMessage, now: float) -> None:
@@ -187,8 +181,8 @@ class TcpFallback:
             self._next_at = now + NEXT_TUNNEL_AFTER
 
     def _is_client(self) -> bool:
-        """Whether this node is a client with tunnels. It needs each of them, because the other members send to it
-        through one of them."""
+        """Whether this node is a client with relays. It needs a tunnel with each, because members may send through
+        any."""
         return self._context.client_relays(self._context.own) is not None
 
     def _needed(self) -> frozenset[NodeKey]:
@@ -201,41 +195,40 @@ class TcpFallback:
         if own is None or own.role is Role.CLIENT:
             return frozenset()
         return frozenset(
-            key for key in {*context.silent, *context.small_packets_only, *self._begun} if context.is_live_peer(key)
+            key for key in {*context.silent, *context.small_packets_only, *self._initiated} if context.is_live_peer(key)
         )
 
     def _udp_fails(self, key: NodeKey) -> bool:
         """Whether the tunnel with this member does not answer, or only small packets get through."""
-        return key in self._context.silent or (
-            key in self._context.small_packets_only and not self._context.serves_by_tcp(key)
-        )
+        context = self._context
+        return key in context.silent or (key in context.small_packets_only and not context.serves_by_tcp(key))
 
     def _candidates(self) -> list[NodeKey]:
-        """The members with which this node should begin a tunnel by TCP, if no other member relays to them."""
+        """The members with which this node should initiate TCP, if no other member relays to them."""
         context = self._context
         if not context.silent and not context.small_packets_only:
             return []
-        begun = self._begun
+        initiated = self._initiated
         return [
             key
             for key in sorted(self._needed())
             if self._udp_fails(key)
-            and key not in begun
+            and key not in initiated
             and key not in context.agreed
             and not self._has_better_path(key)
             and context.members[key].record.protocol >= Since.TCP
         ]
 
     def _has_better_path(self, key: NodeKey) -> bool:
-        """Whether a member cannot be dialled, and is reached in another way. Only the end that begins a tunnel by TCP
-        tests UDP again, at the published endpoints, so a tunnel that begins here would never return to UDP."""
+        """Whether a member is behind NAT, and is reached by another path. The initiator tests UDP at the published
+        endpoints, so a tunnel that this node initiated with such a member would never return to UDP."""
         context = self._context
         if not self._is_client():
             return context.waits_for(key)
         if key not in context.silent or not context.members[key].is_undiallable_peer:
             return False
-        living = filter(context.is_live_peer, context.members.rings.peers)
-        return any(context.members[peer].record.diallable for peer in living)
+        live_peers = filter(context.is_live_peer, context.members.rings.peers)
+        return any(context.members[peer].record.diallable for peer in live_peers)
 
     def _asks_at(self, key: NodeKey) -> float:
         """The time from which a tunnel by TCP may be asked for."""

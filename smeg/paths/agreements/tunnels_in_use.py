@@ -1,5 +1,4 @@
-"""Finds the tunnels that carry packets, by WireGuard's counters. WireGuard's own packets on an idle tunnel do not
-count."""
+"""Finds the tunnels that carry traffic, by WireGuard's byte counters. Handshakes and keepalives do not count."""
 
 from __future__ import annotations
 

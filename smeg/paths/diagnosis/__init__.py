@@ -1,12 +1,11 @@
-"""Finds out why a tunnel is silent, with the help of its other end. Gossip usually still reaches that end.
+"""Finds out why a tunnel does not answer, with the help of its other end, which gossip usually still reaches.
 
-A firewall closes the UDP port of a server. WireGuard's counters look the same as for a lost answer, an unknown key or a
-clock that went back. So the two daemons watch one test handshake together (`steps.py`):
+Suppose a firewall blocks a server's UDP port. WireGuard's counters look the same as for a lost response, an unknown key
+or a clock that went back. So the two daemons trace one test handshake together (`steps.py`):
 
-1. `initiator.py` announces the index of the handshake, and `responder.py` on the server begins to watch for that index.
-2. The asker sends the handshake, looks for the answer, and asks the server what has happened there.
-3. The server has seen nothing. The asker reaches other members by UDP, so `causes.py` blames the server's port.
+1. `initiator.py` announces the handshake's sender index, and `responder.py` on the server looks for that index.
+2. The initiator sends the handshake, waits for the response, and asks the server what has arrived there.
+3. Nothing has. The initiator reaches other members by UDP, so `causes.py` blames the server's port.
 
-If the server's WireGuard has counted nothing, the server also makes WireGuard forget the asker. That is the only remedy
-for a clock that went back.
+If the server's WireGuard has accepted nothing, the server also resets the peer, which fixes a clock that went back.
 """

@@ -1,4 +1,4 @@
-"""Concludes from one test handshake why a tunnel is silent. The first cause that the evidence supports counts."""
+"""Concludes from one test handshake why a tunnel does not answer. The first cause that the evidence supports counts."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ CLOCK_TOLERANCE = 5
 
 
 class Observation(Struct, frozen=True):
-    """What the asker knows by itself."""
+    """What the initiator of the test knows by itself."""
 
     was_sent: bool
     """False without a usable endpoint, and through a relay without the capability NET_RAW."""
@@ -21,7 +21,7 @@ class Observation(Struct, frozen=True):
     is_stuck: bool
     """Whether no other path works. Otherwise WireGuard also counts the packets on that path."""
     blames_port: bool
-    """Whether the other end is a peer, and another member has answered by UDP since the tunnel fell silent."""
+    """Whether the other end is a peer, and another member has answered by UDP since the tunnel stopped answering."""
     wall: int
 
 

@@ -1,6 +1,6 @@
-"""The asker's end of a test: decides which troubled tunnel is tested when, and takes each test through its steps.
+"""Schedules the test handshakes that diagnose troubled tunnels, and takes each test through its steps (`steps.py`).
 
-A tunnel is *troubled* if it is silent, or if it takes a detour or TCP because its direct path is. It is *stuck* if no
+A tunnel is *troubled* if its direct UDP path does not answer, even if a relay or TCP works instead. It is *stuck* if no
 path works. A diagnosis lasts until the next test, or until the trouble ends or gets worse.
 """
 
@@ -18,18 +18,18 @@ from smeg.paths.evidence.initiation import ENTROPY_BYTES, answered
 from smeg.rate_limits import TokenBucket
 
 FIRST_TEST_AFTER = 3.0
-"""Seconds of trouble before the first test. By then a dead member is known to be dead, and a detour is agreed on."""
+"""Seconds of trouble before the first test. By then a failed member has been detected, or a relay found."""
 FIRST_PAUSE = 10.0
 """Seconds from one test of a tunnel to the next. This time doubles."""
 LONGEST_PAUSE = 600.0
 LONGEST_PAUSE_WHILE_STUCK = 40.0
 STEP_TIMEOUT = 5.0
-"""Seconds that the other end has for each answer, on a fast link."""
+"""Seconds that the other end has for each reply, on a fast link."""
 COPIES = 3
 """How often the handshake is sent, so that one lost packet is not taken for a firewall. WireGuard accepts one copy."""
 COPY_INTERVAL = 0.3
 ANSWER_TIMEOUT = 0.5
-"""Seconds from the last copy until the question, on a fast link."""
+"""Seconds from the last copy until the `Question`, on a fast link."""
 TEST_RATE, TEST_BURST = 2.0, 16
 """The tests that begin per second, and at once."""
 MAX_WITH_OTHER_PATH = 8
@@ -50,7 +50,7 @@ class _Trouble(Struct):
 class HandshakeTest(Struct):
     member: NodeKey
     entropy: bytes
-    """The random bytes from which `initiation` makes the handshake."""
+    """The random bytes from which `initiation` builds the handshake."""
     troubled_since: float
     next_at: float
     challenge: bytes | None = None
@@ -92,7 +92,7 @@ class Initiator:
         """These tunnels are troubled, each with whether it is stuck. The first ones are the most important."""
         for key in [key for key, each in self._troubles.items() if troubled.get(key) and not each.is_stuck]:
             # The earlier tests were about the direct path, and the member may have died since.
-            self.begin_again(key)
+            self.reset(key)
         with_other_path = [key for key, is_stuck in troubled.items() if not is_stuck]
         left_out = set(with_other_path[MAX_WITH_OTHER_PATH:])
         before, self._troubles = self._troubles, {}
@@ -103,16 +103,16 @@ class Initiator:
         self._tests = {key: test for key, test in self._tests.items() if key in self._troubles}
         self.diagnoses = {key: each for key, each in self.diagnoses.items() if key in self._troubles}
 
-    def begin_again(self, member: NodeKey) -> None:
-        """Other evidence contradicts the diagnosis of this tunnel."""
+    def reset(self, member: NodeKey) -> None:
+        """Drop the diagnosis and the running test of this tunnel, because other evidence contradicts them."""
         self._troubles.pop(member, None)
         self._tests.pop(member, None)
         self.diagnoses = {key: each for key, each in self.diagnoses.items() if key != member}
 
     def forget(self, members: Container[NodeKey]) -> None:
-        """The diagnoses of these tunnels are outdated, and so are their running tests."""
+        """The same for several tunnels."""
         for member in [key for key in self._troubles if key in members]:
-            self.begin_again(member)
+            self.reset(member)
 
     def is_stuck(self, member: NodeKey) -> bool:
         return self._troubles[member].is_stuck
@@ -130,8 +130,8 @@ class Initiator:
         for test in self._tests.values():
             test.was_answered |= answered(packet, test.entropy)
 
-    def due(self, in_use: Container[NodeKey], now: float) -> DueActions:
-        """Tunnels `in_use` are tested first."""
+    def take_due(self, in_use: Container[NodeKey], now: float) -> DueActions:
+        """Advance the tests whose time has come, and begin new ones. Tunnels `in_use` are tested first."""
         due = DueActions([], [], [])
         for key, test in list(self._tests.items()):
             if now < test.next_at:
@@ -168,6 +168,6 @@ class Initiator:
         self.diagnoses = {**self.diagnoses, member: diagnosis}
 
     def next_poll(self) -> float:
-        """When these tests need the next poll of WireGuard. `inf` if they need none."""
+        """When these tests need the next poll of WireGuard, or `inf`."""
         begins = min((each.test_at for key, each in self._troubles.items() if key not in self._tests), default=inf)
         return min((max(begins, self._paused_until), *(test.next_at for test in self._tests.values())))

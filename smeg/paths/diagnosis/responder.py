@@ -1,7 +1,7 @@
-"""The other end of a test: watches for the announced handshake, and reports what has become of it.
+"""Helps another member to diagnose a tunnel: looks for its announced test handshake, and reports what became of it.
 
-WireGuard refuses a handshake whose time is before that of the peer's last handshake, until it forgets the peer. So this
-end has the asker's peer removed and added again, if the asker wants that and WireGuard has accepted nothing from it.
+WireGuard refuses a handshake whose timestamp is older than the peer's last one, until the peer is removed. So the
+initiator may ask to be removed and added again, which is done if WireGuard has accepted nothing from it.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from smeg.paths.diagnosis.steps import CHALLENGE_BYTES, Announcement, Question, 
 from smeg.rate_limits import TokenBucket, TokenBuckets
 
 WATCH_FOR = 30.0
-"""Seconds from an announcement until its question has to be there."""
+"""Seconds within which the `Question` has to follow an `Announcement`."""
 FORGET_INTERVAL = 10.0
 """The shortest time in seconds between two removals of one peer."""
 MEMBER_RATE, MEMBER_BURST = 0.5, 3
@@ -31,12 +31,12 @@ class _Watch(Struct, frozen=True):
     announcement: Announcement
     challenge: bytes
     received: int
-    """WireGuard's counter for the asker at the time of the announcement."""
+    """WireGuard's counter for the initiator at the time of the announcement."""
     until: float
 
 
 class Responder:
-    """Askers are named by their certified WireGuard keys. `wall` gives seconds since 1970."""
+    """Initiators are identified by their certified WireGuard keys. `wall` gives seconds since 1970."""
 
     def __init__(self, entropy: Entropy, wall: Callable[[], int]) -> None:
         self._entropy = entropy
@@ -45,30 +45,33 @@ class Responder:
         self._tests = TokenBuckets(MEMBER_RATE, MEMBER_BURST, TokenBucket(TOTAL_RATE, TOTAL_BURST), MAX_INITIATORS)
         self._removals = TokenBuckets(1 / FORGET_INTERVAL, 1, None, MAX_INITIATORS)
 
-    def awaited_indexes(self, now: float) -> frozenset[bytes]:
+    def poll_awaited_indexes(self, now: float) -> frozenset[bytes]:
+        """Drop the expired tests, and return the sender indexes of the others."""
         self._watches = {key: watch for key, watch in self._watches.items() if now < watch.until}
         return frozenset(watch.announcement.index for watch in self._watches.values())
 
-    def watch(self, asker: Member, step: Announcement, stats: Mapping[bytes, PeerStats], now: float) -> Watching | None:
-        """None for a repeated announcement, and if there are too many."""
-        key = asker.certified.wireguard
+    def begin(
+        self, initiator: Member, step: Announcement, stats: Mapping[bytes, PeerStats], now: float
+    ) -> Watching | None:
+        """Begin a test. Returns None for a repeated announcement, and if the rate limit is exceeded."""
+        key = initiator.certified.wireguard
         if (key in self._watches and self._watches[key].announcement == step) or not self._tests.take(key, now):
             return None
         challenge = self._entropy(CHALLENGE_BYTES)
         self._watches[key] = _Watch(step, challenge, stats[key].received if key in stats else 0, now + WATCH_FOR)
         return Watching(step.index, challenge)
 
-    def report(
+    def finish(
         self,
-        asker: Member,
+        initiator: Member,
         step: Question,
         stats: Mapping[bytes, PeerStats],
         arrived: Container[bytes] | None,
         now: float,
     ) -> Report | None:
-        """None if the question belongs to no running test. `arrived`: the indexes of the handshakes that have reached
-        WireGuard's port, if they can be seen. The caller removes the peer if the report says so."""
-        key = asker.certified.wireguard
+        """Finish a test. Returns None if it is unknown. `arrived`: the sender indexes of the handshakes that have
+        reached WireGuard's port, or None if they cannot be seen. The caller removes the peer if the report says so."""
+        key = initiator.certified.wireguard
         watch = self._watches.get(key)
         if watch is None or (watch.announcement.index, watch.challenge) != (step.index, step.challenge):
             return None

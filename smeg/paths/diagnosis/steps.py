@@ -1,7 +1,7 @@
-"""The four messages of a test, as the body of a signed message about the path (`agreements/path_messages.py`).
+"""Encodes the four messages by which two members trace a test handshake. Each is the body of a signed `PathMessage`.
 
-They depend on no clock. The asker draws the index, and the other end draws the challenge. So a recorded message fits no
-later test.
+The initiator sends `Announcement` and `Question`, and the responder replies with `Watching` and `Report`. The initiator
+picks the random index, and the responder the random challenge, so replays fail without relying on clocks.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class _Step(Struct, frozen=True, array_like=True):
 
 class Announcement(_Step, frozen=True, tag=1):
     wireguard: Annotated[bytes, Meta(min_length=KEY_BYTES, max_length=KEY_BYTES)]
-    """The key with which the asker will make the handshake."""
+    """The initiator's public key in the handshake."""
 
 
 class Watching(_Step, frozen=True, tag=2):
@@ -36,7 +36,7 @@ class Watching(_Step, frozen=True, tag=2):
 class Question(_Step, frozen=True, tag=3):
     challenge: Challenge
     asks_to_forget: bool
-    """Whether WireGuard should forget the asker if it has counted nothing."""
+    """Whether WireGuard should remove the initiator and add it again, if it has accepted no packet from it."""
 
 
 class Report(_Step, frozen=True, tag=4):
@@ -44,7 +44,7 @@ class Report(_Step, frozen=True, tag=4):
     """None if the daemon cannot see the packets at WireGuard's port."""
     knows_key: bool
     has_counted: bool
-    """Whether WireGuard has accepted any packet of the asker since the announcement."""
+    """Whether WireGuard has accepted any packet of the initiator since the announcement."""
     has_forgotten: bool
     wall: Annotated[int, Meta(ge=0, le=MAX_TIME)]
     """Seconds since 1970."""

@@ -1,1 +1,1 @@
-"""The tests that show which paths work. They choose no path, and `smeg/interface/monitor.py` runs them."""
+"""Tests which paths work. `smeg/interface/monitor.py` runs these tests, and they choose no path themselves."""

@@ -1,15 +1,13 @@
-"""Notices when a tunnel does not answer, and decides when to try another endpoint for it.
+"""Detects tunnels that do not answer, and schedules the failover to their members' other endpoints.
 
-A *search* is a series of attempts. It begins for a new tunnel, and for an old one that is suspected because something
-was sent and nothing came back. A handshake ends it. Until then the tunnel is restarted with each of the member's
-endpoints in turn, which `smeg/paths/member_endpoints.py` supplies. After each round comes a longer pause, for as long
-as the member lives. A tunnel through a relay has only one endpoint, so its handshake is repeated while it is used.
+A *search* is a series of handshake attempts. It begins for a new tunnel, and for an old one that is suspected because
+something was sent and nothing came back. Until a handshake succeeds, the tunnel is restarted with each candidate
+endpoint in turn (`smeg/paths/member_endpoints.py`), with exponential backoff between rounds. A relayed tunnel has only
+one endpoint, so its handshake is repeated for as long as the tunnel is used.
 
-Once the first attempt has failed, the tunnel counts as *silent*, and `smeg/paths` looks for another path. But a few
-lost packets must not move a tunnel. So while an answer is overdue, the other end is pinged through the tunnel, and any
-answer prevents the suspicion. Where pings prove little, several handshakes have to fail.
-
-All timeouts here are for a fast link. On a slow link the slack is added (`smeg/model/timeouts.py`).
+Once the first attempt has failed, the tunnel counts as *silent*, and another path is negotiated. But a few lost packets
+must not move a tunnel. So while a reply is overdue, the other end is pinged through the tunnel, and any reply prevents
+the suspicion. All timeouts here are for a fast link: on a slow link, the `TimeoutMargin` is added.
 """
 
 from __future__ import annotations
@@ -27,11 +25,11 @@ from smeg.model.tunnels.interface import PeerStats, has_session
 FIRST_TIMEOUT = 2.0
 """Seconds for the handshake of a new tunnel. The end with the higher key starts 1.5 s after the other."""
 AFTER_RETURN = 3.0
-"""Seconds that a daemon which was down has to make its interface and its handshakes."""
+"""Seconds that a daemon which was down has to create its interface and complete its handshakes."""
 ATTEMPT_TIMEOUT = 1.0
 """Seconds for the handshake at every further endpoint."""
 STAGGER = 0.5
-"""Seconds that the end with the higher key waits longer, because handshakes that cross undo each other for 5 s."""
+"""Seconds that the end with the higher key waits longer, because handshakes that cross cancel each other for 5 s."""
 PAUSE = 5.0
 """Seconds before all endpoints are tried again. This time doubles with each round."""
 LONGEST_PAUSE = 60.0
@@ -51,7 +49,7 @@ TRUST_FOR = 120.0
 CONFIRM_TIMEOUT = 0.3
 """Seconds that a suspected tunnel has to complete a new handshake before it counts as silent."""
 CAUTIOUS_HANDSHAKES = 4
-"""Handshakes that have to fail for that if the tunnel had no session to carry pings, or if its link is slow."""
+"""So many handshakes have to fail instead of one, if the tunnel had no session to carry pings or its link is slow."""
 PING_INTERVAL = 0.4
 """Seconds between two polls while an answer is overdue."""
 PINGS_PER_POLL = 2
@@ -72,7 +70,7 @@ class Search(Struct):
     """The attempts for a tunnel that has not answered yet."""
 
     since: float
-    """When the tunnel was made, or when the first packet was sent that got no answer."""
+    """When the tunnel was created, or when the first packet was sent that got no answer."""
     next_attempt_at: float
     suspected_at: float = -inf
     """Handshakes before this time do not end the search."""
@@ -136,7 +134,7 @@ class Search(Struct):
 
 
 class EndpointSearches:
-    """The searches of one interface. Peers are named by their WireGuard keys. Times are monotonic seconds."""
+    """The searches of one interface. Peers are identified by their WireGuard keys. Times are monotonic seconds."""
 
     def __init__(self, own: bytes, margin: TimeoutMargin[bytes]) -> None:
         """`own`: this node's WireGuard key."""
@@ -148,24 +146,23 @@ class EndpointSearches:
         """The counters at the last poll."""
         self._unanswered_since: dict[bytes, float] = {}
         self.doubted: set[bytes] = set()
-        """Peers that get pings after the next poll, whatever it shows: their last answers may be old."""
+        """Peers that get pings after the next poll, whatever it shows, because other evidence puts them in doubt."""
         self._trusted_until: dict[bytes, float] = {}
         self._busy_poll_at = inf
         """When to poll again because something was sent."""
         self.to_ping: list[bytes] = []
         """The peers that should get a ping through the tunnel after the last poll, once for each ping."""
 
-    # Events that begin, hurry or end searches.
-
     def set_peers(self, peers: Collection[bytes], relayed: Container[bytes]) -> None:
-        """Forget all peers but these. `relayed`: those behind relays."""
+        """Forget all peers but these. `relayed`: those that are reached through relays."""
         self._relayed = relayed
         for by_peer in (self.pending, self._unanswered_since, self._trusted_until):
             for key in [key for key in by_peer if key not in peers]:
                 del by_peer[key]
 
     def begin(self, peers: Mapping[bytes, Endpoint], now: float, unreachable: Container[bytes] = ()) -> None:
-        """Handshakes were started at these endpoints. No answer is awaited from `unreachable` peers."""
+        """Begin searches for handshakes that were started at these endpoints. Those of `unreachable` peers fail at
+        once."""
         for key, endpoint in peers.items():
             if key in self._relayed:
                 timeout = ATTEMPT_TIMEOUT + self._stagger(key)
@@ -178,7 +175,7 @@ class EndpointSearches:
         return STAGGER if self._own > key else 0.0
 
     def restart(self, peers: Mapping[bytes, Endpoint], now: float) -> None:
-        """These tunnels were restarted at new endpoints."""
+        """Begin the searches anew for tunnels that were restarted at these endpoints."""
         for key, endpoint in peers.items():
             search = self.pending.setdefault(key, Search(now, now))
             search.next_attempt_at = now + FIRST_TIMEOUT
@@ -187,7 +184,7 @@ class EndpointSearches:
             search.pauses.succeeded()
 
     def suspect(self, keys: Iterable[bytes], now: float) -> None:
-        """There is other evidence that these tunnels are broken. Test them at once."""
+        """Test these tunnels at once, because there is other evidence that they are broken."""
         for key in keys:
             self.pending.setdefault(key, Search(now, now, suspected_at=now))
 
@@ -207,8 +204,7 @@ class EndpointSearches:
             self.pending[key].next_attempt_at = min(self.pending[key].next_attempt_at, now)
 
     def forget_failures(self, keys: Iterable[bytes], now: float) -> None:
-        """These tunnels may have another path now. Their searches begin a new round without a pause, and an earlier
-        wrong suspicion no longer delays the next suspicion."""
+        """Reset the backoff and the trust of these tunnels, because they may have another path now."""
         for key in keys:
             self._trusted_until.pop(key, None)
             if (search := self.pending.get(key)) is not None and search.is_silent:
@@ -217,12 +213,10 @@ class EndpointSearches:
                 search.next_attempt_at = min(search.next_attempt_at, now + self._stagger(key))
 
     def forget(self, keys: Iterable[bytes]) -> None:
-        """These tunnels take another path now, so earlier failures do not count."""
+        """Drop the searches of these tunnels, because they take another path now."""
         for key in keys:
             self.pending.pop(key, None)
             self._unanswered_since.pop(key, None)
-
-    # Polls of WireGuard.
 
     def update(
         self,
@@ -244,7 +238,7 @@ class EndpointSearches:
             idle_bytes = KEEPALIVE_BYTES * (ROUTINE_KEEPALIVES + (keepalives.get(key, 0) if keepalives else 0))
             has_sent = last is not None and (tunnel.sent > last.sent + idle_bytes or key in used)
             if has_sent and last and key in self._relayed and key not in used and not has_session(tunnel):
-                # The responder of a handshake leaves the retries to the initiator. Its own would void them.
+                # The responder of a handshake leaves the retries to the initiator. Its own would cancel them.
                 has_sent = tunnel.received == last.received
             if has_sent and not is_quiet:
                 self._busy_poll_at = now + BUSY_POLL
@@ -253,7 +247,7 @@ class EndpointSearches:
             elif has_sent:
                 self._unanswered_since.setdefault(key, now)
             if key in self._relayed:
-                self._watch_relayed_handshake(key, tunnel, key in used, now)
+                self._track_relayed_handshake(key, tunnel, key in used, now)
         self._unanswered_since = dict.fromkeys(sorted(self.doubted & stats.keys()), now) | self._unanswered_since
         self._stats, self.doubted = stats, set()
         self._suspect_unanswered(now)
@@ -282,7 +276,7 @@ class EndpointSearches:
         self.forget(unused)
         return unused
 
-    def _watch_relayed_handshake(self, key: bytes, tunnel: PeerStats, is_used: bool, now: float) -> None:
+    def _track_relayed_handshake(self, key: bytes, tunnel: PeerStats, is_used: bool, now: float) -> None:
         search, last = self.pending.get(key), self._stats.get(key)
         if search is not None and last is not None and tunnel.received > last.received:
             # The other end has started a handshake, which a retry would destroy.
@@ -325,7 +319,7 @@ class EndpointSearches:
         return {key: search for key, search in self.pending.items() if self._due_at(key, search) <= now}
 
     def next_poll(self) -> float:
-        """When these searches need the next poll. `inf` if they need none."""
+        """When these searches need the next poll of WireGuard, or `inf`."""
         due = (min(self._due_at(key, search), self._silent_at(key, search)) for key, search in self.pending.items())
         return min((self._busy_poll_at, *due))
 
@@ -338,7 +332,7 @@ class EndpointSearches:
 
     def _due_at(self, key: bytes, search: Search) -> float:
         """An attempt is later on a slow link, and later still at one of the two ends, so that handshakes do not
-        cross. Each retry voids the handshake before it, so the time for a lagging relay grows."""
+        cross. Each retry cancels the handshake before it, so the time for a lagging relay grows."""
         backoff = self._lag_of(key) * min(search.retries, RELAYED_RETRIES)
         return search.next_attempt_at + self._margin_of(key) * (2 if search.has_higher_key else 1) + backoff
 

@@ -1,8 +1,8 @@
-"""Makes the first packet of a WireGuard handshake without WireGuard, to test whether a peer answers at an endpoint.
+"""Builds a WireGuard handshake initiation in userspace, to test whether a peer responds at an endpoint.
 
-WireGuard answers only if it knows the sender's key as that of a peer. The running session goes on, but the peer keeps
+WireGuard responds only if it knows the sender's key as that of a peer. The running session goes on, but the peer keeps
 the key of the unfinished handshake. If that peer starts the next handshake, it keeps this key instead of the running
-session's key, and so drops the packets that are under way at that moment.
+session's key, and so drops the packets that are in flight at that moment.
 
 The protocol is Noise_IKpsk2, as in section 5.4 of the WireGuard paper (https://www.wireguard.com/papers/wireguard.pdf).
 """
@@ -19,8 +19,7 @@ from smeg.documents.keys import Secret, shared_secret, x25519_public
 from smeg.relaying.table import COOKIE, COOKIE_BYTES, INITIATION, RESPONSE, RESPONSE_BYTES, mac1, mac_key
 
 ENTROPY_BYTES = 36
-"""The number of random bytes for one handshake: its ephemeral private key, and the index by which an answer refers to
-it."""
+"""The random bytes for one handshake: its ephemeral private key, and its sender index."""
 _CONSTRUCTION = b"Noise_IKpsk2_25519_ChaChaPoly_BLAKE2s"
 _IDENTIFIER = b"WireGuard v1 zx2c4 Jason@zx2c4.com"
 _TAI64 = 2**62 + 10
@@ -50,8 +49,7 @@ def initiation(own: Secret, peer: bytes, wall: float, entropy: bytes) -> bytes:
 
 
 def answered(packet: bytes, entropy: bytes) -> bool:
-    """Whether this packet answers the initiation that was made with `entropy`: with a response, or with the cookie of a
-    busy host."""
+    """Whether this packet is the response or the cookie reply to the initiation that was built from `entropy`."""
     index = entropy[32:ENTROPY_BYTES]
     if packet.startswith(RESPONSE):
         return len(packet) == RESPONSE_BYTES and packet[8:12] == index

@@ -1,7 +1,6 @@
-"""Tells when the evidence about the path to a member is outdated, because one end may be at another address.
+"""Detects when the recorded failures of the path to a member are outdated, because one end may have a new address.
 
-Failed attempts make a node wait longer and longer before the next attempt. Those failures say nothing about a path
-from or to another address, so the waiting begins anew.
+Failed attempts increase a backoff. They say nothing about a path from or to another address, so callers then reset it.
 """
 
 from __future__ import annotations
@@ -19,11 +18,12 @@ class OutdatedEvidence:
         self._members = Members()
         self._pruned: frozenset[NodeKey] = frozenset()
 
-    def after(self, message: Message) -> Collection[NodeKey]:
-        """The members about whose paths nothing is known after this message.
+    def apply(self, message: Message) -> Collection[NodeKey]:
+        """Track a message, and return the members whose path failures it makes outdated.
 
-        A router's new address is in no record. It shows as a gossip connection that has to be made again, or as a
-        member that seemed dead and is back."""
+        A NAT router's new address is in no member's record. It shows only as a gossip connection that is restored, or
+        as a member that seemed dead and is back.
+        """
         match message:
             case m.SleptOrMoved():
                 return self._members.table.keys()

@@ -1,10 +1,7 @@
-"""Finds the largest packet that gets through to one member.
+"""Finds the path MTU to one member by probing, as in RFC 8899 (packetization layer path MTU discovery).
 
-Some links have a smaller MTU than both ends assume, and report nothing to the sender. Then small packets arrive, but
-every download hangs. So packets of known sizes are sent, and the largest one that is answered counts, as in RFC 8899
-(packetization layer path MTU discovery).
-
-A path may be too narrow for any tunnel: WireGuard's packets do not fit through, and their fragments are dropped.
+Some links silently drop packets above their MTU. Then small packets arrive, but every download hangs. So probes of
+known sizes are sent, and the largest one that is answered counts. The result may be too small for any tunnel.
 """
 
 from __future__ import annotations
@@ -35,7 +32,7 @@ class PathMtuSearch:
 
     def __init__(self, mtu: int) -> None:
         self.size = mtu
-        """The largest packet that gets through, in bytes. `SMALL` if the path is too narrow for a tunnel."""
+        """The largest packet that gets through, in bytes. `SMALL` if not even `MIN_MTU` does."""
         self.round_trip = 0.0
         """The round-trip time of small packets in seconds."""
         self._mtu = mtu
@@ -45,10 +42,12 @@ class PathMtuSearch:
         """When the packets were sent whose answers are awaited."""
         self._answered: set[int] = set()
         self._misses = 0
-        """How many times in a row packets of the current size were not answered. Then all sizes are tried, but
-        not on a silent path, where they would only add load."""
-        self._is_routine = self._was_silent = False
-        """Whether only the known size is checked, and whether not even a small packet was answered last time."""
+        """Rounds in a row in which the current size was not answered. Then all sizes are probed, except in an
+        outage."""
+        self._is_routine = False
+        """Whether this round only confirms the known size."""
+        self._was_silent = False
+        """Whether not even a small probe was answered in the last round."""
         self._raise_at = inf
 
     @property
@@ -62,8 +61,8 @@ class PathMtuSearch:
         self._misses, self._was_silent = int(self.size < self._mtu), False
         self.size = max(self.size, MIN_MTU)
 
-    def due(self, schedule: Schedule) -> list[int]:
-        """The sizes of the packets to send now."""
+    def take_due(self, schedule: Schedule) -> list[int]:
+        """Evaluate the last round of probes if it is over, and return the sizes of the probes to send now."""
         now = schedule.now
         if self._sent_at is not None and schedule.is_due(self._next_step_at):
             self._evaluate(now)
@@ -72,13 +71,13 @@ class PathMtuSearch:
         self._sent_at, self._is_routine = now, not self._misses and self._next_step_at > -inf
         self._next_step_at = now + max(ANSWER_TIMEOUT, 2 * self.round_trip)
         self._answered.clear()
-        if (self._misses and not (self._was_silent and self.size == self._mtu)) or now >= self._raise_at:
+        is_outage = self._was_silent and self.size == self._mtu
+        if (self._misses and not is_outage) or now >= self._raise_at:
             return [*range(MIN_MTU, self._mtu, STEP), self._mtu, SMALL]
         return [self.size] if self._is_routine else [self.size, SMALL]
 
     def answered(self, size: int, sent_at: float) -> None:
-        """A small packet counts only if it was sent after the large ones. Otherwise they may just be late, as when an
-        upload fills the queue of a modem."""
+        """Record a reply. A small probe counts only if it was sent after the large ones, which may just be queued."""
         if size != SMALL or (self._sent_at is not None and sent_at >= self._sent_at):
             self._answered.add(size)
 
@@ -86,7 +85,8 @@ class PathMtuSearch:
         self._sent_at = None
         largest = max(self._answered, default=0)
         # An outage may have ended after the large packets were sent, and before a small packet was.
-        may_be_outage, self._was_silent = self._was_silent and largest == SMALL, largest == 0 and not self._is_routine
+        may_be_outage = self._was_silent and largest == SMALL
+        self._was_silent = largest == 0 and not self._is_routine
         if largest < self.size and (may_be_outage or self._misses < self._retries(largest)):
             self._misses += 1
             return

@@ -1,15 +1,13 @@
-"""Finds out whether a direct path to a member works, while its tunnel still uses a relay.
+"""Punches holes in NATs and tests a direct path while its tunnel still uses a relay, like ICE's connectivity checks.
 
-The packets come from WireGuard's port, so they open the same NATs and firewalls as the tunnel would. They are not
-WireGuard's, so they change no tunnel. Only an answer proves a path: one that works in one direction only would make the
-other end send where nobody listens. Strangers get no answer, because each packet is signed with a key that only the two
-ends have. There is one key for each direction, so a packet that is sent back proves nothing.
+The probes leave from WireGuard's port, so they open the same NAT mappings and firewalls as the tunnel would. They are
+not WireGuard packets, so they make no tunnel roam. Only a reply proves a path, because it may work in one direction
+only. Each packet has a MAC whose key only the two ends have. Each direction has its own key, which defeats reflection.
 
-A probe also names its sender, in a form that only holders of the receiver's public key can read. So a node answers even
-a member that it does not probe itself, for example because it has booted and forgotten their detour.
+A probe also carries its sender's public key, masked with the receiver's. So a node replies even to a member that it
+does not probe itself, for example because it has rebooted and forgotten their relayed path.
 
-Each packet is as large as one of WireGuard's that carries 1,280 bytes, because every interface has at least this MTU.
-So a path on which only small packets arrive is not used.
+Probes are padded to the size of a WireGuard packet that carries 1,280 bytes, so a path with a smaller MTU is not used.
 """
 
 from __future__ import annotations
@@ -37,16 +35,15 @@ _SENDER_AT = len(_ASK) + _NONCE_BYTES
 _PADDING = bytes(MIN_MTU + MIN_DATA_BYTES - len(MAGIC) - _SENDER_AT - KEY_BYTES - _SIGNATURE_BYTES)
 FIRST_INTERVAL = 0.25
 """Seconds between two probes at first."""
-INTERVAL_SHARE = 1 / 8
-"""Later the interval is this share of the time since the first probe."""
+INTERVAL_FRACTION = 1 / 8
+"""Later the interval is this fraction of the time since the first probe."""
 LONGEST_INTERVAL = 60.0
 REST_AFTER = 30.0
 REST = 200.0
-"""Seconds without probes, once, if they have had no answer for `REST_AFTER` and a NAT's mapping may be stale. A router
-with a new address may go on translating WireGuard's port to its old address, until the mapping has been unused for up
-to 180 s (nf_conntrack_udp_timeout_stream)."""
+"""Seconds of a single pause after `REST_AFTER` unanswered seconds, if a NAT mapping may be stale. A router with a new
+address may translate WireGuard's port to its old one until the mapping is idle for 180 s (conntrack's timeout)."""
 MAX_OBSERVED = 4
-"""The most endpoints of one member that are learned from its own probes."""
+"""The most endpoints of one member that are learned from its own probes (peer-reflexive candidates)."""
 MAX_NONCES = 8
 """Only the answers to so many latest probes count."""
 
@@ -66,7 +63,7 @@ class _ProbedMember(Struct):
 
 
 class PathProbes:
-    """The probes of one interface. Members are named by their WireGuard keys. Times are monotonic seconds."""
+    """The probes of one interface. Members are identified by their WireGuard keys. Times are monotonic seconds."""
 
     def __init__(self, own: Secret, entropy: Entropy, may_use: Callable[[bytes, Endpoint], bool]) -> None:
         """`may_use` says whether a key is that of a member, whose tunnel may have this endpoint."""
@@ -95,13 +92,13 @@ class PathProbes:
         if member in self._members:
             self._members[member].rest_at = now + REST_AFTER
 
-    def due(self, now: float) -> list[tuple[bytes, Endpoint]]:
+    def take_due(self, now: float) -> list[tuple[bytes, Endpoint]]:
         """The packets to send now, and where."""
         probes = []
         for member, target in self._members.items():
             if member in self.answered or now < target.next_at:
                 continue
-            target.next_at = now + min(max(FIRST_INTERVAL, (now - target.since) * INTERVAL_SHARE), LONGEST_INTERVAL)
+            target.next_at = now + min(max(FIRST_INTERVAL, (now - target.since) * INTERVAL_FRACTION), LONGEST_INTERVAL)
             if target.rest_at is not None and now >= target.rest_at:
                 target.next_at, target.rest_at = now + REST, None
             target.sent_at = now
@@ -141,10 +138,9 @@ class PathProbes:
         return self._sign(_ANSWER + content[1:], send_key) if packet == self._sign(content, receive_key) else None
 
     def _keys(self, member: bytes) -> tuple[bytes, bytes]:
-        """The keys for sending and for receiving. Raises `RemoteError`."""
-        return possession_proof(self._own, member, MAGIC + member), possession_proof(
-            self._own, member, MAGIC + self._public
-        )
+        """The MAC keys for sending and for receiving. Raises `RemoteError`."""
+        send_key = possession_proof(self._own, member, MAGIC + member)
+        return send_key, possession_proof(self._own, member, MAGIC + self._public)
 
     def next_at(self) -> float:
         """When the next probe is due."""

@@ -14,7 +14,7 @@ from smeg.paths.view import View
 
 
 def members_at(addresses: Collection[IPv6Address], view: View) -> frozenset[NodeKey]:
-    """The other members that have these addresses, or share the IPv4 networks that contain them."""
+    """The other members that have these addresses, or route the IPv4 subnets that contain them."""
     owners = {key for address in addresses if (key := view.members.at(address)) is not None}
     mapped = [address for address in addresses if address in ALL_IPV4]
     networks = (route for route in view.ipv4 if route.prefix.prefixlen > ALL_IPV4.prefixlen)
@@ -25,18 +25,18 @@ def members_at(addresses: Collection[IPv6Address], view: View) -> frozenset[Node
 
 def next_hops_to(addresses: Collection[IPv6Address], view: View) -> frozenset[NodeKey]:
     """The members through which these addresses are reached: subnet routers, exit nodes, bridges, the peers of
-    devices, and the owners of former addresses."""
+    devices, and members that still have the address of a rotated key."""
     overlay = overlay_prefix(view.mesh)
     inside = [address for address in addresses if address in overlay]
     outside = [address for address in addresses if address not in overlay]
     to_devices = (route for route in view.routes if route.prefix.subnet_of(overlay))
-    within = chain(to_devices, member_routes(view, view.rekeyed - {view.own}))
-    beyond = chain(view.routes, view.own_routes, ipv4_routes(view))
-    return longest_matches(inside, within) | longest_matches(outside, beyond)
+    overlay_routes = chain(to_devices, member_routes(view, view.rekeyed - {view.own}))
+    other_routes = chain(view.routes, view.own_routes, ipv4_routes(view))
+    return longest_matches(inside, overlay_routes) | longest_matches(outside, other_routes)
 
 
 def member_routes(view: View, keys: Iterable[NodeKey]) -> Iterator[Route]:
-    """The routes to the IPv6 addresses of these members, including the address of a former key."""
+    """The routes to the IPv6 addresses of these members, including the address of a key that was rotated."""
     for member in filter(None, map(view.members.get, keys)):
         yield Route(host_prefix(member.address), member.key)
         if member.key in view.rekeyed and (former := member.certified.former):
@@ -44,7 +44,7 @@ def member_routes(view: View, keys: Iterable[NodeKey]) -> Iterator[Route]:
 
 
 def ipv4_routes(view: View) -> Iterator[Route]:
-    """The routes to the IPv4 destinations beyond members, as mapped prefixes."""
+    """The routes to IPv4 subnets and devices, as IPv4-mapped IPv6 prefixes."""
     yield from view.ipv4
     for route in view.routes if view.device_ipv4 else ():
         if route.prefix in view.device_ipv4:

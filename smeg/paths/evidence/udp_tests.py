@@ -1,16 +1,15 @@
-"""Tests with which members UDP works, and notices when it works with none. Then `smeg/paths/agreements/tcp_fallback.py`
-takes TCP.
+"""Detects when UDP works with no member, and when it works again. The TCP fallback acts on that.
 
-A *test packet* is the first packet of a handshake that is never completed (`initiation.py`). An answer shows that
+A *test packet* is a WireGuard handshake initiation that is never completed (`initiation.py`). A response shows that
 packets get through both ways. Test packets go to
 
-- some other peers when a tunnel falls silent, and to its own member if that has several endpoints. If none answers, UDP
-  counts as blocked.
-- members with several endpoints, if this node has just started and nobody answers.
-- members that are reached by TCP, every few seconds, because UDP may work again.
+- some other peers when a tunnel stops answering (is *silent*), and to its own member if that has several endpoints. If
+  none responds, UDP counts as blocked.
+- members with several endpoints, if this node has just started and nobody responds.
+- members that are reached over TCP, every few seconds, because UDP may work again.
 
-WireGuard at the other end takes the source of the test packet for this node's endpoint, until a packet comes by the
-right path. So several keepalives follow each test packet. A single one might overtake the test packet or be lost.
+WireGuard at the other end roams to the source of the test packet, until a packet comes by the right path. So several
+keepalives follow each test packet. A single one might overtake the test packet or be lost.
 """
 
 from __future__ import annotations
@@ -86,14 +85,11 @@ class UdpTests:
         self._follow_ups: dict[NodeKey, list[float]] = {}
         """The times of the keepalives that each tested member still has to get."""
 
-    # Whether UDP works at all.
-
     def opened(self, now: float) -> None:
-        """The interface exists."""
         self._new_until = now + NEW_FOR
 
     def is_new(self, now: float) -> bool:
-        """Whether the interface was just made, and no member has answered yet."""
+        """Whether the interface was just created, and no member has answered yet."""
         return self._new_until is not None and now < self._new_until
 
     def handshake_started(self, now: float) -> None:
@@ -113,13 +109,10 @@ class UdpTests:
         self._test_all_endpoints_at = inf
 
     def update(self, now: float) -> None:
-        """Update `udp_blocked`."""
         self.udp_blocked = now >= self._blocked_at()
 
     def _blocked_at(self) -> float:
         return inf if self._awaited_since is None else self._awaited_since + ANSWER_TIMEOUT + self._margin.least
-
-    # Test packets and their answers.
 
     def set_tcp_members(self, members: Iterable[NodeKey], now: float) -> None:
         """These members are reached by TCP now."""
@@ -143,7 +136,7 @@ class UdpTests:
             if key in self._by_tcp:
                 self._retries[key] = _UdpRetry(min(retry.next_at, now + FIRST_RETRY))
 
-    def due(
+    def take_due(
         self, view: View, silent: AbstractSet[bytes], stats: Mapping[bytes, PeerStats], now: float
     ) -> dict[NodeKey, bytes]:
         """The test packets to send now, by member. `silent`: the WireGuard keys of the tunnels that do not answer."""
@@ -151,15 +144,7 @@ class UdpTests:
         unproven = {key for key in view.direct_candidates if view.agreed_hops.get(key) != key}
         ignored = (view.members.get(key) for key in unproven | self._by_tcp)
         silent = silent - {member.certified.wireguard for member in ignored if member is not None}
-        tested = []
-        for key, retry in self._retries.items():
-            if retry.answered_at is None and now >= retry.next_at:
-                retry.next_at = now + retry.interval
-                if view.state_of(key).agreement.is_udp_mtu_low:
-                    # Small packets are known to pass, and a test packet would draw the other end from TCP for a moment.
-                    retry.answered_at = now
-                else:
-                    tested.append(key)
+        tested = self._take_due_retries(view, now)
         if now >= self._test_all_endpoints_at:
             # A member may be silent only because the first of its endpoints is dead.
             self._test_all_endpoints_at = inf
@@ -182,12 +167,24 @@ class UdpTests:
                 packets[key] = initiation(self._own, wireguard, self._wall(), self._nonces[key])
         return packets
 
+    def _take_due_retries(self, view: View, now: float) -> list[NodeKey]:
+        due = []
+        for key, retry in self._retries.items():
+            if retry.answered_at is None and now >= retry.next_at:
+                retry.next_at = now + retry.interval
+                if view.state_of(key).agreement.is_udp_mtu_low:
+                    # Small packets are known to pass, and a test packet would briefly pull the other end off TCP.
+                    retry.answered_at = now
+                else:
+                    due.append(key)
+        return due
+
     def sent_to(self, member: NodeKey, now: float) -> None:
         """A test packet was sent, so keepalives have to follow."""
         self._follow_ups[member] = [now + delay for delay in FOLLOW_UPS]
 
     def _update_silent(self, silent: AbstractSet[bytes]) -> bool:
-        """Returns whether another tunnel has fallen silent, and no test is under way."""
+        """Track the silent tunnels. Returns whether a new one calls for a test, and none is in flight."""
         if not silent and not self._by_tcp and (self.udp_blocked or self._silent):
             self._udp_works()
         self._silent &= silent
@@ -209,7 +206,7 @@ class UdpTests:
         return sorted(ages, key=lambda key: (ages[key], key))
 
     def receive(self, packet: bytes, now: float) -> NodeKey | None:
-        """The member that has answered with this packet."""
+        """Handle a response to a test packet. Returns the member that has sent it."""
         member = next((key for key, nonce in self._nonces.items() if answered(packet, nonce)), None)
         if member is not None:
             self._udp_works()
@@ -219,7 +216,7 @@ class UdpTests:
                 self._retries[member].answered_at = now
         return member
 
-    def follow_ups(
+    def take_follow_ups(
         self, view: View, planned: Mapping[bytes, WgPeer], stats: Mapping[bytes, PeerStats], now: float
     ) -> dict[bytes, Endpoint]:
         """The peers that have to get a keepalive now, because they got a test packet, each with its endpoint."""
@@ -244,7 +241,7 @@ class UdpTests:
         return frozenset(key for key in self._by_tcp if self._retries[key].answered_at is not None)
 
     def next_poll(self) -> float:
-        """When these tests need the next poll of WireGuard. `inf` if they need none."""
+        """When these tests need the next poll of WireGuard, or `inf`."""
         retries = (retry.next_at for retry in self._retries.values() if retry.answered_at is None)
         follow_ups = (times[0] for times in self._follow_ups.values())
         return min(self._test_all_endpoints_at, inf if self.udp_blocked else self._blocked_at(), *retries, *follow_ups)

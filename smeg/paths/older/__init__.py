@@ -1,1 +1,1 @@
-"""The paths to members of older versions, whose packets relays decrypt."""
+"""Computes the paths to members of older versions, whose packets relays have to decrypt."""

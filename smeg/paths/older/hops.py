@@ -1,9 +1,9 @@
-"""The paths through relays that decrypt.
+"""Computes the next hops on paths whose relays decrypt and re-encrypt each packet, as older versions require.
 
-WireGuard accepts a packet only from the peer to which it would send the answer. So both ends and all relays derive the
-same path. No packet passes an interface twice, even while nodes disagree about who is alive.
+WireGuard's cryptokey routing accepts a packet only from the peer to which it would send the reply. So both ends and all
+relays derive the same path. No packet passes an interface twice, even while nodes disagree about who is alive.
 
-A relay drops out of such a path if both nodes beside it run a newer version: these two have a tunnel of their own.
+A relay drops out of such a path if the nodes before and after it run a newer version, and so have an end-to-end tunnel.
 """
 
 from __future__ import annotations
@@ -62,9 +62,9 @@ def older_hops(
     extra = {key for key in dialled if key in members}
     neighbours = frozenset(derived.neighbours | extra)
     others = {key: hop for key, hop in agreed.items() if hop in neighbours and (key in derived.to or key == hop)}
-    # If a relay is itself reached through another member, so are all members behind the relay.
-    behind = {key: others[hop] for key, hop in derived.to.items() if hop in others and hop != others[hop]}
-    return Hops(neighbours, {**derived.to, **behind, **others}, derived.default)
+    # If a relay is itself reached through another member, so are all its clients.
+    indirect = {key: others[hop] for key, hop in derived.to.items() if hop in others and hop != others[hop]}
+    return Hops(neighbours, {**derived.to, **indirect, **others}, derived.default)
 
 
 def _of_peer(own: NodeKey, members: Members, pruned: AbstractSet[NodeKey]) -> Hops:

@@ -1,1 +1,1 @@
-"""Agreements between members whose packets relays decrypt, because one of the two runs an older version."""
+"""Negotiates paths for pairs whose packets relays have to decrypt, because one end runs an older version."""
