@@ -78,7 +78,7 @@ def tcp_fallback_notes(view: MeshView, node: NodeKey, now: float) -> list[Proble
         if state.tcp and (state.agreement.is_udp_mtu_low or is_confirmed(view, key, now, key))
     }
     found = []
-    low_mtu = [key for key in reasons if reasons[key] is Reason.UDP_TOO_NARROW]
+    low_mtu = [key for key in reasons if reasons[key] is Reason.UDP_MTU_LOW]
     measured = [key for key in low_mtu if view.path_states[key].agreement.is_udp_mtu_low]
     if confirmed := _names(view, measured):
         message = f"the path MTU for UDP between this host and {confirmed} is too small; using TCP, which is slower"
