@@ -12,7 +12,7 @@ from smeg.host.nft_text import MESHES, Chains, only
 
 
 def mapped_subnet_chains(layout: Layout) -> Chains:
-    networks = dict(sorted((mapped, share.network) for _, share, mapped in layout.ranges()))
+    networks = dict(sorted((mapped, share.network) for _, share, mapped in layout.mapped_subnets()))
     pairs = ", ".join(f"{mapped} : {network}" for mapped, network in networks.items())
     rewriting = [
         f"ip daddr {mapped} ip daddr set ip daddr & {network.hostmask} | {network.network_address}"

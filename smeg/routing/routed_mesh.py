@@ -188,7 +188,7 @@ class RoutedMesh:
         has_ipv4_changed = self.ipv4.hold_back(self.offers.held_back)
         if has_ipv4_changed or before != (self.withheld, self.chain):
             self.must_publish = True
-        return changed & policy.originated
+        return changed & policy.behind
 
     def may_offer(self, prefix: IPv6Network) -> bool:
         granted = self.grant(self._own)
