@@ -13,8 +13,7 @@ MINIMAL_CHECK_SECONDS = 120.0
 RETRY_AFTER = 5.0
 """Seconds until the next check, if something could not be set up."""
 PAUSE_FACTOR = 20.0
-"""Rate limit for checks triggered by foreign changes, which may be continuous: the pause after a check, as a multiple
-of its duration."""
+"""The pause after a check, as a multiple of its duration. It rate limits the checks that foreign changes trigger."""
 LONGEST_PAUSE = 1.0
 """In seconds. The pause is longer only if two checks in a row take more than a quarter of this."""
 

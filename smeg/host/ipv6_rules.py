@@ -50,8 +50,7 @@ UNMARKED_RULE = 21252
 END_RULE = 21253
 
 MAX_SOURCES = 64
-"""The maximum number of source prefixes, because the kernel checks every rule for each packet. Beyond it, the prefixes
-are aggregated."""
+"""More source prefixes than this are aggregated, because the kernel checks every rule for each packet."""
 
 _PUBLIC = IPv6Network("2000::/3")
 

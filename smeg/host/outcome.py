@@ -201,8 +201,7 @@ class Outcome(Struct, frozen=True, dict=True):
             yield DEFAULT, ipv6_fault
 
     def _fault(self, mesh: MeshOnHost, family: int) -> Problem | None:
-        """Why forwarding fails. An unmanaged firewall does not count: it may have accept rules that are not
-        understood."""
+        """Why forwarding fails. An unmanaged firewall does not count, as its accept rules may not be understood."""
         if family == 4 and self.applied.routing_problems:
             return self.applied.routing_problems[0]
         closed = self.applied.closed.items() if self.layout.settings.opens_firewalls else ()

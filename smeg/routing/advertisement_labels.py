@@ -37,8 +37,7 @@ def annex_bodies(
     foreign_proofs: Mapping[tuple[str, NodeKey], tuple[bytes, ...]],
     seed: Secret,
 ) -> dict[str, bytes]:
-    """The bodies of a bridge's annexes in a mesh, by label: its signed advertisements, and the certificates that prove
-    their hops."""
+    """This node's annexes in a mesh, by label: its signed advertisements, and the certificates for their hops."""
     proofs = {
         _CERTIFICATE_LABEL_PREFIX + base32(document_hash(raw)[:_HASH_BYTES]): raw
         for certificates in foreign_proofs.values()

@@ -59,8 +59,7 @@ class OwnClaims:
         self._claims: dict[str, _Claim] = {}
 
     def begin(self, claim: str, wall: int) -> None:
-        """Record a claim that the user has configured. Its start is saved, as it may be much newer than the
-        membership."""
+        """Record a user-configured claim with its start time, as it may be much newer than the membership."""
         self._claims[claim] = _Claim(None, began=wall)
 
     def inherit(self, claim: str, members: Members, own: Mapping[str, Annex], wall: int, now: float) -> None:

@@ -71,8 +71,7 @@ class RoutingTable(Scheduled):
         self._changed_meshes: set[str] = set()
         """The meshes whose input has changed."""
         self._early_reports: dict[str, m.AdvertisementsChecked] = {}
-        """The Host actor's reports for meshes that are not known yet: a restarted actor gets its inputs in any
-        order."""
+        """Reports for meshes that are not known yet, because a restarted actor gets its inputs in any order."""
         self._overlays: frozenset[IPv6Network] = frozenset()
         self._expiry_at: float | None = None
         self._bridged_by_others: frozenset[tuple[str, str]] = frozenset()
@@ -169,8 +168,7 @@ class RoutingTable(Scheduled):
         self._set_policies()
 
     def _restore_distances(self, own: Mapping[str, Annex], now: float) -> None:
-        """Restore the distances from the advertisements published before the restart. Other nodes use those until they
-        are withdrawn."""
+        """Restore the distances advertised before the restart, which other nodes use until they are withdrawn."""
         for prefix, annex in advertised(own).items():
             if prefix == DEFAULT and self._policy.is_chained_exit:
                 # Exit chains have their own loop detection, and a hold-down would drop the users' packets.

@@ -43,8 +43,7 @@ class FaultyExits:
         )
 
     def dns_fallback(self, used: Collection[NodeKey]) -> NodeKey | None:
-        """The exit node that gets all DNS queries while the daemon of a `used` one is down. None if not needed or
-        found."""
+        """The exit node for all DNS queries while the daemon of a `used` one is down; otherwise None."""
         if not self._without_daemon(used):
             return None
         return min(self._answering_dns - self.down, key=lambda node: (node in self.impaired, node), default=None)

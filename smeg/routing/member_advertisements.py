@@ -55,14 +55,12 @@ class MemberAdvertisements:
         self._verifier = verifier
         self._annexes: Mapping[str, Annex] = {}
         self._checked: tuple[CertifiedNode, frozenset[IPv6Network], int] | None = None
-        """The member's certificate, the prefixes of the own meshes, and the time (seconds since 1970) at the last
-        check."""
+        """The inputs of the last check: the member's certificate, `overlays`, and the wall time."""
         self._certificates: tuple[bytes, ...] = ()
         self._parsed: dict[str, _Verified] = {}
         """The parsed advertisement or the error for each annex, by label."""
         self._valid: dict[str, Advertisement] = {}
-        """The valid ones, by label. There is only one for each prefix, because the prefix in a label has to be in
-        canonical form."""
+        """The valid advertisements, by label. Labels are canonical, so there is only one for each prefix."""
         self._rejected: dict[str, str] = {}
         """The reasons why the others are not valid, by label."""
         self.problem: Problem | None = None
@@ -86,8 +84,7 @@ class MemberAdvertisements:
         wall: int,
         now: float,
     ) -> None:
-        """Check the advertisements with everything that is known now. `overlays` are the prefixes of all own
-        meshes."""
+        """Update `advertisements` and `problem`. `overlays` are the prefixes of all of this node's meshes."""
         self.check_at = None
         has_new_annexes = annexes is not self._annexes
         if has_new_annexes and not self._rate_limit.has(now):

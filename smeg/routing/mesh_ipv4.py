@@ -175,8 +175,7 @@ class MeshIpv4:
         wanted: Collection[Share],
         now: float,
     ) -> None:
-        """Set `shares`: defend the ranges that this node has, and allocate the missing ones. `shared` has each member's
-        published subnets."""
+        """Defend this node's ranges, and allocate the missing ones. `shared` has each member's published subnets."""
         grant = members.table[self._own].certified.grant
         allowed = [share for share in wanted if shares.may_share(grant, share)]
         self.refused = frozenset(share.network for share in wanted) - {share.network for share in allowed}
@@ -257,8 +256,7 @@ class MeshIpv4:
         self._numbers = kept.change(dict.fromkeys((self._own, *self._competitors(facts))))
 
     def _taken(self, facts: MeshFacts) -> Collection[int]:
-        """The published numbers. A node in quarantine, or one whose certificate has expired, may become a member
-        again."""
+        """All published numbers, even those of quarantined or expired nodes, which may become members again."""
         publishers = facts.numbers.publishers
         return {*publishers, *self.taken_numbers} if self.taken_numbers else publishers
 

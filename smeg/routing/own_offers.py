@@ -72,8 +72,7 @@ class OwnOffers:
         self._set_up = (self._set_up | report.checked) - report.failed
 
     def update(self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str) -> frozenset[IPv6Network]:
-        """`exit_failure` is why this exit node cannot forward traffic, or empty. Returns the offers that have entered
-        or left `held_back`."""
+        """`exit_failure`: why this exit node cannot forward, or "". Returns the offers whose `held_back` changed."""
         wanted, report = policy.offers, self._report
         failures = {DEFAULT: exit_failure} if exit_failure else {}
         failures |= health.failures(policy)

@@ -47,8 +47,7 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 HOLD_DOWN = 1.0
-"""Seconds without a route before a longer one is used. This is four times as long as a change takes to reach a mesh of
-thousands."""
+"""Seconds without a route before a longer one is used: four times the propagation time in a mesh of thousands."""
 GLOBAL_UNICAST = IPv6Network("2000::/3")
 """The prefix that is split among exit nodes instead of the default route. The rest of the address space carries no
 traffic (RFC 4291, section 2.4)."""
@@ -175,8 +174,7 @@ class PathVector:
             self._dirty.add(DEFAULT)
 
     def restore_distance(self, prefix: IPv6Network, distance: int, until: float) -> None:
-        """Restore the distance of an advertisement from before this node's restart, which may be in use until
-        `until`."""
+        """Restore the distance advertised before this node's restart, which others may rely on until `until`."""
         state = self._states.setdefault(prefix, _PrefixState())
         state.distance = distance if state.distance is None else min(distance, state.distance)
         state.old_until = until
@@ -185,8 +183,7 @@ class PathVector:
     # Choosing routes.
 
     def recompute(self, schedule: Schedule) -> set[IPv6Network]:
-        """Rerun route selection where the input has changed. Returns the prefixes whose route or advertisement may have
-        changed."""
+        """Rerun route selection for changed inputs. Returns the prefixes whose route or advertisement may differ."""
         due = {prefix for prefix, state in self._states.items() if schedule.is_due(state.held_until)}
         if self._topology_changed:
             due |= self._advertised_prefixes() | self._states.keys() | self._formerly_own
@@ -242,8 +239,7 @@ class PathVector:
         ]
 
     def _is_within_a_mesh(self, prefix: IPv6Network) -> bool:
-        """Whether a prefix lies inside a mesh to which there is a verified route. No node may originate such a
-        prefix."""
+        """Whether a prefix lies inside a mesh with a verified route. No node may originate such a prefix."""
         if prefix.prefixlen < OVERLAY_BITS:
             return False
         overlay = prefix.supernet(new_prefix=OVERLAY_BITS)

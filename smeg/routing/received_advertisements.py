@@ -50,8 +50,7 @@ class ReceivedAdvertisements:
         """The members that count as dead."""
         self.annexes: Mapping[NodeKey, Mapping[str, Annex]] = {}
         self.chains: Mapping[NodeKey, ExitChain] = {}
-        """For each exit node that uses other exit nodes, their chain. Empty unless this node is such an exit node,
-        too."""
+        """The upstream exit nodes of each chained exit node. Empty unless this node is chained, too."""
         self.looping: frozenset[NodeKey] = frozenset()
         """The exit nodes that this node is set to use, but that would lead back to it."""
         self.named_exit = ""

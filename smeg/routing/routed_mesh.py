@@ -33,8 +33,7 @@ from smeg.routing.unusable_next_hops import UnusableNextHops
 from smeg.schedule import Schedule
 
 ROUTES_INTERVAL = 0.1
-"""The minimum time between route updates for one interface, in seconds. The first change is sent at once, and later
-ones are batched."""
+"""The minimum seconds between route updates of an interface. The first is sent at once; later ones are batched."""
 Routes = dict[IPv6Network, tuple[Route, ...]]
 
 
@@ -175,8 +174,7 @@ class RoutedMesh:
     def update_offers(
         self, policy: RoutePolicy, health: UplinkHealth, exit_failure: str, chain: ExitChain
     ) -> frozenset[IPv6Network]:
-        """Decide which offers to withhold: see `OwnOffers.update`. Returns the IPv6 prefixes whose advertisements have
-        to be updated."""
+        """Decide which offers to withhold (`OwnOffers.update`). Returns the IPv6 prefixes to advertise anew."""
         changed = self.offers.update(policy, health, exit_failure)
         forbidden = frozenset(each for each in policy.offers if not self.may_offer(each))
         self._routes_changed |= forbidden != self._forbidden

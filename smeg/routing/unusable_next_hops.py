@@ -26,8 +26,7 @@ class UnusableNextHops:
         self._shut_down &= liveness.down
 
     def set_tunnels(self, tunnels: m.TunnelsPolled) -> bool:
-        """Returns whether a member became unusable. Only a new tunnel failure counts: an older one may be bypassed by a
-        relay or by TCP."""
+        """Returns whether a member became unusable. Ignores older failures, as a relay or TCP may bypass them."""
         before, self._tunnels = self._tunnels, tunnels
         fell_silent = tunnels.silent.keys() - before.silent.keys()
         lost = (self._liveness.down & (fell_silent | tunnels.silent_through_relay)) - self._shut_down

@@ -49,8 +49,7 @@ def active_firewalls(
 
 
 def _blocking_chains(chains: Iterable[FilterChain], port: Port, closed: bool) -> list[FilterChain]:
-    """The chains that may drop packets to this port. An accept rule for the port is trusted, unless the port is known
-    to be `closed`."""
+    """The chains that may drop packets to this port. Accept rules are trusted, unless it is known to be `closed`."""
     if closed:
         return list(chains)
     return [chain for chain in chains if chain.hook == "input" and chain.drops_by_default and not chain.accepts(*port)]

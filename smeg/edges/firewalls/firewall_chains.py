@@ -74,8 +74,7 @@ class FilterChain(Struct, frozen=True):
 
     @property
     def drops_by_default(self) -> bool:
-        """Whether it drops all packets that no rule accepts, as a firewall does. Other filters drop only certain
-        packets."""
+        """Whether it is default-deny: it drops every packet that no rule accepts."""
         return self.policy == "drop" or any(
             _DROPS.search(text) and not _HAS_CONDITION.search(text) for text in self.reachable_rules
         )
@@ -158,8 +157,7 @@ def listings_of_dropping_chains(hook: str, families: Collection[int]) -> list[st
 
 
 def read_prerouting_chains() -> tuple[list[FilterChain], list[str]]:
-    """The chains of nftables at the hook `prerouting` and that of the legacy table `raw`, and why some could not be
-    read."""
+    """The `prerouting` chains of nftables and of the legacy table `raw`, and the errors for unreadable ones."""
     chains, unreadable = _read_nftables(("prerouting",), ()) if find_program("nft") else ([], [])
     for program, listing in _legacy_listings("raw"):
         chains += (chain for chain in _read_iptables(program, listing.output) if chain.hook == "prerouting")
@@ -184,8 +182,7 @@ def _read_has_legacy(family: int, table: str) -> bool:
 
 
 has_legacy = here_or_in_helper(_read_has_legacy, lambda family, table: ask(HasLegacyIptables(family, table), bool))
-"""Whether the legacy variant of iptables has this table, beside nftables. Only root can read that, so a daemon may ask
-its root helper."""
+"""Whether legacy iptables has this table. Only root can read that, so a daemon may ask its root helper."""
 
 
 def _read_nftables(hooks: Collection[str], skipped: Collection[str]) -> tuple[list[FilterChain], list[str]]:
@@ -263,8 +260,7 @@ def _read_iptables(program: str, saved: str) -> Iterator[FilterChain]:
 def _reachable_rules(
     chain: str, rules: Mapping[str, list[FilterRule]], full_name: Callable[[str], str]
 ) -> tuple[str, ...]:
-    """The text of all rules in this chain and in the chains to which it leads. `full_name` adds the table to the name
-    of a chain."""
+    """The text of all rules in `chain` and its transitive jump targets. `full_name` qualifies a target's name."""
     pending, visited = [chain], {chain}
     lines: list[str] = []
     while pending:

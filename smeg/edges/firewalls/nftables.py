@@ -49,8 +49,7 @@ def has_table(family: str, name: str) -> bool:
 
 
 def has_chain(table: str, name: str) -> bool:
-    """Whether an `inet` table has this chain. The kernel is asked directly, because `nft` may be what has failed.
-    Raises `OSError`."""
+    """Whether an `inet` table has this chain. Uses netlink, as `nft` may be what has failed. Raises `OSError`."""
     return _is_found(_GET_CHAIN, "inet", text_attribute(_NAME_OF_TABLE, table) + text_attribute(_NAME_OF_CHAIN, name))
 
 

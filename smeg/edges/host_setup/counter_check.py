@@ -91,8 +91,7 @@ class CounterCheck:
         return self._counts - before if self._counts >= before else +self._counts
 
     def _dropping_chains(self, hook: str, families: Collection[int]) -> Sequence[str]:
-        """The commands that list the suspect chains. Cached until the next `host_checked`, as this runs
-        subprocesses."""
+        """The commands that list the suspect chains. Slow, so cached until the next `host_checked`."""
         if (hook, *families) not in self._suspects:
             self._suspects[hook, *families] = listings_of_dropping_chains(hook, families)
         return self._suspects[hook, *families]

@@ -39,8 +39,7 @@ _PER_INTERFACE = (
     "ipv6/conf/{}/accept_ra",
 )
 _OWN_SETTING = re.compile("|".join(each.format("[^/]+") for each in (GLOBAL_FORWARDING[6], *_PER_INTERFACE)))
-"""The sysctls that may be restored. Other names in the file are ignored: a less privileged daemon may have written
-it."""
+"""An allowlist for the names in the file, which a less privileged daemon may have written."""
 _ON = "1"
 _BORROWED = "2"
 ChangeCallback = Callable[[str, str, str, bool], None]

@@ -17,8 +17,7 @@ from smeg.problems.kind import encodable
 
 
 def checked_by_kernel(predicted: Trace) -> Trace:
-    """The trace with the kernel's result. If packets do not enter a mesh as predicted, it has their real first hop and
-    the cause instead."""
+    """Add the kernel's result. If packets do not enter a mesh as predicted, show the real first hop and the cause."""
     try:
         return _checked(predicted)
     except (OSError, LocalError) as error:

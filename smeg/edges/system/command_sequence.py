@@ -23,8 +23,7 @@ MAX_READS = 16
 
 
 class CommandSequence:
-    """The constructor starts the first command. If a command fails, `error` says why, and the commands after it are not
-    run."""
+    """Starts at construction, like `subprocess.Popen`. Stops at the first failure, which `error` describes."""
 
     def __init__(
         self, commands: Iterable[Sequence[str]], limit: float, now: float, environment: Mapping[str, str] | None = None

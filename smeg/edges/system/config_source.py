@@ -64,8 +64,7 @@ class ConfigSource:
         return found
 
     def parse(self, found: ConfigText, default_name: str = "") -> Config:
-        """The configuration from environment variables, the file's text and the defaults, in that order of
-        precedence."""
+        """Build the configuration. Environment variables override the file, which overrides the defaults."""
         config = with_variables(self._parse_file(found, default_name), self._environ)
         return replace(config, state_dir=self._state_dir or config.state_dir)
 

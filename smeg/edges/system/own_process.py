@@ -28,8 +28,7 @@ def own_process() -> ProcessUsage:
 
 
 def raise_open_file_limit() -> int:
-    """Raise the limit to `OPEN_FILES`, or as far as the system permits. Returns the new limit. Login shells allow only
-    1,024."""
+    """Raise the soft limit (often 1,024) to `OPEN_FILES`, or as far as permitted. Returns the new limit."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     target = OPEN_FILES if hard == resource.RLIM_INFINITY else min(OPEN_FILES, hard)
     if soft != resource.RLIM_INFINITY and soft < target:

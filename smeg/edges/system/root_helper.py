@@ -99,8 +99,7 @@ def receive_byte(connection: socket.socket, max_descriptors: int) -> tuple[bytes
 
 
 class Call:
-    """One pending request. Like `subprocess.Popen`, it starts at construction. Raises `LocalError`
-    (`helper-failed`)."""
+    """One pending request, which is sent at construction. Raises `LocalError` (`helper-failed`)."""
 
     def __init__(self, request: Request, work_seconds: float = 0.0) -> None:
         """`work_seconds` is the timeout of the commands that the helper runs for this request."""

@@ -35,8 +35,7 @@ _COMPANIONS = {NAME: ("smeg-exit",)}
 _DROP_INS = {NAME: {"nftables.service.d/smeg-exit.conf": "nftables.conf"}}
 """Drop-ins for foreign units: the path below a unit folder, and the shipped file with its text."""
 UNITS = Path("/usr/local/lib/systemd/system")
-"""The folder for units of installations without a package. An administrator's units in /etc take precedence:
-systemd.unit(5)."""
+"""The unit folder for installations without a package. An administrator's units in /etc take precedence."""
 _SHIPPED_BIN = "/opt/smegmesh/bin/"
 """The path of the executables in the shipped units. `unit_text` replaces it."""
 _RUNTIME_UNITS = Path("/run/systemd/system")
@@ -295,8 +294,7 @@ def api_service() -> Systemd | None:
 
 
 def make_api_user() -> bool:
-    """Create a user and a group for smeg-api. Returns False if the user exists already. Raises `LocalError`
-    (`user-failed`)."""
+    """Create smeg-api's user and group. Returns False if the user exists. Raises `LocalError` (`user-failed`)."""
     return _make_user(API, f"/var/lib/{API}")
 
 

@@ -38,8 +38,7 @@ def family_of(host: str) -> socket.AddressFamily:
 
 
 def parse_address(host: str) -> IPv4Address | IPv6Address | None:
-    """An address as sockets report it, without its zone. An IPv4-mapped address becomes IPv4. None if `host` is not an
-    address."""
+    """Parse a socket address, dropping its zone and unmapping IPv4-mapped addresses. None if it is invalid."""
     try:
         address = ip_address(host.partition("%")[0])
     except ValueError:
