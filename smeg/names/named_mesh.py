@@ -29,7 +29,7 @@ class NamedMesh:
         self._for_devices = for_devices
         self.index = MeshNames()
 
-    def replace_all(self, facts: MeshFacts) -> bool:
+    def take(self, facts: MeshFacts) -> bool:
         """Replace the facts. Returns whether members, devices or addresses have changed."""
         before, self.facts = self.facts, facts
         self.index.given = self.given.labels
