@@ -65,13 +65,13 @@ def node_id(key: NodeKey) -> str:
 
 def ids_beginning(text: str) -> Callable[[NodeKey], bool]:
     """A predicate for the keys whose ids begin with this text. No id begins with the empty text."""
-    beginning = text.lower()
-    return lambda key: bool(beginning) and node_id(key).startswith(beginning)
+    id_prefix = text.lower()
+    return lambda key: bool(id_prefix) and node_id(key).startswith(id_prefix)
 
 
-def lowest_key_with_id(beginning: str) -> bytes | None:
+def lowest_key_with_id(id_prefix: str) -> bytes | None:
     """The lowest key whose id begins with a text. None if no id can begin with it."""
     try:
-        return b32decode(f"{beginning.upper():A<{NODE_ID}}====")
+        return b32decode(f"{id_prefix.upper():A<{NODE_ID}}====")
     except ValueError:
         return None

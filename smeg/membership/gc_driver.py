@@ -2,8 +2,8 @@
 
 The lease (`Record.ends`) keeps an ephemeral member from being collected. A *tally* counts the token uses before some
 time, and the latest tally is the GC *horizon*. Both use the median of the members' clocks (`clocks.py`). A tally's time
-must be past by this host's clock, by the median and by the leases of all live members, so a wrong clock can only delay
-collection.
+must be in the past by both this host's clock and the median, and before the lease ends of all live members. So a wrong
+clock can only delay collection.
 
 Each peer checks at a random moment whether a tally is due, and the first two sign it. Times called `now` or `…_at` are
 monotonic seconds, and all others are seconds since 1970.
@@ -57,11 +57,11 @@ class GcDriver:
         self._last_retirement_inputs: tuple[Mapping[NodeKey, AdminDocument], bool] | None = None
         self._must_rejoin = False
 
-    def _error(self, now: float) -> ClockError:
+    def _clock_error(self, now: float) -> ClockError:
         return self._clocks.error(self._wall(), now, len(self._store.roster.members) - 1)
 
     def likely_time(self, now: float) -> int:
-        return self._wall() - self._error(now).likely
+        return self._wall() - self._clock_error(now).likely
 
     @property
     def has_ended(self) -> bool:
@@ -76,7 +76,7 @@ class GcDriver:
         if not (gc.published or gc.tallies) or (inputs == self._last_horizon_inputs and not has_polled):
             return None
         self._last_horizon_inputs = inputs
-        error = self._error(now)
+        error = self._clock_error(now)
         if error.is_checked and abs(error.upper - error.likely) <= KEPT_SECONDS:
             gc.rewind_to(self._wall() - error.likely)
         if not gc.choose_horizon(self._wall() - error.upper):
@@ -113,7 +113,7 @@ class GcDriver:
         if self._renewal_due_at is None:
             self._renewal_due_at = now
         waited = now - self._renewal_due_at
-        if self._error(now).is_checked or waited >= UNCHECKED_SECONDS:
+        if self._clock_error(now).is_checked or waited >= UNCHECKED_SECONDS:
             return wanted
         if waited < ALONE_SECONDS or not self._is_alone(own, offline):
             return ends
@@ -138,13 +138,9 @@ class GcDriver:
 
     def _poll_tally(self, own: Member, offline: frozenset[NodeKey], now: float) -> bytes | None:
         """Check for a tally if due. Returns the record's new tally: empty to remove it, None for no change."""
-        members, error = self._store.roster.members, self._error(now)
-        if (
-            own.role is not Role.PEER
-            or self._own not in members
-            or members.has_member_without_gc
-            or not error.is_checked
-        ):
+        members, error = self._store.roster.members, self._clock_error(now)
+        is_member_peer = own.role is Role.PEER and self._own in members
+        if not is_member_peer or members.has_member_without_gc or not error.is_checked:
             return None
         latest = _step_before(self._wall() - max(error.upper, 0) - KEPT_SECONDS)
         inputs = latest, self._gc.believed
@@ -153,14 +149,15 @@ class GcDriver:
             self._check_at = now + MIN_DELAY_SECONDS + self._random.uniform(0, spread)
         if self._check_at is None or now < self._check_at:
             return None
-        living = (member for key, member in members.table.items() if key not in offline and member.is_ephemeral)
-        before = min([latest, *(_step_before(member.record.ends) for member in living if member.record.ends)])
+        live = (member for key, member in members.table.items() if key not in offline and member.is_ephemeral)
+        before = min([latest, *(_step_before(member.record.ends) for member in live if member.record.ends)])
         # Check again if a member's lease holds the horizon back: that member may soon be declared dead.
         self._check_at = None
         self._last_tally_inputs = inputs if before == latest else None
         return self._missing_tally(before, own)
 
     def _missing_tally(self, before: int, own: Member) -> bytes | None:
+        """The tally for `before` if it still needs a signer; otherwise like `_poll_tally`."""
         gc = self._gc
         tally = gc.count(max(before, gc.horizon.before))
         # If the horizon is lost, this node's own count may be all that is left of the dropped uses.

@@ -109,16 +109,18 @@ class Recovery:
             rules_version=max(manifest.rules_version, rules.highest_number),
             has_rules=has_rules,
         )
-        # A revoked tag applies again if only the document that granted it is left.
-        has_stale_tags = Topic.TAGS in topics and any(each.topic is Topic.TAGS for each in present)
-        if is_unknown:
-            self._loss = Loss(None, denies=True)
-        elif topics or manifest.was_damaged:
-            denies = has_rules and (Topic.RULES in topics or has_stale_tags)
-            self._loss = Loss(tuple(each for each in Topic if each in topics), denies)
-        else:
-            self._loss = None
+        self._loss = self._current_loss(topics, present)
         self._store.repair.is_intact = self._loss is None
+
+    def _current_loss(self, lost: set[Topic], present: tuple[ManifestEntry, ...]) -> Loss | None:
+        if self._manifest.entries is None:
+            return Loss(None, denies=True)
+        if not lost and not self._manifest.was_damaged:
+            return None
+        # A revoked tag applies again if only the document that granted it is left.
+        has_stale_tags = Topic.TAGS in lost and any(each.topic is Topic.TAGS for each in present)
+        denies = self._manifest.has_rules and (Topic.RULES in lost or has_stale_tags)
+        return Loss(tuple(each for each in Topic if each in lost), denies)
 
     def _is_missing(self, entry: ManifestEntry) -> bool:
         replica, key = self._store.replica, NodeKey(entry.key)
@@ -174,8 +176,8 @@ def _topic(document: AdminDocument) -> Topic | None:
     """None for the lists that admins' daemons sign automatically, and for removals of dead members."""
     match document:
         case SettingPart():
-            beginning, colon, _ = document.setting.partition(":")
-            return _TOPICS_OF_SETTINGS.get(beginning + colon, Topic.OTHER)
+            prefix, colon, _ = document.setting.partition(":")
+            return _TOPICS_OF_SETTINGS.get(prefix + colon, Topic.OTHER)
         case InviteEnd():
             return Topic.CANCELLATIONS
         case NodeEviction():

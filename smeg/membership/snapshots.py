@@ -73,16 +73,12 @@ class SnapshotPublisher:
     def _announce_facts(self, schedule: Schedule) -> list[Message]:
         """`MembersChanged` and `FactsChanged` (all state derived from the documents), each only if it has changed."""
         last, wall, annexes = self._last, self._wall(), self._store.replica.annexes
-        settings = self._settings(schedule)
+        settings = self._poll_settings(schedule)
         authority = self._authority(settings)
-        members = self._members_snapshot()
+        members = self._poll_members()
         out: list[Message] = [] if members is last.members else [members]
-        if (
-            out
-            or authority is not last.authority
-            or annexes is not last.facts.annexes
-            or not last.facts.is_valid_at(wall)
-        ):
+        has_changed = bool(out) or authority is not last.authority or annexes is not last.facts.annexes
+        if has_changed or not last.facts.is_valid_at(wall):
             facts = replace(last.facts, settings=settings, members=members.members, annexes=annexes, wall=wall)
             self._last = m.FactsChanged(self._mesh, facts, authority, members, members.gone if out else ())
             out.append(self._last)
@@ -91,14 +87,15 @@ class SnapshotPublisher:
             schedule.wake_at(schedule.now + min(CLOCK_CHECK_SECONDS, end - wall))
         return out
 
-    def _settings(self, schedule: Schedule) -> SettingsInForce:
-        """Like `_authority` and `_members_snapshot`, this returns the last announced object if nothing has changed."""
+    def _poll_settings(self, schedule: Schedule) -> SettingsInForce:
+        """Like `_authority` and `_poll_members`, this returns the last announced object if nothing has changed."""
         documents, last = self._store.replica.admin_documents, self._last.facts.settings
         clock = self._setting_timers.read(documents, len(self.members), schedule)
         is_same = documents is last.documents and (clock, self._recovery.loss) == (last.clock, last.loss)
         return last if is_same else SettingsInForce(self._mesh, documents, clock, self._recovery.loss)
 
     def _authority(self, settings: SettingsInForce) -> m.AuthorityChanged:
+        """The snapshot of the admins, the certificates and the use counts of tokens."""
         chain, tallies, last = self._store.chain, self._store.gc.tallies, self._last.authority
         is_same = chain.credentials is last.credentials and tallies == last.tallies
         if is_same and settings is self._last.facts.settings and not self.have_admins_signed():
@@ -122,7 +119,7 @@ class SnapshotPublisher:
         changed = {key: member for key, member in certain.items() if member and key not in announced}
         return announced.change(changed) if changed else announced
 
-    def _members_snapshot(self) -> m.MembersChanged:
+    def _poll_members(self) -> m.MembersChanged:
         roster, transfer = self._store.roster, self._transfer
         basis = (
             roster.version,

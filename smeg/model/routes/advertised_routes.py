@@ -65,8 +65,7 @@ class Hop(Struct, frozen=True):
         return fixed + _text(self.name) + _text(self.mesh_name)
 
     def covered(self, prefix: IPv6Network, into: str, before: bytes) -> bytes:
-        """The bytes that the signature covers. `before` is the signature of the hop before it, or empty for the first
-        hop."""
+        """The bytes that the signature covers. `before` is the previous hop's signature, if any."""
         to = prefix.network_address.packed + bytes([prefix.prefixlen])
         return _DOMAIN + to + _mesh_bytes(into) + before + self._signed_fields()
 

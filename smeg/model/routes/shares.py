@@ -267,25 +267,32 @@ def routes(
     `before`. If two sites have the same subnet, its real addresses lead only to the first site (`first_sites`), with no
     failover, because the other site has different hosts.
     """
+    chosen = {}
+    for network, both_ways in _routers(mesh, own, shared).items():
+        alive = [node for node in both_ways if reached(node)]
+        running = [node for node in alive if node not in stopped] or alive
+        candidates = [node for node in running if both_ways[node]] or running
+        if candidates:
+            previous = before.get(network)
+            chosen[network] = previous if previous in candidates else candidates[0]
+    return chosen
+
+
+def _routers(
+    mesh: IPv4Network, own: NodeKey, shared: Mapping[NodeKey, Collection[Share]]
+) -> dict[IPv4Network, dict[NodeKey, bool]]:
+    """For each prefix that `own` does not share itself: its routers, and whether each shares it both ways."""
     ranges = holders(shared)
-    gateways: dict[IPv4Network, dict[NodeKey, bool]] = {}  # By prefix and router: whether it shares both ways.
+    routers: dict[IPv4Network, dict[NodeKey, bool]] = {}
     first_site = first_sites(shared)
     for node in sorted(shared.keys() - {own}):
         for share in shared[node]:
             if mapped_subnet := held_range(mesh, share, ranges):
-                gateways.setdefault(mapped_subnet, {})[node] = share.both_ways
+                routers.setdefault(mapped_subnet, {})[node] = share.both_ways
             if first_site[share.network] == share.site and share.network not in ranges:
-                gateways.setdefault(share.network, {})[node] = share.both_ways
+                routers.setdefault(share.network, {})[node] = share.both_ways
     for share in shared.get(own, ()):
-        gateways.pop(share.network, None)
+        routers.pop(share.network, None)
         if mapped_subnet := range_of(mesh, share):
-            gateways.pop(mapped_subnet, None)
-    chosen = {}
-    for network, nodes in gateways.items():
-        alive = [node for node in nodes if reached(node)]
-        running = [node for node in alive if node not in stopped] or alive
-        candidates = [node for node in running if nodes[node]] or running
-        if candidates:
-            held = before.get(network)
-            chosen[network] = held if held in candidates else candidates[0]
-    return chosen
+            routers.pop(mapped_subnet, None)
+    return routers

@@ -50,17 +50,12 @@ def merge_with_names(names: Sequence[ChangeVersion], forwardings: Sequence[Chang
 def still_needed(names: MergedState, merged: MergedNames, forwardings: Sequence[ChangeVersion]) -> Forwardings:
     """The entries whose decisions are in force, or have not arrived here yet."""
     seen, in_force = seen_in(names.versions), {(key, each.change) for key, each in merged.decisions.items()}
-    return {
-        entry_id: each
-        for entry_id, each in _union(forwardings).items()
-        if entry_id in in_force or not has_seen(seen, entry_id[1])
-    }
+    entries = _union(forwardings).items()
+    return {id_: each for id_, each in entries if id_ in in_force or not has_seen(seen, id_[1])}
 
 
 def _union(concurrent: Sequence[ChangeVersion]) -> Forwardings:
-    return {
-        entry_id: each for version in concurrent for entry_id, each in (unpack(version.setting.value) or {}).items()
-    }
+    return dict(entry for version in concurrent for entry in (unpack(version.setting.value) or {}).items())
 
 
 def pack(forwardings: Forwardings) -> bytes:

@@ -115,6 +115,7 @@ class MergedState:
         return sorted(concurrent, key=self._rank, reverse=True)
 
     def _is_ended_trial(self, version: ChangeVersion) -> bool:
+        """Whether a change is a trial that has timed out here, or that the signer of another change already knew."""
         if not summary(version.setting).until:
             return False
         id_ = version.change.id
@@ -122,6 +123,7 @@ class MergedState:
         return (self.name, id_) in self._clock.lapsed or any(has_seen(each.signer_vector, id_) for each in others)
 
     def _rank(self, version: ChangeVersion) -> tuple[bool, int, int, bytes]:
+        """The last-writer-wins order: the greatest value wins."""
         change = version.change
         is_in_future = self.in_future.get(change.id, (self.name, change.id) in self._clock.in_future)
         return not is_in_future, change.at, change.number, change.hash
@@ -132,7 +134,7 @@ class MergedState:
 
     @property
     def setting(self) -> Setting | None:
-        """The version in force. Its value is empty if admins have signed that the mesh has no such setting."""
+        """The version in force. Its value is empty if admins have unset the setting."""
         if self.winner is not None:
             return self.winner.setting
         return next((each for each in self.settings if not each.value), None)
@@ -140,13 +142,11 @@ class MergedState:
     @property
     def lost(self) -> list[ChangeVersion]:
         """The concurrent changes that lost to the winner, except trials and those with the same content."""
-        summaries = [summary(each.setting) for each in self.concurrent]
-        pairs = zip(self.concurrent, summaries, strict=True)
-        return [
-            version
-            for version, its_summary in pairs
-            if not its_summary.until and its_summary.content != summaries[0].content
-        ]
+        if self.winner is None:
+            return []
+        in_force = summary(self.winner.setting).content
+        lasting = (each for each in self.concurrent if not summary(each.setting).until)
+        return [each for each in lasting if summary(each.setting).content != in_force]
 
     @cached_property
     def disputed(self) -> int:
@@ -159,11 +159,11 @@ class MergedState:
     def _is_concurrent_with_winner(self, version: Version) -> bool:
         if self.winner is None:
             return False
-        won = self.winner.change
-        if version.change_id == won.id or has_seen(version.signer_vector, won.id):
+        winning = self.winner.change
+        if version.change_id == winning.id or has_seen(version.signer_vector, winning.id):
             return False
-        is_replaced = version.change is None or has_seen(won.seen, version.change.id)
-        return version.number >= won.number or not is_replaced
+        is_superseded = version.change is None or has_seen(winning.seen, version.change.id)
+        return version.number >= winning.number or not is_superseded
 
     @property
     def is_legacy_compatible(self) -> bool:
@@ -171,9 +171,8 @@ class MergedState:
         highest_versions = [each for each in self.versions if each.number == self.highest_number]
         if self.winner is None:
             return not any(each.setting.value for each in highest_versions)
-        return self.highest_number > self.disputed and all(
-            each.change_id == self.winner.change.id for each in highest_versions
-        )
+        all_carry_winner = all(each.change_id == self.winner.change.id for each in highest_versions)
+        return all_carry_winner and self.highest_number > self.disputed
 
 
 def merge_settings(documents: Iterable[AdminDocument], clock: SettingsClock = NO_CLOCK) -> dict[str, MergedState]:

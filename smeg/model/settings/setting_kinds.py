@@ -185,5 +185,5 @@ _BY_NAME = {kind.name: kind for kind in KINDS}
 
 def kind_of_setting(setting: str) -> SettingKind | None:
     """None for a setting of a later release."""
-    beginning, colon, _ = setting.partition(":")
-    return _BY_NAME.get(beginning + colon)
+    prefix, colon, _ = setting.partition(":")
+    return _BY_NAME.get(prefix + colon)
