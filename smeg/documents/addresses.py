@@ -63,7 +63,7 @@ def node_id(key: NodeKey) -> str:
     return base32(key)
 
 
-def ids_beginning(text: str) -> Callable[[NodeKey], bool]:
+def id_prefix_matcher(text: str) -> Callable[[NodeKey], bool]:
     """A predicate for the keys whose ids begin with this text. No id begins with the empty text."""
     id_prefix = text.lower()
     return lambda key: bool(id_prefix) and node_id(key).startswith(id_prefix)

@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from smeg.documents.addresses import (
     MESH_ID,
     host_prefix,
-    ids_beginning,
+    id_prefix_matcher,
     mesh_id,
     node_id,
     overlay_address,
@@ -167,7 +167,7 @@ def test_an_interface_name_fits_and_is_free_while_there_is_a_free_one(name: str,
 def test_ids_are_found_by_how_they_begin(keys: list[bytes], length: int, data: st.DataObject) -> None:
     ids = {NodeKey(key): node_id(NodeKey(key)) for key in keys}
     text = data.draw(st.one_of(st.sampled_from(sorted(ids.values())), st.text("abz27A18", max_size=60)))[:length]
-    begins = ids_beginning(text)
+    begins = id_prefix_matcher(text)
     assert {key for key in ids if begins(key)} == {
         key for key, of in ids.items() if text and of.startswith(text.lower())
     }

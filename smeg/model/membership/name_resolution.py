@@ -20,7 +20,7 @@ from typing import Generic, NamedTuple, TypeVar
 
 from smeg.commands.values import SHORT_ID_LENGTH
 from smeg.dns_labels import label_or_text
-from smeg.documents.addresses import ids_beginning, lowest_key_with_id, node_id
+from smeg.documents.addresses import id_prefix_matcher, lowest_key_with_id, node_id
 from smeg.documents.keys import NodeKey
 from smeg.documents.records import Member
 from smeg.errors import LocalError
@@ -93,7 +93,7 @@ def owner_of_id(keys: Sequence[NodeKey], text: str) -> NodeKey | None:
     """The node that a text matches by rule 1, found by binary search in the sorted `keys`."""
     lowest = lowest_key_with_id(text) if len(text) >= SHORT_ID_LENGTH else None
     at = len(keys) if lowest is None else bisect_left(keys, lowest)
-    return keys[at] if at < len(keys) and ids_beginning(text)(keys[at]) else None
+    return keys[at] if at < len(keys) and id_prefix_matcher(text)(keys[at]) else None
 
 
 def names_of(member: Member) -> tuple[str, ...]:
