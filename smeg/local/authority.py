@@ -155,6 +155,10 @@ class Authority:
             f"run this on an admin's machine; `smeg-cli admin list {self._stored.name}` lists all admins",
         )
 
+    def require_root(self) -> None:
+        """Raise `LocalError` (`no-root-key`) unless the root key is on this node."""
+        self.root()
+
     def root(self) -> tuple[AdminCertificate, Secret]:
         """The certificate of the root key, and the root key. Raises `LocalError` (`no-root-key`)."""
         seed = self._stored.root_seed

@@ -1,5 +1,4 @@
-"""This node's work as an admin of a mesh, by command or by itself. Each result is a signed document.
+"""Implements an admin's commands and background tasks. Each of them produces signed documents.
 
-`smeg-cli evict laptop` is carried out by `evicting.py`. `certificate_renewal.py` is an example of work that needs no
-command.
+For example, `evicting.py` handles `smeg-cli evict laptop`, and `certificate_renewal.py` runs in the background.
 """

@@ -1,7 +1,7 @@
-"""The commands about admins and the root key: listing, adding and removing admins, and saving or deleting the root key.
+"""Handles the commands that list, add and remove admins, and that import or delete the mesh's root key.
 
-Only the root key can add an admin, or renew an admin's certificate. `smeg-cli root export` takes the root key from a
-backup, so that it does not pass the control socket. `smeg.membership.admins` decides on every node which changes count.
+Only the root key can certify an admin or renew an admin's certificate. `smeg-cli root export` reads the root key from a
+backup, so that it does not cross the control socket. `smeg.membership.admins` validates the changes on every node.
 """
 
 from __future__ import annotations
@@ -72,22 +72,21 @@ def _newest_certificates(directory: MemberDirectory) -> list[AdminCertificate]:
 
 @handles(ADMIN_ADD)
 def add_admin(context: MeshContext, arguments: MemberArguments) -> Change[AddedAdmin]:
-    context.authority.root()  # Raises if the root key is not here.
+    context.authority.require_root()
     target = find_member(context.directory, arguments["node"])
     response: AddedAdmin = {"admin": target.record.name, "node": node_id(target.key), "changed": True}
     if target.key in context.directory.admin_nodes():
         return Change(response={**response, "already": True, "changed": False})
-    # If the member was an admin before, admin changes have ended its earlier certificates. The new one needs a higher
-    # serial.
+    # If the member was an admin before, the new certificate needs a higher serial than the revoked ones.
     changes = ((change, context.verifier.read(change.admin)) for change in context.directory.documents(AdminChange))
-    ended = [each.serial for each, about in changes if isinstance(about, AdminCertificate) and about.key == target.key]
-    serial = max(context.wall(), max(ended, default=0) + 1)
+    revoked_serials = [each.serial for each, certificate in changes if isinstance(certificate, AdminCertificate) and certificate.key == target.key]
+    serial = max(context.wall(), max(revoked_serials, default=0) + 1)
     grant = Grant(Role.PEER, EVERYWHERE, True, context.wall() + LIFETIME)
     return Change(documents=_appoint(context, target.key, serial, grant, at=0), response=response)
 
 
 def renew_admins(context: MeshContext) -> None:
-    """Renew the certificates of admins after half of their time, if the root key is here."""
+    """Renew the certificates of admins after half of their lifetime, if the root key is on this node."""
     if not context.authority.has_root():
         return
     wall = context.wall()
@@ -110,7 +109,7 @@ def _appoint(context: MeshContext, key: NodeKey, serial: int, grant: Grant, at: 
 
 @handles(ADMIN_REMOVE)
 def remove_admin(context: MeshContext, arguments: RemoveAdminRequest) -> Change[RemovedAdmin]:
-    """Remove an admin, and void what it has signed in the last `undo` seconds."""
+    """Remove an admin, and invalidate what it has signed in the last `undo` seconds."""
     directory, text = context.directory, arguments["node"]
     admin = _find(directory, text)
     if all(other.key == admin.key for other in directory.admins):
@@ -128,44 +127,43 @@ def remove_if_admin(context: MeshContext, member: Member) -> tuple[bytes, ...]:
     admin key is the one that signs here."""
     found = [admin for admin in context.directory.admins if context.directory.holder(admin) == member]
     by, _ = _signer(context.authority)
-    return tuple(raw for admin in found if admin.key != by.key for raw in _sign_removal(context, admin, 0)[0])
+    return tuple(raw for admin in found if admin.key != by.key for raw in _sign_removal(context, admin, undo=0)[0])
 
 
 def _find(directory: MemberDirectory, text: str) -> AdminCertificate:
-    """The newest certificate of an admin, found by its node or by the beginning of its key's id."""
+    """The newest certificate of an admin, found by its node or by a prefix of its key's id."""
     admins, key = directory.admins[::-1], find_node(directory, text)
-    named = [admin for admin in admins if admin.key == key]
-    if not named:
+    matches = [admin for admin in admins if admin.key == key]
+    if not matches:
         target = as_member(directory, text, key)
-        named = [admin for admin in admins if directory.holder(admin) == target]
-    if not named:
+        matches = [admin for admin in admins if directory.holder(admin) == target]
+    if not matches:
         raise LocalError("not-an-admin", f"{text} is not an admin", "`smeg-cli admin list` shows who is")
-    return named[0]
+    return matches[0]
 
 
 def _signer(authority: Authority) -> tuple[AdminCertificate, Secret]:
-    """The root key if it is on this node, because no admin can contest what it signs. Otherwise this node's admin
-    key."""
+    """The root key if it is on this node, because no admin can contest its signature. Otherwise the admin key."""
     return authority.root() if authority.has_root() else authority.admin()
 
 
 def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> tuple[tuple[bytes, ...], int]:
-    """The documents that remove an admin, which list those of the admin's own documents that stay valid. Also returns
-    the number of documents for which they had no room."""
+    """Sign the removal of an admin, which lists the admin's documents that stay valid. Also returns the number of
+    documents that did not fit into that list."""
     by, seed = _signer(context.authority)
     directory, wall = context.directory, context.wall()
     certificates = directory.certificates_of(admin)
     in_use = documents_in_use(directory, certificates, wall - undo if undo else inf)
-    still_valid = frozenset(in_use[:MAX_STILL_VALID])
+    retained = frozenset(in_use[:MAX_STILL_VALID])
     own = directory.all_members().get(directory.own)
     if own is not None and any(
-        certified.admin in certificates and certified.signed_by_admin[:PREFIX_BYTES] not in still_valid
+        certified.admin in certificates and certified.signed_by_admin[:PREFIX_BYTES] not in retained
         for certified in own.certified.with_ancestors()
     ):
         hint = "give a shorter time with --undo, and remove the other nodes with `smeg-cli evict`"
         raise LocalError("undo-self", "this would remove this node from the mesh, too", hint)
-    changes = seal_admin_removal(context.mesh, admin, by.document, seed, wall, still_valid)
-    return (by.document.raw, *(change.raw for change in changes)), len(in_use) - len(still_valid)
+    changes = seal_admin_removal(context.mesh, admin, by.document, seed, wall, retained)
+    return (by.document.raw, *(change.raw for change in changes)), len(in_use) - len(retained)
 
 
 # The root key.

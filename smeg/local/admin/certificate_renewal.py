@@ -1,12 +1,11 @@
-"""An admin's daemon signs new certificates for members: after half of their term, when a member asks for another
-WireGuard key (`key_rotation`), and when an admin changes a member's rights (`granting`).
+"""Signs new certificates for members, on an admin: after half of a certificate's lifetime, when a member rotates its
+WireGuard key, and when `grant` changes a member's permissions.
 
-It offers the certificates in one annex, a few at a time. A member that finds a newer certificate of its own there
-adopts it (`own_certificate`), and names it in its next record. Then the certificate leaves the annex.
+The admin offers the certificates in one annex, a few at a time. A member adopts its certificate from there
+(`smeg/local/identity/own_certificate.py`) and refers to it in its next signed record. The offer is then withdrawn.
 
-Of the admins whose daemons are up, the one that has been an admin for longest renews certificates. Certificates of
-nodes that are off are not renewed: these nodes have half a term to come back. While no admin is up, members stay
-although their certificates expire (`smeg/membership/presence.py`).
+The longest-serving admin that is up does the renewals. It skips offline nodes, which have half a lifetime to return.
+While no admin is up, members stay although their certificates expire (`smeg/membership/presence.py`).
 """
 
 from __future__ import annotations
@@ -38,10 +37,10 @@ ANNEX_BYTES = 5600
 MIN_INTERVAL, MAX_INTERVAL = 1.0, 600.0
 """Seconds between two checks. The minimum applies while a member that is up has not adopted its new certificate."""
 CHECKS_BEFORE_EXPIRY = 20
-"""The interval is short enough for so many checks before this admin's own certificate ends."""
+"""The interval is short enough for this many checks before the admin's own node certificate expires."""
 STARTUP_GRACE = 60.0
-"""Seconds after a start in which an admin renews nothing. It may have been removed while it was off, and what it signs
-before it learns of that is void."""
+"""Seconds after a start in which an admin renews nothing. It may have been removed while it was off, which would
+invalidate whatever it signs."""
 
 
 @reads_bytes(LABEL, otherwise=())
@@ -55,19 +54,19 @@ def offered_certificates(body: bytes, containing: bytes = b"") -> Iterator[bytes
 
 
 def renewed_at(certificate: NodeCertificate) -> int:
-    """When an admin renewed this certificate, in seconds since 1970; 0 for the first one."""
+    """When an admin renewed this certificate, in Unix seconds; 0 for the first one."""
     return certificate.renewal.at if certificate.renewal is not None else 0
 
 
-def _names_right_keys(certificate: NodeCertificate, member: Member, request: KeyRequest | None) -> bool:
-    """Whether a certificate names the keys that a member has or, if `request` is given, the keys that it asks for."""
+def _has_wanted_keys(certificate: NodeCertificate, member: Member, request: KeyRequest | None) -> bool:
+    """Whether a certificate has the member's current keys or, if `request` is given, the requested keys."""
     if request is None:
         return certificate.wireguard == member.certified.wireguard
     former = certificate.renewal.former if certificate.renewal is not None else None
     return certificate.wireguard == request.wireguard and (former is not None) == (request.overlap > 0)
 
 
-def _changes_rights(certificate: NodeCertificate, member: Member) -> bool:
+def _changes_permissions(certificate: NodeCertificate, member: Member) -> bool:
     return member.certified.grant != replace(certificate.grant, expires=member.certified.expires)
 
 
@@ -110,7 +109,7 @@ class CertificateRenewer(Behaviour):
                 # With a renewed certificate, this admin can renew those of members again.
                 self._admins, self._check_at = message.admins, min(self._check_at, now)
             case m.DateChanged():
-                # More certificates may be about to end.
+                # More certificates may be about to expire.
                 self._check_at = min(self._check_at, now)
             case m.MembersChanged():
                 if self._renews_from is None:
@@ -119,8 +118,7 @@ class CertificateRenewer(Behaviour):
                     self._check_at = min(self._check_at, now + MIN_INTERVAL)
 
     def _key_request(self, member: Member) -> KeyRequest | None:
-        """The valid request of a member for another WireGuard key, or for the end of its former one. None if there is
-        none."""
+        """A member's valid request for a new WireGuard key or for the revocation of its old one, if any."""
         body = self._key_requests.get(member.key)
         request = read_request(body) if body is not None else None
         if request is None:
@@ -165,37 +163,36 @@ class CertificateRenewer(Behaviour):
             self._check_at = min(self._check_at, renews_from)
 
     def _interval(self, own: Member | None) -> float:
-        """The seconds until the next check."""
         if any(map(self._directory.is_up, self._pending)):
             return MIN_INTERVAL
         left = own.certified.expires - self._context.wall() if own is not None else 0
         return min(MAX_INTERVAL, max(MIN_INTERVAL, left / CHECKS_BEFORE_EXPIRY))
 
-    def _responsibility(self) -> Callable[[NodeKey], bool]:
+    def _responsibility_test(self) -> Callable[[NodeKey], bool]:
         """Returns a predicate: whether this admin renews the certificate of a node. It renews its own. The first
         admin that is up also renews those of all nodes that are no admins."""
         admin_nodes, first = self._directory.admin_nodes(), self._directory.first_admin_up()
         return lambda node: node == self._directory.own or (first == self._directory.own and node not in admin_nodes)
 
     def newest_grant(self, member: Member) -> Grant:
-        """The rights of a member once it has adopted the certificate that is offered to it, if there is one."""
+        """The permissions that a member will have after adopting its pending certificate, if there is one."""
         pending = self._pending.get(member.key)
         return member.certified.grant if pending is None else pending.grant
 
     def members_with_old_permissions(self) -> list[Member]:
-        """The other members that have not adopted the changed rights that this node offers them."""
+        """The other members that have not adopted the changed permissions that this node offers them."""
         all_members = self._directory.all_members()
         offers = ((all_members[node], each) for node, each in self._pending.items() if node in all_members)
         return [
             member
             for member, certificate in offers
             if member.key != self._directory.own
-            and _changes_rights(certificate, member)
+            and _changes_permissions(certificate, member)
             and self._is_still_needed(member, certificate)
         ]
 
     def offer(self, member: Member, grant: Grant) -> None:
-        """Offer a member a certificate with other rights. Raises `LocalError`."""
+        """Offer a member a certificate with other permissions. Raises `LocalError`."""
         certificate = self._sign(member, grant)
         if len(certificate.document.raw) + self._bytes_for_others(member.key) > ANNEX_BYTES:
             hint = "try again when the nodes that you changed earlier are online"
@@ -207,8 +204,7 @@ class CertificateRenewer(Behaviour):
         return sum(len(each.document.raw) for key, each in self._pending.items() if key != node)
 
     def _sign(self, member: Member, grant: Grant) -> NodeCertificate:
-        """A certificate that replaces the current and the pending one of a member. If the member asks for another
-        WireGuard key, it names that key."""
+        """Sign a certificate that supersedes the member's current and pending ones, with any requested new key."""
         admin, seed = self._authority.admin()
         certified, wall = member.certified, self._context.wall()
         current = self._current_certificate(member)
@@ -236,29 +232,27 @@ class CertificateRenewer(Behaviour):
         return certificate
 
     def _is_still_needed(self, member: Member, certificate: NodeCertificate) -> bool:
-        """Whether a certificate still has to be offered to a member. If the member is off, only a certificate that
-        changes its rights or its key does."""
+        """Whether to keep offering a certificate. For an offline member, only if it changes permissions or the key."""
         request = self._key_request(member)
         if request is not None and request.wireguard == certificate.wireguard:
             return True
-        # The date decides, not the rights: the member may have adopted another certificate that is not known here yet.
+        # Compare dates, not permissions: the member may have adopted another certificate that is not known here yet.
         if renewed_at(self._current_certificate(member)) >= renewed_at(certificate):
             return False
-        return _changes_rights(certificate, member) or self._directory.is_up(member.key)
+        return _changes_permissions(certificate, member) or self._directory.is_up(member.key)
 
     def _sign_for_new_keys(self, admin: AdminCertificate, all_members: Mapping[NodeKey, Member]) -> None:
-        """Sign certificates for members that ask for another key. Sign a pending certificate again if it names the
-        wrong key."""
+        """Sign certificates for members that request a new key. Re-sign pending ones that have the wrong key."""
         nodes = sorted(node for node in (self._pending.keys() | self._key_requests.keys()) if node in all_members)
         if not nodes:
             return
-        is_responsible_for = self._responsibility()
+        is_responsible_for = self._responsibility_test()
         for node in nodes:
             member, pending = all_members[node], self._pending.get(node)
             request = self._key_request(member)
             if pending is None and (request is None or not is_responsible_for(node)):
                 continue
-            if pending is not None and _names_right_keys(pending, member, request):
+            if pending is not None and _has_wanted_keys(pending, member, request):
                 continue
             grant = self.newest_grant(member)
             certificate = self._sign(member, replace(grant, expires=min(grant.expires, admin.grant.expires)))
@@ -267,11 +261,11 @@ class CertificateRenewer(Behaviour):
                 self._pending[node] = certificate
 
     def _renew_expiring(self, admin: AdminCertificate) -> None:
-        """Renew the certificates of which less than half the time is left, while there is room. The most urgent
-        come first."""
+        """Renew certificates with less than half their lifetime left, the most urgent first, while they fit the
+        annex."""
         wall = self._context.wall()
         until = min(wall + TERM, admin.grant.expires)
-        is_responsible_for = self._responsibility()
+        is_responsible_for = self._responsibility_test()
         due = [
             member
             for member in self._directory.members.values()

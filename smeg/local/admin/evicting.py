@@ -1,13 +1,11 @@
-"""The command `evict`: which nodes an eviction removes, and the documents that an admin signs for it.
+"""Handles `evict`: computes which nodes an eviction removes, and signs the documents for it.
 
-The members that the evicted node had admitted stay, unless they joined with the same invitation as that node, or are in
-quarantine: such a member may be the evicted node itself under another name. An admin may also evict all of them. The
-command line and the API call these admitted members "guests".
+A member *admits* a joining node by countersigning its certificate. The members that the evicted node had admitted
+("guests" in the CLI and the API) stay, unless they used the same invitation token or are quarantined: such a member may
+be the evicted node under another name. With `with_guests`, all of them are evicted.
 
-The documents are saved and published like every `Change`. Then the same happens on every node, this one included:
-`smeg/membership/core.py` checks them and passes them on, `smeg/membership/roster.py` drops the member, and
-`MembersChanged` makes the WireGuard device actor remove its tunnel. The evicted node ends the mesh with the problem
-`evicted`.
+Every node then verifies and forwards the documents (`smeg/membership/core.py`), drops the member
+(`smeg/membership/roster.py`) and removes its tunnel. The evicted node stops the mesh with the problem `evicted`.
 """
 
 from __future__ import annotations
@@ -39,7 +37,7 @@ MAX_REASON_BYTES = 200
 
 @handles(EVICT)
 def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
-    """Evict the node or static client with the name, alias or id `node`. A node that is an admin is removed as one.
+    """Evict the node or device with the name, alias or id `node`. An evicted admin also loses that role.
 
     With `with_guests`, `node` may also be the id of a node that was evicted before.
     """
@@ -51,10 +49,10 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     if isinstance(node, tuple):
         return evict_device(context, *node, reason)
     target = _target(directory, name, node, may_be_gone=with_admitted)
-    named = [target] if target is not None else []
+    targets = [target] if target is not None else []
     if with_admitted:
-        named += admitted_below(directory.all_members(), node, directory.own)
-    evictions = _evictions(directory, named)
+        targets += admitted_below(directory.all_members(), node, directory.own)
+    evictions = _evictions(directory, targets)
     documents: list[bytes] = []
     for effects in evictions:
         documents += [*_sign(context, effects, reason), *remove_if_admin(context, effects.target)]
@@ -72,22 +70,22 @@ def evict(context: MeshContext, arguments: EvictRequest) -> Change[Evicted]:
     return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
 
-def _evictions(directory: MemberDirectory, named: list[Member]) -> list[EvictionEffects]:
-    """The evictions to sign: one for each named member, and those that these make necessary."""
+def _evictions(directory: MemberDirectory, targets: list[Member]) -> list[EvictionEffects]:
+    """The evictions to sign: one for each target, and any further ones that these require."""
     evictions: dict[NodeKey, EvictionEffects] = {}
-    waiting = deque(named)
-    while waiting:
-        member = waiting.popleft()
+    queue = deque(targets)
+    while queue:
+        member = queue.popleft()
         if member.key not in evictions:
             effects = evictions[member.key] = effects_of_evicting(member, directory.with_hidden, directory.quarantined)
             # If an admin has renewed a member's certificate, it no longer depends on the node that had admitted the
             # member. Such a member needs an eviction of its own.
-            waiting += [each for each in effects.removed if each.certified.parent is None]
+            queue += [each for each in effects.removed if each.certified.parent is None]
     return list(evictions.values())
 
 
 def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[Guest]:
-    """For the answer: the members other than `node` that the evictions concern, and whether they stay."""
+    """For the response: the affected members other than `node`, and whether they stay."""
     removed = {each.key: each for effects in evictions for each in (effects.target, *effects.removed)}
     staying = {each.key: each for effects in evictions for each in effects.staying}
     return [
@@ -98,8 +96,8 @@ def _admitted_rows(evictions: list[EvictionEffects], node: NodeKey) -> list[Gues
 
 
 def _target(directory: MemberDirectory, name: str, node: NodeKey, may_be_gone: bool) -> Member | None:
-    """The node to evict, if it is still in the mesh or was only forgotten. None for a node that `may_be_gone`, and has
-    admitted some members. Raises `LocalError`."""
+    """The member or forgotten node to evict. None if `may_be_gone` is set and only members that it had admitted are
+    left. Raises `LocalError`."""
     check_not_self(directory, node)
     all_members = directory.all_members()
     if node in directory.forgotten:
@@ -110,7 +108,7 @@ def _target(directory: MemberDirectory, name: str, node: NodeKey, may_be_gone: b
 
 
 def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[bytes]:
-    """The admin's certificate, and the eviction twice: for release 1, and as a `LastingEviction`."""
+    """The admin's certificate, and the eviction in two formats: that of release 1, and `LastingEviction`."""
     admin, seed = context.authority.admin()
     target = effects.target
     if len(effects.kept) > MAX_LIST_ENTRIES:
@@ -134,8 +132,8 @@ def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[b
 
 
 def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:
-    """An earlier eviction of this node that a new one would replace, because it has no lasting form. Release 1 signs
-    such evictions."""
+    """An earlier eviction of this node that the new one would overwrite, because it has only the format of release
+    1."""
     earlier = directory.facts.settings.documents.get(node)
     lasting = {each.invite for each in directory.documents(LastingEviction) if each.subject == node}
     return earlier if isinstance(earlier, NodeEviction) and earlier.invite not in lasting else None
@@ -152,8 +150,7 @@ class EvictionEffects(Struct, frozen=True):
     removed: tuple[Member, ...]
     """The members that the evicted node had admitted and that are removed with it, in the same order."""
     kept: frozenset[NodeKey]
-    """The keys of all `staying` members, and of nodes that have left since, if the credential of a member depends on
-    them."""
+    """The keys of all `staying` members, and of departed nodes on which a member's certificate chain depends."""
     same_invite: frozenset[NodeKey]
     """Other nodes that stay although they joined with the same invitation as the evicted node."""
 
@@ -164,8 +161,7 @@ def admitted_by(all_members: Mapping[NodeKey, Member], node: NodeKey) -> list[Me
 
 
 def admitted_below(all_members: Mapping[NodeKey, Member], node: NodeKey, own: NodeKey) -> list[Member]:
-    """The members that this node has admitted, those that these have admitted, and so on. Leaves out the node `own` and
-    all that it has admitted."""
+    """The members that `node` has admitted, directly or transitively. Excludes `own` and its subtree."""
     found: dict[NodeKey, Member] = {}
     unvisited = [node]
     while unvisited:
@@ -181,7 +177,7 @@ def effects_of_evicting(
 ) -> EvictionEffects:
     """The effects on the others if only `target` is evicted."""
     all_members = {**members, **quarantined}
-    # A node has several credentials if an admin has renewed its certificate. The members that it had admitted before
+    # A node has several certificates after a renewal. The members that it had admitted before
     # depend on the old one.
     credentials = {
         certified.credential: certified
@@ -197,15 +193,15 @@ def effects_of_evicting(
         return certified.node not in quarantined and (invite is None or certified.joined_with != invite)
 
     kept = {each.node for each in credentials.values() if each.countersigner == target.key and is_trusted(each)}
-    # The eviction of a quarantined node makes room for others in quarantine. Any other eviction must release nobody.
-    held_back = {} if target.key in quarantined else quarantined
+    # Evicting a quarantined node frees a use of its token. No other eviction may release a node from quarantine.
+    excluded = {} if target.key in quarantined else quarantined
     same_invite = {
         each.node
         for each in credentials.values()
         if invite is not None
         and each.invite == invite
         and each.node != target.key
-        and each.node not in held_back
+        and each.node not in excluded
         and not depends_on_target(each)
     }
     admitted = admitted_by(all_members, target.key)

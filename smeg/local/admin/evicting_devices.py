@@ -1,4 +1,8 @@
-"""An admin evicts a device of any peer, in both forms of `smeg/model/devices/evictions.py`."""
+"""Signs an admin's eviction of a device, which may belong to any peer.
+
+It is published in two formats (`smeg/model/devices/evictions.py`): as a mesh-wide setting, which outlasts the admin's
+membership, and in an annex of the admin's node, which is all that release 4 and older read.
+"""
 
 from __future__ import annotations
 
@@ -38,8 +42,8 @@ def evict_device(context: MeshContext, peer: NodeKey, client: StaticClient, reas
 
 
 def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], client: StaticClient) -> frozenset[bytes]:
-    """The keys from `before` and that of `client`. If these are too many for one annex, keys that no peer vouches for
-    any more are left out. Raises `LocalError`."""
+    """The keys from `before` and that of `client`. If they do not fit into one annex, keys that no peer lists any more
+    are dropped. Raises `LocalError`."""
     keys = before | {client.wireguard}
     if len(keys) > MAX_EVICTED:
         keys &= {*facts.listings_with_evicted, client.wireguard}
@@ -50,8 +54,7 @@ def keys_to_evict(facts: MeshFacts, before: frozenset[bytes], client: StaticClie
 
 
 class DeviceEvictionUpgrade(Behaviour):
-    """Signs the setting for each key that is only in this node's annex. So the evictions from before an upgrade last,
-    too."""
+    """Signs the setting for each evicted key that is only in this node's annex, as after an upgrade."""
 
     def __init__(self, context: MeshContext) -> None:
         self._context = context

@@ -1,11 +1,11 @@
-"""The command `forget`: an admin removes dead members, and leaves their tokens alone.
+"""Handles `forget`, by which an admin removes dead members without locking them out or revoking their tokens.
 
-The admin signs a `ForgottenRecords`, which lists the newest records of these members. A node is out for as long as such
-a record is its newest one. So nobody is locked out: a machine that was only switched off or cut off learns of it, signs
-a new record, and is back (`RejoinIfForgotten`). The members that it had admitted stay, and its token keeps its uses.
+The admin signs a `Forgetting`, which lists the newest signed record of each of these members. A node is excluded until
+it publishes a newer record. So a machine that was only switched off or partitioned learns of it, signs a new record,
+and is back (`RejoinIfForgotten`). The members that it had admitted stay, and its token keeps its use count.
 
-Older releases ignore the document, and go on listing these members as dead. Every removal that they understand would
-also end the token.
+Older releases ignore the document, and still list these members as dead. Every kind of removal that they understand
+would also revoke the token.
 """
 
 from __future__ import annotations
@@ -39,20 +39,20 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
         raise LocalError("bad-argument", "give either a node, or how long members must have been offline")
     admin, seed = context.authority.admin()
     _check_connected(directory)
-    dead = _dead_called(directory, name) if name is not None else _dead_before(directory, wall - (seconds or 0))
+    dead = _dead_named(directory, name) if name is not None else _dead_before(directory, wall - (seconds or 0))
     admins = directory.admin_nodes()
     chosen = [member for member in dead if member.key not in admins]
     if name is not None and dead and not chosen:
         hint = f"first run `smeg-cli admin remove {directory.mesh_name} {name}`"
         raise LocalError("forget-admin", f"{name} is an admin of {directory.mesh_name}", hint)
     records = [member.record for member in chosen] if not arguments.get("dry_run") else []
-    parts = (records[at : at + MAX_LIST_ENTRIES] for at in range(0, len(records), MAX_LIST_ENTRIES))
-    documents = [seal_forgetting(context.mesh, admin.document, seed, part, wall).raw for part in parts]
-    living = (member for key, member in directory.members.items() if not directory.is_pruned(key))
+    batches = (records[at : at + MAX_LIST_ENTRIES] for at in range(0, len(records), MAX_LIST_ENTRIES))
+    documents = [seal_forgetting(context.mesh, admin.document, seed, batch, wall).raw for batch in batches]
+    live = (member for key, member in directory.members.items() if not directory.is_pruned(key))
     response: Forgotten = {
         "forgotten": _names(chosen),
         "admins": _names([member for member in dead if member.key in admins]),
-        "older": _names([member for member in living if chosen and member.record.protocol < Since.FORGETTING]),
+        "older": _names([member for member in live if chosen and member.record.protocol < Since.FORGETTING]),
         "warnings": stale_reference_warnings(directory, chosen, wall),
         "changed": bool(documents),
     }
@@ -60,7 +60,7 @@ def forget(context: MeshContext, arguments: ForgetRequest) -> Change[Forgotten]:
 
 
 def _check_connected(directory: MemberDirectory) -> None:
-    """Nobody can dial a client. If it forgot all peers, it would not find the mesh again."""
+    """Refuse on a client that reaches no peer. If it forgot all peers, it could never reconnect."""
     own = directory.members.get(directory.own)
     if own is not None and own.role is Role.CLIENT and not any(map(directory.is_up, directory.members.rings.peers)):
         message = f"this node reaches no peer of {directory.mesh_name}, so it cannot tell who is offline"
@@ -68,20 +68,20 @@ def _check_connected(directory: MemberDirectory) -> None:
 
 
 def _dead_before(directory: MemberDirectory, latest: int) -> list[Member]:
-    """`latest` is in seconds since 1970."""
+    """The members that have been dead since `latest` (Unix seconds) or longer."""
     members = directory.with_hidden
     return [members[key] for key, since in directory.dead_since.items() if since <= latest and key in members]
 
 
-def _dead_called(directory: MemberDirectory, text: str) -> list[Member]:
+def _dead_named(directory: MemberDirectory, text: str) -> list[Member]:
     """The dead member that a name or an id means. Empty if it is forgotten already. Raises `LocalError`.
 
     A replaced machine often has the name of its successor. The name then means the dead one.
     """
-    called, all_members = matching_nodes(directory, text), directory.all_members()
-    if len(called) == 1 and called[0] in directory.forgotten:
+    matches, all_members = matching_nodes(directory, text), directory.all_members()
+    if len(matches) == 1 and matches[0] in directory.forgotten:
         return []
-    dead = [all_members[key] for key in called if key in all_members and directory.is_pruned(key)]
+    dead = [all_members[key] for key in matches if key in all_members and directory.is_pruned(key)]
     if len(dead) == 1 and dead[0].record.name == text:
         return dead
     member = find_member(directory, text)
@@ -101,8 +101,8 @@ def _names(members: list[Member]) -> list[NodeName]:
 
 
 class RejoinIfForgotten(Behaviour):
-    """An admin has forgotten this node, although it lives. It signs a new record, and introduces itself with it,
-    because the others take nothing else from a node that is no member."""
+    """If an admin has forgotten this node, signs a new record and presents it to some peers, which accept nothing else
+    from a non-member."""
 
     def __init__(self, context: MeshContext) -> None:
         self._context = context

@@ -1,8 +1,7 @@
-"""The commands `grant` and `revoke`: an admin changes the role, the rights and the tags of a member.
+"""Handles `grant` and `revoke`, by which an admin changes the role, the permissions and the tags of a member.
 
-The role and the rights are in the member's certificate. So `renewer` offers the member a new certificate in an annex,
-and the member adopts it (`own_certificate`). Tags, by which rules name members, are a setting of the mesh.
-A device can have only tags (`device_identity`).
+The role and the permissions (`Grant`) are in the member's certificate, so `certificate_renewal.py` offers the member a
+new one. Tags, by which access rules select members, are a mesh-wide setting. A device can have only tags.
 """
 
 from __future__ import annotations
@@ -59,7 +58,7 @@ class GrantCommands:
         }
         # The offer takes effect by itself, so it comes after everything that may refuse the command.
         if after != before:
-            # The certificate lasts for a whole term, unless that of the admin ends before.
+            # The certificate gets a full lifetime, unless the admin's certificate expires earlier.
             until = min(max(after.expires, context.wall() + TERM), admin.grant.expires)
             self._renewer.offer(member, replace(after, expires=until))
         elif not documents:
@@ -68,13 +67,13 @@ class GrantCommands:
 
 
 def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:
-    """The documents that give tags to a member, or take them away, and all tags that it has then."""
-    before, named = (
+    """Sign the change of a member's tags. Returns the documents and the resulting tags."""
+    before, requested = (
         tags.merged_tags(member, context.directory.facts.settings.merged_states),
         tags.checked(arguments.get("tags", ())),
     )
-    after = tags.changed(before.tags, named, arguments.get("revoke") is True)
-    if not named or (after == before.tags and not before.overruled):
+    after = tags.changed(before.tags, requested, arguments.get("revoke") is True)
+    if not requested or (after == before.tags and not before.overruled):
         return (), sorted(after)
     value = before.next_value(after, member.certified.joined_with)
     state = context.directory.setting(tags.of_member(member.key))
@@ -82,28 +81,28 @@ def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) 
 
 
 def changed_grant(before: Grant, arguments: GrantRequest) -> Grant:
-    """Add the `prefixes` and the `exit` that are asked for, or take them away with `revoke`. Also set the `role`, if
-    one is given. Raises `LocalError`."""
+    """Add the requested `prefixes` and `exit` permission, or remove them with `revoke`. Also set the `role`, if one is
+    given. Raises `LocalError`."""
     hint = "see `smeg-cli grant --help`"
     try:
-        named = [read(prefix) for prefix in arguments.get("prefixes", ())]
+        requested = [read(prefix) for prefix in arguments.get("prefixes", ())]
     except ValueError as error:
         raise LocalError("bad-argument", str(error), hint) from error
     role = Role(arguments.get("role") or before.role)
-    names_exit = arguments.get("exit") is True
+    requests_exit = arguments.get("exit") is True
     if arguments.get("revoke") is True:
         # Prefixes within a revoked one are revoked, too.
-        remaining = tuple(prefix for prefix in before.prefixes if not any(map(prefix.subnet_of, named)))
-        part = next((prefix for prefix in named if any(map(prefix.subnet_of, remaining))), None)
+        remaining = tuple(prefix for prefix in before.prefixes if not any(map(prefix.subnet_of, requested)))
+        part = next((prefix for prefix in requested if any(map(prefix.subnet_of, remaining))), None)
         if part is not None:
             message = f"{unmapped(part)} is only a part of a prefix that the node may advertise"
             raise LocalError("bad-argument", message, "revoke the whole prefix, then grant what may stay")
-        return replace(before, prefixes=remaining, exit=before.exit and not names_exit, role=role)
-    added = [prefix for prefix in named if not any(map(prefix.subnet_of, before.prefixes))]
+        return replace(before, prefixes=remaining, exit=before.exit and not requests_exit, role=role)
+    added = [prefix for prefix in requested if not any(map(prefix.subnet_of, before.prefixes))]
     prefixes = tuple(dict.fromkeys((*before.prefixes, *added)))
     if len(prefixes) > MAX_PREFIXES:
         raise LocalError("bad-argument", f"a node may advertise at most {MAX_PREFIXES} prefixes", hint)
-    return replace(before, prefixes=prefixes, exit=before.exit or names_exit, role=role)
+    return replace(before, prefixes=prefixes, exit=before.exit or requests_exit, role=role)
 
 
 def grant_as_json(grant: Grant) -> MemberPermissions:

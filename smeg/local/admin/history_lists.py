@@ -1,5 +1,5 @@
-"""Every ten minutes an admin's daemon signs lists of the entries in the mesh's history (`smeg.membership.history`). So
-other members notice if an entry is left out."""
+"""Signs the ids of all entries in the mesh's audit log (`smeg.membership.history`) every ten minutes, on an admin.
+Other members use these lists to notice a withheld entry."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class HistoryLists(Behaviour):
         self._ask_at: float | None = None
 
     def act(self, schedule: Schedule) -> list[Message]:
-        """Ask the Membership actor for the entries. It answers with `HistoryKnown`."""
+        """Ask the Membership actor for the entries. `update` handles its response."""
         if self._ask_at is None:
             self._ask_at = schedule.now + INTERVAL_SECONDS
         if not schedule.is_due(self._ask_at):
@@ -42,7 +42,7 @@ class HistoryLists(Behaviour):
             self._sign_changed_lists(message.entries)
 
     def _sign_changed_lists(self, entries: Iterable[bytes]) -> None:
-        """`entries` are ids of 8 bytes."""
+        """Shard the 8-byte entry ids over `HISTORY_LISTS` lists, and sign each list that has changed."""
         context = self._context
         parts: defaultdict[int, set[bytes]] = defaultdict(set)
         for entry in entries:

@@ -1,11 +1,11 @@
-"""The tokens of a mesh: making, listing and cancelling them, and ending those that have expired.
+"""Creates, lists and cancels a mesh's invitation tokens, and closes those that have expired.
 
-Every node knows the invitations that were used. An admin's node also knows those that it has made. No node keeps the
-secret of a token.
+A token holds a secret key and an *invitation*, the certificate for that key. Every node knows the invitations that were
+used, and an admin also those that it has issued. No node stores the secret key.
 
-When a token expires, the daemon of its admin signs a list of the nodes that have joined with it, as if the token were
-cancelled. So nobody can join with it later, whatever date a peer writes on its countersignature.
-`retiring_tokens.py` replaces that list when the token's last user is gone.
+When a token expires, its admin signs the list of the nodes that have joined with it, as for a cancellation. So nobody
+can join with it later, even if the admitting peer backdates its countersignature. `retiring_tokens.py` garbage-collects
+that list when the token's last user is gone.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ from smeg.schedule import Schedule
 ID_LENGTH = 12
 """Characters of a token's id."""
 EXPIRY_GRACE = 10
-"""Seconds to wait after the end of a token, until the nodes are known that joined at the last moment."""
+"""Seconds to wait after a token expires, so that nodes which joined at the last moment become known."""
 STARTUP_GRACE = 600.0
 """Seconds after a start in which an admin may not know yet which nodes have joined with its earlier tokens."""
 
@@ -72,7 +72,7 @@ def invite(context: MeshContext, arguments: InviteRequest) -> Change[NewToken]:
 
 @handles(LIST_TOKENS)
 def list_tokens(context: MeshContext, arguments: InMesh) -> Change[Tokens]:
-    """Answer with all known tokens, the oldest first."""
+    """List all known tokens, the oldest first."""
     directory = context.directory
     users, uses, invites = _current_users(directory), directory.uses(), _invites(directory)
     cancelled = _cancelled(directory)
@@ -122,18 +122,18 @@ def cancel_token(context: MeshContext, arguments: CancelTokenRequest) -> Change[
     if key in _cancelled(directory) or TokenSummary.of(_invites(directory)[key]) in directory.retired_tokens():
         context.authority.require_admin()
         return Change(response={**response, "changed": False})
-    return Change(documents=_sign_end(context, key, _needed_users(directory, key)), response=response)
+    return Change(documents=_sign_closing(context, key, _users_to_keep(directory, key)), response=response)
 
 
 class TokenExpiry(Behaviour):
-    """Ends the expired tokens of this admin. Other nodes know a token only after it was used."""
+    """Closes the expired tokens of this admin. Other nodes know a token only after it was used."""
 
     def __init__(self, context: MeshContext) -> None:
         self._context = context
         self._check_at: float | None = None
         self._no_check_before = 0.0
         self._started_wall: int | None = None
-        """When this daemon first learned of the tokens, in seconds since 1970."""
+        """When this daemon first learned of the tokens, in Unix seconds."""
         self._grace_ends_at = 0.0
 
     def update(self, message: Message, now: float) -> None:
@@ -146,56 +146,54 @@ class TokenExpiry(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         if schedule.is_due(self._check_at):
             self._no_check_before = schedule.now + EXPIRY_GRACE
-            self._check_at = self._end_expired(schedule.now) if self._context.authority.is_admin() else None
+            self._check_at = self._close_expired(schedule.now) if self._context.authority.is_admin() else None
         return []
 
-    def _end_expired(self, now: float) -> float | None:
-        """End the tokens whose time is over. Returns when to check again."""
+    def _close_expired(self, now: float) -> float | None:
+        """Close the expired tokens. Returns when to check again."""
         context, directory = self._context, self._context.directory
         if not directory.is_any_other_up():
             # After a restore from a backup, the other members know more than this node. While none of them is up,
             # nobody can join.
             return now + STARTUP_GRACE
         admin, _ = context.authority.admin()
-        ended = {revocation.invite for revocation in directory.documents(Revocation)}
+        closed = {revocation.invite for revocation in directory.documents(Revocation)}
         invites, retired = _invites(directory), directory.retired_tokens()
-        end_times = {
-            key: self._end_time(invitation, now)
+        close_times = {
+            key: self._close_at(invitation, now)
             for key, invitation in invites.items()
             if invitation.issuer == admin.document.hash
-            and key not in ended
+            and key not in closed
             and TokenSummary.of(invitation) not in retired
         }
-        expired = [key for key, end_time in end_times.items() if end_time <= now]
+        expired = [key for key, close_at in close_times.items() if close_at <= now]
         users = directory.users_by_invite() if expired else {}
-        # Dropped users no longer put a further one into quarantine, but such a token is retired soon.
+        # Garbage-collected users no longer count towards an overuse, but their token is retired soon.
         uses = directory.uses() if expired and directory.with_hidden.all_support_retiring else {}
         for key in expired:
             used_by = users.get(key, set())
-            staying = used_by if len(used_by) <= MAX_LIST_ENTRIES else _needed_users(directory, key)
-            # A token without uses left does not have to be ended: another node that used it would be quarantined. One
-            # with more members than a list can hold only expires.
+            staying = used_by if len(used_by) <= MAX_LIST_ENTRIES else _users_to_keep(directory, key)
+            # A used-up token needs no closing: a further user would be quarantined. A token with more users than a list can hold only expires.
             if uses.get(key, len(used_by)) < invites[key].uses and len(staying) <= MAX_LIST_ENTRIES:
-                context.committer.commit(Change(documents=_sign_end(context, key, staying)))
-        return min((end_time for end_time in end_times.values() if end_time > now), default=None)
+                context.committer.commit(Change(documents=_sign_closing(context, key, staying)))
+        return min((close_at for close_at in close_times.values() if close_at > now), default=None)
 
-    def _end_time(self, invitation: InviteCertificate, now: float) -> float:
-        """When to end an invitation, by the monotonic clock."""
-        end_time = now + (invitation.deadline + EXPIRY_GRACE - self._context.wall())
+    def _close_at(self, invitation: InviteCertificate, now: float) -> float:
+        """When to close an invitation, by the monotonic clock."""
+        close_at = now + (invitation.deadline + EXPIRY_GRACE - self._context.wall())
         is_from_earlier_start = self._started_wall is not None and invitation.serial < self._started_wall
-        return max(end_time, self._grace_ends_at) if is_from_earlier_start else end_time
+        return max(close_at, self._grace_ends_at) if is_from_earlier_start else close_at
 
 
-def _needed_users(directory: MemberDirectory, key: bytes) -> set[NodeKey]:
-    """The nodes that have joined with this invitation, and are in the mesh or have admitted a node that is. The
-    credentials of that node depend on theirs."""
+def _users_to_keep(directory: MemberDirectory, key: bytes) -> set[NodeKey]:
+    """The nodes that have joined with this invitation, and are members or in a member's certificate chain."""
     users = {member.key for member in _current_users(directory).get(key, [])}
     credentials = (each for member in directory.all_members().values() for each in member.certified.with_ancestors())
     return users | {each.node for each in credentials if each.invite == key}
 
 
-def _sign_end(context: MeshContext, key: bytes, staying: Collection[NodeKey]) -> tuple[bytes, ...]:
-    """The documents that end the invitation with this hash. Of the nodes that have joined with it, only these stay."""
+def _sign_closing(context: MeshContext, key: bytes, staying: Collection[NodeKey]) -> tuple[bytes, ...]:
+    """Sign the closing of the invitation with this hash. Of its users, only `staying` remain members."""
     admin, seed = context.authority.admin()
     if len(staying) > MAX_LIST_ENTRIES:
         message = (
@@ -222,14 +220,14 @@ def _invites(directory: MemberDirectory) -> dict[bytes, InviteCertificate]:
 
 
 def _cancelled(directory: MemberDirectory) -> set[bytes]:
-    """The hashes of the invitations that were ended before their time."""
+    """The hashes of the invitations that were closed before their expiry."""
     invites = _invites(directory)
     ends = (end for end in directory.documents(Revocation) if end.invite in invites)
     return {end.invite for end in ends if not is_expiry(end, invites[end.invite])}
 
 
 def _is_by_current_admin(directory: MemberDirectory, invitation: InviteCertificate) -> bool:
-    """Whether the root key has signed an invitation, or an admin that still is one."""
+    """Whether the root key or a current admin has signed an invitation."""
     issuer = directory.issuers.get(invitation.issuer)
     if not isinstance(issuer, AdminCertificate):
         return False

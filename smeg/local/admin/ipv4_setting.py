@@ -1,4 +1,4 @@
-"""Signs which IPv4 network a mesh has, and whether all members have an address in it."""
+"""Signs the mesh-wide IPv4 setting: the mesh's IPv4 network, and whether all members get an address in it."""
 
 from __future__ import annotations
 

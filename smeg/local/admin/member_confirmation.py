@@ -1,7 +1,8 @@
-"""An admin's daemon confirms members that it has seen for a while. They stay, whatever others do with their token.
+"""Signs confirmations for established members, which protect them if their invitation token is overused.
 
-If a token turns out to have been used too often, the nodes that were members until then are confirmed immediately. Only
-the latecomers wait in quarantine. Of several admins, the first whose daemon is up signs the confirmations.
+If more nodes join with a token than it allows, its unconfirmed users are quarantined until an admin acts. An admin's
+daemon confirms the members that it has seen for a while. When it notices an overuse, it also confirms the earlier users
+at once, so that only the latecomers stay in quarantine. Of several admins, the longest-serving one that is up signs.
 """
 
 from __future__ import annotations
@@ -47,21 +48,21 @@ class MemberConfirmer(Behaviour):
         nodes, self._just_quarantined = self._just_quarantined, set()
         if schedule.is_due(self._check_at):
             self._check_at = schedule.now + CHECK_INTERVAL
-            nodes |= self._long_standing_members()
+            nodes |= self._poll_established_members()
         if nodes and self._directory.first_admin_up() == self._directory.own and self._context.authority.is_admin():
             self._confirm(nodes)
         return []
 
-    def _long_standing_members(self) -> set[NodeKey]:
-        """The members that have joined by a token, and were there at the last check, too. Empty if this node is no
-        admin."""
+    def _poll_established_members(self) -> set[NodeKey]:
+        """Record the members that have joined by a token, and return those that the last check saw, too. Empty if this
+        node is no admin."""
         members = self._directory.members.values() if self._context.authority.is_admin() else ()
         invited = {member.key for member in members if member.certified.invite is not None}
         before, self._invited_at_last_check = self._invited_at_last_check, invited
         return invited & before
 
     def problems(self) -> list[Problem]:
-        """On an admin: which nodes are in quarantine, and what to do about it."""
+        """On an admin: which nodes are quarantined, and what to do about it."""
         quarantined = self._directory.quarantined
         if not quarantined or self._directory.own not in self._directory.admin_nodes():
             return []
@@ -82,7 +83,7 @@ class MemberConfirmer(Behaviour):
             self._context.committer.commit(Change(documents=self._sign_list(part, nodes_of_part)))
 
     def _sign_list(self, part: int, nodes: set[NodeKey]) -> tuple[bytes, ...]:
-        """The documents of a new list that includes these nodes. Empty if the current list has all of them."""
+        """Sign a new version of one shard (`part`) of the confirmed nodes. Empty if the shard has all `nodes`."""
         admin, seed = self._context.authority.admin()
         current = self._directory.facts.settings.documents.get(confirmation_key(admin.key, part))
         before = current.members if isinstance(current, Confirmation) else frozenset()

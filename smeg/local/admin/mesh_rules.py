@@ -1,7 +1,8 @@
-"""The commands by which an admin signs the rules of a mesh, which are a setting of the mesh.
+"""Handles the commands by which an admin signs the mesh's access rules (ACL), which are a mesh-wide setting.
 
-Rules may be applied on trial. If no admin confirms them in time, every member goes back to the former ones, and
-`setting_copies` signs these again. Every node also reports in an annex which version it enforces.
+Rules can be applied *on trial* (commit-confirmed): unless an admin confirms them in time, every member rolls back to
+the previous rules, and `setting_copies.py` re-signs those. Every node also publishes in an annex which version it
+enforces.
 """
 
 from __future__ import annotations
@@ -47,13 +48,13 @@ class MeshRules(Behaviour):
     @method_handles(RULES_CONFIRM)
     def confirm(self, arguments: InMesh) -> Change[AppliedRules]:
         state = self._merged_state()
-        trial = self._trial(state)
+        trial = self._require_trial(state)
         return self._sign(state, replace(rules_of(trial.setting), until=0), confirms=trial.change)
 
     @method_handles(RULES_UNDO)
     def undo(self, arguments: InMesh) -> Change[AppliedRules]:
         state = self._merged_state()
-        self._trial(state)
+        self._require_trial(state)
         signed = self._signer.sign_copy(state.without_trials())
         return Change(documents=signed.documents, response=_applied(signed.number))
 
@@ -70,27 +71,27 @@ class MeshRules(Behaviour):
         text = arguments["text"]
         names = self._check(text, arguments.get("meshes", {})).signed.names
         based_on = arguments.get("version", read(text).rules.version)
-        rules, begins, overwritten = SignedRules(text, names), None, None
+        rules, trial_begins, overwritten = SignedRules(text, names), None, None
         if trial := arguments.get("trial"):
             if self._directory.facts.settings.are_rules_lost:
                 message = "this node has lost the rules, so there are none to restore after a trial"
                 raise LocalError("bad-argument", message, "apply the rules without --confirm")
-            begins = self._signer.time()
-            rules = replace(rules, until=begins + trial)
+            trial_begins = self._signer.time()
+            rules = replace(rules, until=trial_begins + trial)
         if arguments.get("replace") is not True:
             check_base(state, based_on, self._directory.certificates_of(self._authority.admin()[0]))
             if not rules.equals_but_for_version(rules_of(state.setting)):
                 overwritten = later_version(state, based_on)
-        # By default an old version is accepted, because people edit one file and apply it again and again.
+        # By default an old base version is accepted, because users edit one file and apply it again and again.
         if overwritten is not None and arguments.get("strict"):
             raise LocalError("rules-changed", f"the rules have changed since: the mesh has version {overwritten}", HINT)
-        change = self._sign(state, rules, trial_begins=begins)
+        change = self._sign(state, rules, trial_begins=trial_begins)
         if overwritten is not None and change.response is not None:
             change.response["overwritten"] = overwritten
         return change
 
     def _check(self, text: str, meshes: Mapping[str, str]) -> CheckedRules:
-        """Raises `LocalError` if the rules have mistakes. `meshes` has the names of this node's meshes by id."""
+        """Raises `LocalError` if the rules have errors. `meshes` has the names of this node's meshes by id."""
         directory = self._directory
         entities = known_entities(directory.facts.at(self._wall()))
         former = map(node_id, directory.ever_joined())
@@ -103,7 +104,7 @@ class MeshRules(Behaviour):
     def _merged_state(self) -> MergedState:
         return self._directory.setting(SETTING)
 
-    def _trial(self, state: MergedState) -> ChangeVersion:
+    def _require_trial(self, state: MergedState) -> ChangeVersion:
         """The rules that are on trial. Raises `LocalError` if there are none, or if this node is no admin."""
         self._authority.require_admin()
         self._directory.facts.settings.check_rules_known(self._directory.mesh_name)
@@ -124,11 +125,11 @@ class MeshRules(Behaviour):
         confirms: SettingChange | None = None,
         trial_begins: int | None = None,
     ) -> Change[AppliedRules]:
-        """Rules that the mesh has already are signed again only to settle a conflict, or to replace lost ones."""
-        present = state.setting
-        is_settled = not state.lost and not self._directory.facts.settings.are_rules_lost
-        if rules.equals_but_for_version(rules_of(present)) and is_settled:
-            unchanged = _applied(present.version if present is not None else 0)
+        """Unchanged rules are signed again only to resolve a conflict, or to replace rules that this node has lost."""
+        current = state.setting
+        is_undisputed = not state.lost and not self._directory.facts.settings.are_rules_lost
+        if rules.equals_but_for_version(rules_of(current)) and is_undisputed:
+            unchanged = _applied(current.version if current is not None else 0)
             return Change(response={**unchanged, "already": True, "changed": False})
         signed = self._signer.sign_change(state, lambda number: pack(rules.numbered(number)), confirms, trial_begins)
         response = _applied(signed.number, rules.until)

@@ -1,6 +1,7 @@
-"""Finds the member or the machine to which an admin wants a name to lead, and the DNS servers of a forwarded domain.
+"""Resolves the target that an admin gives for a DNS record, or for the DNS servers of a split DNS domain.
 
-A target may be typed in any form in which smegmesh shows it: as a name, a long name, an id, or an address.
+A target is a member, given by name, FQDN, id or address, or a `Machine`: a host in a subnet that a member shares. A
+*site* is the label that tells overlapping shared subnets apart.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ _SITES_HINT = "`smeg-cli shares` lists the shared subnets and their sites"
 
 
 class TargetFinder:
-    """`zones` are the zones in which the mesh's names may be typed. All methods raise `LocalError`."""
+    """`zones` are the DNS suffixes that are stripped from a target. All methods raise `LocalError`."""
 
     def __init__(self, context: MeshContext, zones: Collection[str], site: str | None) -> None:
         self._context = context
@@ -47,7 +48,7 @@ class TargetFinder:
             raise LocalError("bad-argument", "the second server is the same as the first", "leave it out")
         if self._site and self._site not in self._context.facts.sites.names:
             raise LocalError("bad-argument", f"no subnet is shared at the site {self._site[:63]}", _SITES_HINT)
-        # A machine has its own site.
+        # A `Machine` carries its own site.
         has_member = any(each is not None and not isinstance(each.host, Machine) for each in (first, second))
         return DnsRecord(key, first.host, True, Forwarding(first.port, second, self._site if has_member else ""))
 
@@ -88,7 +89,7 @@ class TargetFinder:
 
 
 def members_denied_access(context: MeshContext, server: DnsServer) -> list[str]:
-    """The names of the members that the rules do not let reach a server by both UDP and TCP."""
+    """The names of the members that the access rules block from a DNS server by UDP or by TCP."""
     directory, host = context.directory, server.host
     rules = rules_of(context.facts.settings.rules.setting)
     address = (

@@ -1,7 +1,7 @@
-"""The documents of an admin that stay valid when it is removed. The removal lists them, and has limited room.
+"""Selects the documents signed by an admin that stay valid when it is removed. The removal lists them by hash.
 
-An admin must not be able to prevent its removal by signing a lot. So the documents are ranked, and if there is no room
-for all of them, the last ones become void.
+That list has a size limit, and an admin must not be able to block its removal by signing many documents. So the
+documents are ranked, and those that do not fit become invalid.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ class _Rank(IntEnum):
     OWN_CERTIFICATE = 0
     """The node that signs the removal needs it."""
     WHOLE_MESH = 1
-    """Admin changes, confirmations, and settings such as the rules."""
+    """Changes of admins, confirmations of members, and settings such as the access rules."""
     REVOCATION = 2
-    """It keeps a known node or a device out, or ends a token that may outlast the admin."""
+    """Evicts a known node or a device, or closes a token that may outlast the admin."""
     CERTIFICATE = 3
     OTHER = 4
     UNUSED_TOKEN = 5
-    """It is about a token without users, which ends with its admin anyway."""
+    """Concerns a token without users, which becomes invalid with its admin anyway."""
 
 
 _RANKS = {
@@ -42,8 +42,8 @@ _RANKS = {
 
 
 def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes], until: float) -> list[bytes]:
-    """The hash prefixes of all documents that are in use, and were signed under these admin certificates no later than
-    `until`. The most needed come first, and of those with one rank the oldest."""
+    """The hash prefixes of all documents in use that were signed under these admin certificates no later than `until`,
+    sorted by rank and then by age."""
     ranked = [
         (_Rank.OWN_CERTIFICATE if key == directory.own else _Rank.CERTIFICATE, each.serial, each.signed_by_admin)
         for key, member in directory.all_members().items()
@@ -52,24 +52,24 @@ def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes],
     ]
     nodes, used = directory.ever_joined(), directory.users_by_invite().keys()
     invites = ((key, each) for key, each in directory.issuers.items() if isinstance(each, InviteCertificate))
-    lasting = used | {key for key, each in invites if each.issuer not in certificates}
+    surviving_invites = used | {key for key, each in invites if each.issuer not in certificates}
     used_tags = set(map(tags.of_invitation, used))
     for document in directory.facts.settings.documents.values():
         made_at = document.made_at if isinstance(document, SettingPart) else document.at
         if document.by in certificates and made_at <= until:
-            ranked.append((_rank(document, nodes, lasting, used_tags), made_at, document.hash))
-    # Of some changes of settings only copies are left.
+            ranked.append((_rank(document, nodes, surviving_invites, used_tags), made_at, document.hash))
+    # Some setting changes survive only as copies that other admins have re-signed.
     for part in directory.documents(SettingPart):
         original = part.causal_context.original if part.causal_context is not None else None
         if original is not None and original.by in certificates and original.at <= until:
-            ranked.append((_rank(part, nodes, lasting, used_tags), original.at, original.hash))
+            ranked.append((_rank(part, nodes, surviving_invites, used_tags), original.at, original.hash))
     return list(dict.fromkeys(digest[:PREFIX_BYTES] for *_, digest in sorted(ranked)))
 
 
 def _rank(
-    document: AdminDocument, nodes: Collection[NodeKey], lasting: Collection[bytes], used_tags: Collection[str]
+    document: AdminDocument, nodes: Collection[NodeKey], surviving_invites: Collection[bytes], used_tags: Collection[str]
 ) -> _Rank:
-    """`nodes` are all known nodes, `lasting` the invitations that may outlast the admin, and `used_tags` the names of
+    """`nodes` are all known nodes, `surviving_invites` the invitations that may outlast the admin, and `used_tags` the names of
     the settings of used invitations."""
     match document:
         case AdminChange() | Confirmation():
@@ -79,7 +79,7 @@ def _rank(
         case SettingPart() if (kind := kind_of_setting(document.setting)) is not None:
             return _RANKS[kind.importance]
         case InviteEnd():
-            return _Rank.REVOCATION if document.invite in lasting else _Rank.UNUSED_TOKEN
+            return _Rank.REVOCATION if document.invite in surviving_invites else _Rank.UNUSED_TOKEN
         case NodeEviction() if document.subject in nodes:
             return _Rank.REVOCATION
     return _Rank.OTHER

@@ -1,6 +1,8 @@
-"""An admin's daemon retires its expired tokens when their last user is gone (`smeg/membership/retired_tokens.py`).
+"""Garbage-collects ("retires") an admin's expired invitation tokens once their last user is gone.
 
-That orphans any user that the admin does not know. So the daemon first has to be in touch with the mesh for a while.
+For each period the admin signs a watermark, `ExpiredTokens`: tokens that expired before it are invalid, except those
+listed as `in_use` (`smeg/membership/retired_tokens.py`). That would lock out any user that the admin does not know, so
+the daemon first has to be well connected to the mesh for a while.
 """
 
 from __future__ import annotations
@@ -23,7 +25,7 @@ from smeg.schedule import Schedule
 CHECK_INTERVAL = 60.0
 """Seconds between two checks, while tokens or their users change."""
 CHECKS_IN_TOUCH = 3
-"""Checks in a row at which the daemon has to be in touch with the mesh before it signs."""
+"""Consecutive checks at which the daemon has to be well connected before it signs."""
 
 
 class TokenRetirement(Behaviour):
@@ -31,9 +33,9 @@ class TokenRetirement(Behaviour):
         self._context = context
         self._directory = context.directory
         self._check_at: float | None = None
-        self._checks_in_touch = 0
+        self._connected_checks = 0
         self._tokens: set[TokenSummary] = set()
-        """This admin's tokens that are not retired yet. The ledger may drop an invitation before that."""
+        """This admin's tokens that are not retired yet. Their invitations may be garbage-collected before that."""
 
     def update(self, message: Message, now: float) -> None:
         if self._check_at is None and isinstance(message, m.AuthorityChanged | m.MembersChanged | m.DateChanged):
@@ -42,16 +44,16 @@ class TokenRetirement(Behaviour):
     def act(self, schedule: Schedule) -> list[Message]:
         if not schedule.is_due(self._check_at):
             return []
-        lists = self._next_lists()
+        lists = self._poll_due_lists()
         self._check_at = schedule.now + CHECK_INTERVAL if lists else None
-        self._checks_in_touch = self._checks_in_touch + 1 if lists and self._is_in_touch() else 0
-        if self._checks_in_touch >= CHECKS_IN_TOUCH:
-            self._checks_in_touch = 0
+        self._connected_checks = self._connected_checks + 1 if lists and self._is_well_connected() else 0
+        if self._connected_checks >= CHECKS_IN_TOUCH:
+            self._connected_checks = 0
             for latest, in_use in lists:
                 self._context.committer.commit(Change(documents=_sign(self._context, latest, in_use)))
         return []
 
-    def _is_in_touch(self) -> bool:
+    def _is_well_connected(self) -> bool:
         """Whether this node would know the users of its tokens. The smaller side of a partition does not: it drops the
         ephemeral members of the other side."""
         directory = self._directory
@@ -61,26 +63,26 @@ class TokenRetirement(Behaviour):
         peers = [key for key in directory.members.rings.peers if not directory.members[key].is_ephemeral]
         return directory.is_any_other_up() and 2 * sum(map(directory.is_up, peers)) >= len(peers)
 
-    def _next_lists(self) -> list[tuple[TokenSummary, set[bytes]]]:
-        """For each period with tokens to retire: the last of these to expire, and the tokens that have to be listed."""
+    def _poll_due_lists(self) -> list[tuple[TokenSummary, set[bytes]]]:
+        """Refresh the tokens. For each period with tokens to retire, return the last to expire and the exceptions."""
         directory = self._directory
         if not directory.with_hidden.all_support_retiring or not self._context.authority.is_admin():
             return []
         retired = directory.retired_tokens()
         self._tokens = {token for token in self._tokens | self._known_tokens() if token not in retired}
         used = {invite[:PREFIX_BYTES] for invite in directory.users_by_invite()}
-        # A whole day lets late users become known, and `DateChanged` says when it is over.
+        # Wait a whole day for late users to become known. `DateChanged` triggers the next check.
         yesterday = (self._context.wall() // DAY - 1) * DAY
-        over: defaultdict[int, set[TokenSummary]] = defaultdict(set)
+        expired: defaultdict[int, set[TokenSummary]] = defaultdict(set)
         for token in self._tokens:
             if token.deadline < yesterday and token.invite not in used:
-                over[token.period].add(token)
+                expired[token.period].add(token)
         lists = []
-        for period, tokens in sorted(over.items()):
+        for period, tokens in sorted(expired.items()):
             latest = max(tokens, key=lambda token: token.deadline)
             previous = retired.list_for(latest)
-            before = _before(latest, previous)
-            in_use = {each.invite for each in self._tokens - tokens if each.period == period and each.deadline < before}
+            watermark = _watermark(latest, previous)
+            in_use = {each.invite for each in self._tokens - tokens if each.period == period and each.deadline < watermark}
             in_use |= previous.in_use & used if previous is not None else set()
             if len(in_use) <= MAX_LIST_ENTRIES:
                 lists.append((latest, in_use))
@@ -106,15 +108,15 @@ def exempt_new_token(context: MeshContext, token: TokenSummary) -> tuple[bytes, 
     return _sign(context, token, {token.invite, *previous.in_use})
 
 
-def _before(latest: TokenSummary, previous: ExpiredTokens | None) -> int:
-    """The time in the next list. It never goes back."""
+def _watermark(latest: TokenSummary, previous: ExpiredTokens | None) -> int:
+    """The watermark for the next list. It never decreases."""
     return max(latest.deadline + 1, previous.before if previous is not None else 0)
 
 
 def _sign(context: MeshContext, latest: TokenSummary, in_use: set[bytes]) -> tuple[bytes, ...]:
     admin, seed = context.authority.admin()
     previous = context.directory.retired_tokens().list_for(latest)
-    before = _before(latest, previous)
-    serial = max(before, previous.serial + 1 if previous is not None else 0)
-    document = seal_expired_tokens(context.mesh, admin.document, seed, serial, before, in_use, context.wall())
+    watermark = _watermark(latest, previous)
+    serial = max(watermark, previous.serial + 1 if previous is not None else 0)
+    document = seal_expired_tokens(context.mesh, admin.document, seed, serial, watermark, in_use, context.wall())
     return admin.document.raw, document.raw

@@ -1,4 +1,4 @@
-"""Finds the changes of settings that have lost against other changes, and the admins that made them."""
+"""Reports the changes of mesh-wide settings that have lost against a concurrent change, and which admins made them."""
 
 from __future__ import annotations
 

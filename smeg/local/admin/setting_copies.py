@@ -1,8 +1,9 @@
-"""An admin's part when the highest version of a setting is not the one that counts.
+"""Re-signs the winning version of a mesh-wide setting when it does not have the highest version number.
 
-Release 3 takes the highest number. So the admin signs a copy of the winner with a higher one: after a trial, after
-changes that did not know of each other, and after changes were undone. The copy also says which of the rivals were
-dated in the future, so that members with different clocks agree. A change that has lost is reported in `status`.
+Current releases merge concurrent versions by version vectors, but release 3 takes the highest number. So an admin signs
+a *copy* of the winner under a higher number: after an unconfirmed trial (commit-confirmed change), after concurrent
+changes, and after a rollback. The copy also records which concurrent changes were dated in the future, so that members
+with different clocks pick the same winner. A change that has lost is reported in `status`.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from smeg.schedule import Schedule
 PAUSE = 1.0
 """Seconds that an admin waits for further documents before it signs a copy, and again after it has signed one."""
 TURN = 3.0
-"""Seconds that an admin waits for each admin before it that is up. So usually only one of them signs."""
+"""Seconds that an admin waits for each longer-serving admin that is up, so that usually only one of them signs."""
 
 
 class SettingCopies(Behaviour):
@@ -35,15 +36,15 @@ class SettingCopies(Behaviour):
         self._context = context
         self._directory = context.directory
         self._signer = context.setting_signer
-        self._examined: tuple[SettingsInForce, tuple[AdminCertificate, ...], int] | None = None
-        """The values from which `_wanted` was computed."""
-        self._wanted: list[Callable[[], SignedVersion]] = []
+        self._inputs: tuple[SettingsInForce, tuple[AdminCertificate, ...], int] | None = None
+        """The inputs from which `_due_signatures` was computed."""
+        self._due_signatures: list[Callable[[], SignedVersion]] = []
         self._due_at: float | None = None
         self._paused_until = 0.0
         self._conflicts: list[Problem] = []
 
     def act(self, schedule: Schedule) -> list[Message]:
-        self._examine(schedule.now)
+        self._recompute(schedule.now)
         committer = self._context.committer
         # A copy of an outdated version would replace the one that is missing.
         lacks_documents = self._directory.is_catching_up or self._directory.facts.settings.loss is not None
@@ -51,19 +52,19 @@ class SettingCopies(Behaviour):
         if is_ready and schedule.is_due(self._due_at):
             self._due_at, self._paused_until = None, schedule.now + PAUSE
             if self._context.authority.is_admin():
-                for sign in self._wanted:
+                for sign in self._due_signatures:
                     committer.commit(Change(documents=sign().documents, retry=True))
         return []
 
     def problems(self) -> Iterable[Problem]:
         return self._conflicts
 
-    def _examine(self, now: float) -> None:
+    def _recompute(self, now: float) -> None:
         directory = self._directory
-        values = directory.facts.settings, directory.admins, len(directory.members)
-        if values == self._examined:
+        inputs = directory.facts.settings, directory.admins, len(directory.members)
+        if inputs == self._inputs:
             return
-        self._examined = values
+        self._inputs = inputs
         all_states = directory.facts.settings.merged_states
         self._signer.forget_replicated(all_states)
         # A setting with one change and nothing else needs no attention. Most are like that.
@@ -72,8 +73,8 @@ class SettingCopies(Behaviour):
         }
         if not merged_states or not self._context.authority.is_admin():
             merged_states = {}
-        self._wanted = [*self._copies(merged_states), *self._merges(merged_states)]
-        if not self._wanted:
+        self._due_signatures = [*self._copies(merged_states), *self._merges(merged_states)]
+        if not self._due_signatures:
             self._due_at = None
         elif self._due_at is None:
             self._due_at = max(self._paused_until, now + self._delay(merged_states))
@@ -82,13 +83,13 @@ class SettingCopies(Behaviour):
     def _copies(self, merged_states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for state in (merged_states[name] for name in LAST_WRITER_WINS if name in merged_states):
             checked = self._checked_times(state)
-            # Admins whose clocks differ must not sign against each other. So only what gets signed may decide.
+            # Decide only by what will be signed, or admins with different clocks would override each other for ever.
             decided = state.with_checked_times(checked)
             if not decided.is_legacy_compatible or checked != state.in_future:
                 yield partial(self._signer.sign_copy, decided)
 
     def _checked_times(self, state: MergedState) -> dict[ChangeId, bool]:
-        """For each rival whose time some admin can judge, whether it is in the future."""
+        """For each concurrent change whose timestamp some admin could check, whether it is in the future."""
         clock, checked = self._directory.facts.settings.clock, dict(state.in_future)
         if clock.is_checked and len(state.concurrent) > 1:
             for id_ in (each.change.id for each in state.concurrent):
@@ -101,9 +102,9 @@ class SettingCopies(Behaviour):
                 yield partial(self._signer.sign_merge, state, value)
 
     def _delay(self, merged_states: Mapping[str, MergedState]) -> float:
-        """The admin that began a trial ends it at once."""
+        """Seconds to wait before signing. The admin that began a trial rolls it back at once."""
         own = self._context.authority.admin()[0].document.hash
-        if any(each.settings[0].by == own and summary(each.settings[0]).until for each in merged_states.values()):
+        if any(each.settings[0].by == own and summary(each.settings[0]).until for each in merged_states.inputs()):
             return 0.0
         up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]
         return PAUSE + TURN * (up.index(self._directory.own) if self._directory.own in up else len(up))

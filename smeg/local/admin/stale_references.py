@@ -1,6 +1,6 @@
-"""Finds the access rules, tags and DNS records that refer to members which an admin removes.
+"""Warns about access rules, tags and DNS records that refer to members which an admin removes.
 
-They are bound to keys, not to names. So they do not pass to a rebuilt machine that has joined under the same name.
+These references are bound to keys, not names, so they do not carry over to a rebuilt machine with the same name.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from smeg.rules.rebinding import command_to_rebind, stale_names
 from smeg.rules.signed_rules import rules_of
 
 MAX_WARNINGS = 20
-"""The most warnings about rules, tags and DNS records that one `forget` or `evict` gives."""
+"""For one `forget` or `evict`."""
 
 
 def stale_reference_warnings(directory: MemberDirectory, removed: Sequence[Member], wall: int) -> list[ProblemRow]:
@@ -42,7 +42,7 @@ class _Removal:
         self._staying = {each.record.name: each for key, each in directory.members.items() if key not in self._removed}
 
     def rules(self, facts: MeshFacts) -> Iterator[Problem]:
-        """Also lists names that were stale before, because applying the rules again binds these, too."""
+        """Also lists names that were stale before, because reapplying the rules rebinds those, too."""
         signed = rules_of(self._settings.rules.setting)
         if not signed.names:
             return

@@ -1,5 +1,4 @@
-"""How a short code is exchanged for a token: SPAKE2, a password-authenticated key exchange (RFC 9382), then the
-encrypted token.
+"""Exchanges a short code for an invitation token by SPAKE2, a password-authenticated key exchange (RFC 9382).
 
 Both sides prove that they know the words without sending them. An eavesdropper learns nothing. An attacker who guesses
 the words, or sits in the middle, has one guess per exchange. The joiner proves its knowledge first, so a stranger who

@@ -1,7 +1,7 @@
-"""Short codes like `7-amber-fox@203.0.113.7`: how they are written, and which ones are valid.
+"""Formats and parses short invitation codes like `7-amber-fox@203.0.113.7`, and tracks which ones are valid.
 
 A code stands for a token, which is too long to type. The number says which code is meant and is no secret. The words
-are the password: there are 65,536 combinations, and a code is void after three attempts, right or wrong. The address is
+are the password: there are 65,536 combinations, and a code is invalid after three attempts, right or wrong. The address is
 that of the machine that gives out the token. A machine behind a router has two, separated by a comma: the router's
 address, and its own address for machines behind the same router.
 
@@ -33,7 +33,7 @@ MAX_CODES = 64
 MAX_NUMBER = 999
 _CODE = re.compile(r"(?P<number>[0-9]{1,3})[-\s]+(?P<first>[a-z]+)[-\s]+(?P<second>[a-z]+)@(?P<addresses>\S+)")
 _LOOKS_LIKE_CODE = re.compile(r"[0-9]{1,3}([-\s]+[a-z]+)+\s*(@.*)?", re.DOTALL)
-_AROUND = " \t\r\n\"'`<>(),;."
+_SURROUNDING = " \t\r\n\"'`<>(),;."
 """Characters that may surround a code in a message, or follow it at the end of a sentence."""
 _HINT = "type it as `smeg-cli invite --code` printed it, such as 7-amber-fox@203.0.113.7"
 
@@ -59,29 +59,29 @@ class Code:
 
 def is_code(text: str) -> bool:
     """Whether this text is meant as a code, not as the name of a file."""
-    return _LOOKS_LIKE_CODE.fullmatch(_bare(text)) is not None
+    return _LOOKS_LIKE_CODE.fullmatch(_normalise(text)) is not None
 
 
 def parse_code(text: str) -> Code:
     """The code in `text`. Raises `LocalError` (`code-unreadable`), also if a word is not in the lists."""
-    found = _CODE.fullmatch(re.sub(r"\s*([@,])\s*", r"\1", _bare(text)))
+    found = _CODE.fullmatch(re.sub(r"\s*([@,])\s*", r"\1", _normalise(text)))
     if found is None:
         wrong = "is not a code" if "@" in text else "lacks the address of the machine that created the code"
         raise LocalError("code-unreadable", f"{text.strip()!r} {wrong}", _HINT)
     for word, words in ((found["first"], FIRST), (found["second"], SECOND)):
         if word not in words:
             near = get_close_matches(word, words, 1)
-            meant = f" (did you mean {near[0]}?)" if near else ""
-            raise LocalError("code-unreadable", f"{word!r} is not a word of a code{meant}", _HINT)
+            suggestion = f" (did you mean {near[0]}?)" if near else ""
+            raise LocalError("code-unreadable", f"{word!r} is not a word of a code{suggestion}", _HINT)
     endpoint, *inner = map(_parse_address, found["addresses"].split(","))
     if len(inner) > 1:
         raise LocalError("code-unreadable", f"{text.strip()!r} names more than two addresses", _HINT)
     return Code(int(found["number"]), f"{found['first']}-{found['second']}", endpoint, *inner)
 
 
-def _bare(text: str) -> str:
-    """The code as it was meant, without what surrounds it in the typed or pasted text."""
-    return normalise_pasted(text).strip(_AROUND).lower()
+def _normalise(text: str) -> str:
+    """The text without quotes, punctuation and other artefacts of pasting, in lower case."""
+    return normalise_pasted(text).strip(_SURROUNDING).lower()
 
 
 def _parse_address(text: str) -> Endpoint:
@@ -115,7 +115,7 @@ class ActiveCodes:
         self._recent_numbers: deque[int] = deque(maxlen=MAX_NUMBER - MAX_CODES)
 
     def add(self, token: bytes, expires_at: float) -> tuple[int, str]:
-        """Make a code for a token. Returns its number and its words. Raises `LocalError` (`too-many-codes`)."""
+        """Create a code for a token. Returns its number and its words. Raises `LocalError` (`too-many-codes`)."""
         if len(self._codes) >= MAX_CODES:
             raise LocalError(
                 "too-many-codes", f"there are already {MAX_CODES} valid codes", "wait until some have expired"
@@ -131,7 +131,7 @@ class ActiveCodes:
         return number, words
 
     def attempt(self, number: int, now: float) -> ActiveCode | None:
-        """Count an attempt to get the token of this code. None if the code is not valid."""
+        """Use up one attempt of this code, and return the code. None if it is not valid."""
         code = self._codes.get(number)
         if code is None or now >= code.expires_at:
             return None

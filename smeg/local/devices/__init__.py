@@ -1,5 +1,5 @@
-"""This node as the peer of devices, which use a mesh without a daemon.
+"""Manages the devices that connect to this peer: plain WireGuard clients, such as phones, that run no daemon.
 
-`smeg-cli device add phone` is carried out by `device_commands.py`. `device_identity.py` gives the phone its IPv4
-address and its tags, and `served_devices.py` tells the interface to offer the phone a tunnel.
+`device_commands.py` handles `smeg-cli device add phone`. `device_identity.py` gives the phone its IPv4 address and its
+tags, and `served_devices.py` has it added to the WireGuard interface.
 """

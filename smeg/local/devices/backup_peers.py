@@ -1,4 +1,4 @@
-"""The spare peer of a device: whether a peer may be named as one, and for which devices this node is one."""
+"""Validates the backup peer (`--spare`) and the key of a new device, and lists the devices that a peer backs up."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ from smeg.model.membership.members import Members
 from smeg.replacing import replace
 
 MAX_BACKUP_DEVICES = 64
-"""Devices for which one peer is the spare."""
+"""Devices for which one peer can be the backup."""
 
 
 def devices_backed_by(
     spare: NodeKey, members: Members, devices: Iterable[tuple[NodeKey, StaticClient]]
 ) -> list[StaticClient]:
-    """The devices that have this spare. It takes the first `MAX_BACKUP_DEVICES` of them. Their peers take turns in this
-    list, so that none can crowd out the others."""
+    """The devices with this backup peer, which serves only the first `MAX_BACKUP_DEVICES`. The list is round-robin by
+    primary peer, so that no peer can crowd out the others."""
     counts = Counter[NodeKey | None]()
     ranked = []
     for _, client in devices:
@@ -41,7 +41,7 @@ def devices_backed_by(
 def with_backup_peer(
     context: MeshContext, details: DeviceDetails, name: str | None, renewed: StaticClient | None = None
 ) -> DeviceDetails:
-    """The details of a new device, with the peer of this name as its spare. Raises `LocalError`."""
+    """The details of a new device, with the peer of this name as its backup peer. Raises `LocalError`."""
     if not name:
         return details
     spare = find_backup_peer(context, name, renewed)
@@ -49,7 +49,7 @@ def with_backup_peer(
 
 
 def find_backup_peer(context: MeshContext, name: str, renewed: StaticClient | None) -> Member:
-    """The peer of this name, if it can take a device. A `renewed` device frees its own place. Raises `LocalError`."""
+    """The peer of this name, if it can back up one more device, not counting `renewed`. Raises `LocalError`."""
     directory = context.directory
     spare = member_at(context, name) or find_member(directory, name)
     devices = [
@@ -72,8 +72,8 @@ def find_backup_peer(context: MeshContext, name: str, renewed: StaticClient | No
 
 
 def with_proof(context: MeshContext, details: DeviceDetails, text: str | None) -> DeviceDetails:
-    """The details of a new device, with the proof that it belongs to this node. Raises `LocalError`, also if a peer has
-    the key already."""
+    """The details of a new device, with the key holder's proof that the device belongs to this node. Raises
+    `LocalError`, also if another peer already has a device with this key."""
     directory = context.directory
     others = context.facts.listings.get(details.wireguard, ())
     for peer, client in others:

@@ -1,7 +1,7 @@
-"""Static clients, which are devices without a daemon: adding, changing and removing them.
+"""Handles the commands that add, renew, disable and remove this peer's devices (`StaticClient`).
 
-The list of this node's static clients is saved first. Then it is published in an annex, and the node's own interface
-gets tunnels to them.
+The list of devices is saved first. Then it is published in an annex, and the devices are added to this node's WireGuard
+interface. A device without `details` comes from the older command `export --static`.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ class DeviceCommands:
         """The labels of the annexes that `announce` has set."""
 
     def announce(self) -> list[Message]:
-        """Publish the static clients that are on disk, and ask for tunnels to them."""
+        """Publish the saved devices, and request tunnels for them."""
         clients = self._committer.stored.statics
         wanted = bodies(clients)
         for label in sorted(self._labels | wanted.keys()):
@@ -83,9 +83,9 @@ class DeviceCommands:
     @method_handles(ADD_STATIC)
     def add(self, arguments: AddStaticRequest) -> Change[AddedDevice]:
         publisher, wall = self._context.publisher, self._context.wall()
-        # A member may stay after its certificate has ended.
+        # A member may stay after its certificate has expired.
         until = publisher.certified.expires if publisher.certified.expires > wall else wall + TERM
-        return self._added(self._with_client(arguments, min(wall + (arguments.get("expires") or LIFETIME), until)))
+        return self._add_change(self._with_client(arguments, min(wall + (arguments.get("expires") or LIFETIME), until)))
 
     @method_handles(ADD_DEVICE)
     def add_device(self, arguments: AddDeviceRequest) -> Change[AddedDevice]:
@@ -93,7 +93,7 @@ class DeviceCommands:
         *others, added = self._with_client(arguments, self._context.wall() + lifetime if lifetime else NEVER)
         added = replace(added, details=with_address(self._context, self._details(added, arguments)))
         documents, _ = change_tags(self._context, self._context.directory.own, added, arguments.get("tags", ()))
-        return self._added((*others, added), documents)
+        return self._add_change((*others, added), documents)
 
     @method_handles(PREPARE_DEVICE)
     def prepare(self, arguments: PrepareDeviceRequest) -> Change[PreparedDevice]:
@@ -108,19 +108,21 @@ class DeviceCommands:
         if arguments.get("replaces") not in (None, wireguard_text(old.wireguard)):
             message = f"nothing was changed: {old.name} has got a new file meanwhile"
             raise LocalError("device-changed", message, "to revoke that file too, run this again")
-        expires = context.wall() + lifetime if lifetime else NEVER if arguments.get("never_expires") else old.expires
+        default_expiry = NEVER if arguments.get("never_expires") else old.expires
+        expires = context.wall() + lifetime if lifetime else default_expiry
         others = without_client(self._committer.stored.statics, old.name)
-        *kept, new = self._checked(with_client(others, old.name, arguments["wireguard"], context.wall(), expires))
+        *kept, new = clients = with_client(others, old.name, arguments["wireguard"], context.wall(), expires)
+        self._check_can_publish(clients)
         if new.wireguard == old.wireguard:
             raise LocalError("key-taken", f"{old.name} has this key now, and it needs a new key", "make another key")
         new = replace(new, details=inherit_details(context, self._details(new, arguments, old), old))
         documents = carry_over(context, old, new, arguments.get("tags", ()))
-        return self._added((*kept, new), documents)
+        return self._add_change((*kept, new), documents)
 
     def _details(
         self, client: StaticClient, arguments: AddDeviceRequest, renewed: StaticClient | None = None
     ) -> DeviceDetails:
-        """The details that follow from the arguments. They have no IPv4 address yet. Raises `LocalError`."""
+        """The details that follow from the arguments, without an IPv4 address. Raises `LocalError`."""
         typed = normalize("NFC", arguments["name"]).strip()
         typed_name = typed if typed != client.name and typed.isprintable() else ""
         details = DeviceDetails(client.wireguard, exit=arguments.get("exit", False), typed_name=typed_name)
@@ -129,16 +131,17 @@ class DeviceCommands:
         return with_config_file(self._context, details, arguments)
 
     def _with_client(self, arguments: AddStaticRequest | AddDeviceRequest, expires: int) -> tuple[StaticClient, ...]:
-        """The static clients of this node with one more, which comes last. Raises `LocalError`."""
+        """This node's devices, with the new one appended. Raises `LocalError`."""
         self._check_is_peer()
         name, wall = label_or_text(arguments["name"]), self._context.wall()
         directory = self._context.directory
         directory.facts.settings.given_names.check_is_free(name, directory.mesh_name)
         clients = with_client(self._committer.stored.statics, name, arguments["wireguard"], wall, expires)
-        return self._checked(clients)
+        self._check_can_publish(clients)
+        return clients
 
-    def _checked(self, clients: tuple[StaticClient, ...]) -> tuple[StaticClient, ...]:
-        """Raises `LocalError` unless the last of these static clients, which is new, can be published."""
+    def _check_can_publish(self, clients: tuple[StaticClient, ...]) -> None:
+        """Raise `LocalError` unless the last of these devices, which is new, can be published."""
         if self._committer.stored.planned is not None:
             message = "this node is replacing its WireGuard key, so the file of the device would name the old key"
             raise LocalError("key-changing", message, "try again when an admin's daemon has signed the new key")
@@ -148,9 +151,8 @@ class DeviceCommands:
             message = f"this peer already has {len(clients) - 1} devices, and no room for another"
             hint = "remove one with `smeg-cli device remove`, or use another peer"
             raise LocalError("too-many-static", message, hint)
-        return clients
 
-    def _added(self, clients: tuple[StaticClient, ...], documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
+    def _add_change(self, clients: tuple[StaticClient, ...], documents: tuple[bytes, ...] = ()) -> Change[AddedDevice]:
         mesh, publisher, added = self._context.mesh, self._context.publisher, clients[-1]
         response: AddedDevice = {
             "name": added.name,
@@ -164,7 +166,7 @@ class DeviceCommands:
         }
         if (spare := spare_of(added, self._context.directory.members)) is not None:
             response["spare"] = describe_backup_peer(self._context.directory.members[spare])
-        return replace(self._change_to(clients, response), documents=documents)
+        return replace(self._list_change(clients, response), documents=documents)
 
     @method_handles(DELETE_STATIC)
     def delete(self, arguments: DeleteDeviceRequest) -> Change[DeletedDevice]:
@@ -174,15 +176,15 @@ class DeviceCommands:
         keys = [wireguard_text(each.wireguard) for each in before if each.name == name]
         if arguments.get("wireguard") not in (None, *keys):
             raise LocalError("device-changed", f"{name} has another key", "see `smeg-cli device list`")
-        return self._change_to(clients, DeletedDevice(name=arguments["name"], changed=True))
+        return self._list_change(clients, DeletedDevice(name=arguments["name"], changed=True))
 
     @method_handles(DISABLE_DEVICE)
     def disable(self, arguments: DeviceArguments) -> Change[SwitchedDevice]:
-        return self._set_disabled(self._own_device(arguments["name"]), True)
+        return self._set_disabled(self._own_device(arguments["name"]), disabled=True)
 
     @method_handles(ENABLE_DEVICE)
     def enable(self, arguments: DeviceArguments) -> Change[SwitchedDevice]:
-        return self._set_disabled(self._own_device(arguments["name"]), False)
+        return self._set_disabled(self._own_device(arguments["name"]), disabled=False)
 
     def _set_disabled(self, client: StaticClient, disabled: bool) -> Change[SwitchedDevice]:
         if client.details is None:
@@ -191,7 +193,7 @@ class DeviceCommands:
         after = replace(client, details=client.details.with_disabled(disabled))
         spare = self._context.directory.members.get(NodeKey(client.details.spare))
         response = SwitchedDevice(name=client.name, spare=spare.record.name if spare else None, changed=after != client)
-        return self._change_to(
+        return self._list_change(
             tuple(after if each is client else each for each in self._committer.stored.statics), response
         )
 
@@ -199,8 +201,8 @@ class DeviceCommands:
         """The valid device of this node that is called NAME or NAME.PEER. Raises `LocalError`."""
         context, name = self._context, ".".join(map(label_or_text, text.split(".")))
         for client in still_valid(self._committer.stored.statics, context.wall()):
-            is_meant = name in (client.name, f"{client.name}.{context.publisher.record.name}")
-            if is_meant and client.wireguard not in context.facts.evicted_devices:
+            is_match = name in (client.name, f"{client.name}.{context.publisher.record.name}")
+            if is_match and client.wireguard not in context.facts.evicted_devices:
                 return client
         owners = (client.first_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
         peers = sorted(context.directory.members[key].record.name for key in owners if key != context.directory.own)
@@ -217,6 +219,6 @@ class DeviceCommands:
                 hint = f"run `smeg-cli device add {self._context.directory.mesh_name} {new_device}` on {peer}"
             raise LocalError("static-needs-peer", "this node is a client, so devices cannot connect to it", hint)
 
-    def _change_to(self, clients: tuple[StaticClient, ...], response: R) -> Change[R]:
+    def _list_change(self, clients: tuple[StaticClient, ...], response: R) -> Change[R]:
         files = replace(self._committer.stored, statics=clients)
         return Change(files=files, response=response, on_saved=lambda now: self.announce())

@@ -1,7 +1,7 @@
-"""Makes the end of a device last, whatever a clock shows later.
+"""Makes the expiry or eviction of a device permanent, so that setting a clock back cannot revive the device.
 
-The first peer of an evicted or expired device removes the device from its files. A spare cannot change the list of the
-first peer, which may be off. So the spare saves which of the listed devices it has seen expire.
+The peer that added the device deletes it from its saved state. A backup peer (`spare`) cannot change that peer's list,
+and that peer may be offline. So the backup peer saves which of the listed devices it has seen expire.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ MAX_REMEMBERED = 1024
 
 
 def expired_here(context: MeshContext, clients: Iterable[StaticClient]) -> set[bytes]:
-    """The keys of those `clients` that this node has seen expire as their spare."""
+    """The keys of those `clients` that this node, as their backup peer, has seen expire."""
     remembered = set(context.committer.stored.expired_devices)
     return {client.wireguard for client in clients if (client.expires, client.wireguard) in remembered}
 
 
 class DeviceExpiry(Behaviour):
-    """`announce` publishes the devices in this node's files, and asks for their tunnels."""
+    """`announce` publishes this node's saved devices, and updates their tunnels."""
 
     def __init__(self, context: MeshContext, announce: Callable[[], list[Message]]) -> None:
         self._context = context
@@ -39,7 +39,7 @@ class DeviceExpiry(Behaviour):
         self._annexes = context.directory.facts.annexes
 
     def update(self, message: Message, now: float) -> None:
-        # Facts that differ only in their time cause no check. They may follow a jump of the clock, and it takes some
+        # An update in which only the time has changed causes no check. The clock may have jumped, and it takes some
         # seconds until other members have shown whether the clock is right.
         annexes = self._context.directory.facts.annexes
         if isinstance(message, m.MembersChanged | m.AuthorityChanged) or annexes is not self._annexes:
@@ -49,7 +49,7 @@ class DeviceExpiry(Behaviour):
         context, stored = self._context, self._context.committer.stored
         if context.committer.is_writing_files or not schedule.is_due(self._check_at):
             return []
-        # A clock that is known to be ahead of the other members' clocks ends no device for good.
+        # A clock that is known to be ahead of the other members' clocks must not expire a device permanently.
         wall = min(context.wall(), context.setting_signer.time())
         evicted = context.facts.evicted_devices
         own = tuple(each for each in stored.statics if each.expires > wall and each.wireguard not in evicted)
@@ -63,5 +63,5 @@ class DeviceExpiry(Behaviour):
         if (own, remembered) == (stored.statics, stored.expired_devices):
             return []
         context.committer.commit(Change(files=replace(stored, statics=own, expired_devices=remembered), retry=True))
-        # The tunnels end at once, even if the disk is full.
+        # Remove the tunnels at once, even if the disk is full.
         return self._announce()

@@ -1,4 +1,7 @@
-"""Tells the command line what it needs to plan the files of a device, and records what went into them."""
+"""Gives the CLI the data for a device's WireGuard config files, and records what the CLI has put into them.
+
+A device has one file for its own peer, and a second one if it has a backup peer (`spare`).
+"""
 
 from __future__ import annotations
 
@@ -20,26 +23,26 @@ from smeg.replacing import replace
 
 
 def prepare_config(
-    context: MeshContext, arguments: PrepareDeviceRequest, present: StaticClient | None
+    context: MeshContext, arguments: PrepareDeviceRequest, renewed: StaticClient | None
 ) -> PreparedDevice:
-    """`present` is the device that is to be renewed. Raises `LocalError`."""
-    name = present.name if present is not None else label_or_text(arguments.get("name", ""))
-    details = (present.details if present is not None else None) or DeviceDetails(b"")
+    """`renewed` is the existing device, if it is getting a new key. Raises `LocalError`."""
+    name = renewed.name if renewed is not None else label_or_text(arguments.get("name", ""))
+    details = (renewed.details if renewed is not None else None) or DeviceDetails(b"")
     response: PreparedDevice = {
         "name": name,
         "endpoint": best_endpoint(context.publisher.record.wireguard),
         "spare_id": "",
-        "options": (present.file_options if present is not None else FileOptions()).fields(),
+        "options": (renewed.file_options if renewed is not None else FileOptions()).fields(),
         "exit": details.exit,
-        "namesakes": _namesakes(context, name),
+        "namesakes": _others_with_name(context, name),
         "warnings": [f"{name} stays disabled until you run `smeg-cli device enable {name}`"]
         if details.disabled
         else [],
     }
     if peer := better_peer(context.directory, context.publisher.record):
         response["better_peer"] = peer
-    if present is not None:
-        response["wireguard"] = wireguard_text(present.wireguard)
+    if renewed is not None:
+        response["wireguard"] = wireguard_text(renewed.wireguard)
     spare_name = arguments.get("spare")
     if spare_name is None and details.spare:
         if details.spare in context.directory.members:
@@ -47,12 +50,12 @@ def prepare_config(
         else:
             response["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
     if spare_name:
-        spare = find_backup_peer(context, spare_name, present)
+        spare = find_backup_peer(context, spare_name, renewed)
         response["spare"], response["spare_id"] = describe_backup_peer(spare), node_id(spare.key)
     return response
 
 
-def _namesakes(context: MeshContext, name: str) -> list[str]:
+def _others_with_name(context: MeshContext, name: str) -> list[str]:
     members, own = context.directory.members, context.directory.own
     peers = (client.first_peer or peer for peer, client in context.facts.devices.values() if client.name == name)
     return [
@@ -62,20 +65,21 @@ def _namesakes(context: MeshContext, name: str) -> list[str]:
 
 
 def with_config_file(context: MeshContext, details: DeviceDetails, arguments: AddDeviceRequest) -> DeviceDetails:
-    """The details of a new device, whose spare peer is chosen, with the facts of its files. Raises `LocalError`."""
+    """Add the contents of the config files to a new device's details. Call it after the backup peer is set. Raises
+    `LocalError`."""
     if "domain" not in arguments:
         return details
-    facts: dict[str, object] = {
+    fields: dict[str, object] = {
         "domain": arguments["domain"],
         "networks": () if details.exit else arguments.get("networks", ()),
         "endpoint": arguments.get("endpoint") or best_endpoint(context.publisher.record.wireguard),
         "endpoint_addresses": arguments.get("endpoint_addresses", ()),
     }
     if "options" in arguments:
-        facts["options"] = {option: value for option, value in arguments["options"].items() if value}
+        fields["options"] = {option: value for option, value in arguments["options"].items() if value}
     if spare := context.directory.members.get(NodeKey(details.spare)):
-        facts |= {"spare_endpoint": best_endpoint(spare.record.wireguard), "spare_address": str(spare.address)}
+        fields |= {"spare_endpoint": best_endpoint(spare.record.wireguard), "spare_address": str(spare.address)}
     try:
-        return replace(details, file=msgspec.convert(facts, FileInputs))
+        return replace(details, file=msgspec.convert(fields, FileInputs))
     except msgspec.ValidationError as error:
         raise LocalError("bad-argument", f"cannot add the device: {error}", "use `smeg-cli device add`") from None

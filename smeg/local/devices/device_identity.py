@@ -1,4 +1,4 @@
-"""Gives a new device its IPv4 address, and signs the tags of devices."""
+"""Assigns a new device its IPv4 address, and signs the tags by which access rules select devices."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def with_address(context: MeshContext, details: DeviceDetails) -> DeviceDetails:
 def grant_to_device(
     context: MeshContext, peer: NodeKey, client: StaticClient, arguments: GrantRequest
 ) -> Change[NodePermissions]:
-    """`grant` and `revoke` for a device that `peer` has added. Raises `LocalError`."""
+    """Handle `grant` or `revoke` for a device that `peer` has added. Raises `LocalError`."""
     if arguments.get("prefixes") or arguments.get("exit") or arguments.get("role"):
         raise LocalError("bad-argument", f"{client.name} is a device, so it can only have tags", "give only --tag")
     documents, all_tags = change_tags(context, peer, client, arguments.get("tags", ()), arguments.get("revoke") is True)
@@ -44,12 +44,12 @@ def grant_to_device(
 
 
 def change_tags(
-    context: MeshContext, peer: NodeKey, client: StaticClient, named: Iterable[str], revoke: bool = False
+    context: MeshContext, peer: NodeKey, client: StaticClient, requested: Iterable[str], revoke: bool = False
 ) -> tuple[tuple[bytes, ...], list[str]]:
-    """The documents that give tags to a device or take them away, and all tags that it has then. `peer` has added the
-    device. Raises `LocalError`, also if this node is no admin and something changes."""
+    """Sign the change of the tags of a device that `peer` has added. Returns the documents and the resulting tags.
+    Raises `LocalError`, also if this node is no admin and something changes."""
     state = context.directory.setting(tags.of_device(peer, client))
-    before, checked = tags.merged_device_tags(client, state), tags.checked(named)
+    before, checked = tags.merged_device_tags(client, state), tags.checked(requested)
     after = tags.changed(before.tags, checked, revoke)
     if not checked or (after == before.tags and not before.overruled):
         return (), sorted(after)

@@ -1,7 +1,7 @@
-"""Carries the IPv4 address, the tags and the rules of a device over to its new key.
+"""Carries a device's IPv4 address, tags and access rules over to its new key, for `smeg-cli device renew`.
 
-Admins sign tags and rules for the key of a device, so that no peer can pass them on to another device. So only an admin
-can renew a device that has tags, or that the rules name.
+Admins sign tags and rules for a device's key, so that no peer can transfer them to another device. Therefore only an
+admin can renew a device that has tags, or that the rules name.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ from smeg.rules.signed_rules import SignedRules, pack, rules_of
 
 
 def inherit_details(context: MeshContext, details: DeviceDetails, old: StaticClient) -> DeviceDetails:
-    """The details for the new key, with what lasts from the old one. An IPv4 address that no longer counts is replaced.
-    Raises `LocalError`."""
+    """The details for the new key, with those that carry over from the old one. An IPv4 address that has been lost to a
+    conflict is replaced. Raises `LocalError`."""
     if old.details is None:
         return with_address(context, details)
     details = replace(details, typed_name=old.details.typed_name).with_disabled(old.details.disabled)
@@ -63,21 +63,22 @@ def carry_over(
 
 
 def _rules_with_new_key(context: MeshContext, old: StaticClient, new: StaticClient) -> SignedRules | None:
-    """None if the rules do not name the device. Raises `LocalError` if a person has to change the rules first."""
+    """None if the rules do not name the device. Raises `LocalError` if a user has to change the rules first, or if they
+    are on trial (applied but not confirmed yet)."""
     state = context.directory.setting(SETTING)
-    present, after_trial = rules_of(state.setting), rules_of(state.without_trials().setting)
+    current, after_rollback = rules_of(state.setting), rules_of(state.without_trials().setting)
     address = overlay_address(context.mesh, old.wireguard)
-    if any(IPv6Network(address) in rules.networks() for rules in (present, after_trial)):
+    if any(IPv6Network(address) in rules.networks() for rules in (current, after_rollback)):
         message = f"nothing was changed: the rules name the address {address}, which changes with the key"
         raise LocalError("bad-rules", message, f"write {old.name} instead, with `smeg-cli rules edit`")
     old_id, new_id = wireguard_text(old.wireguard), wireguard_text(new.wireguard)
-    if not any(old_id in ids for rules in (present, after_trial) for ids in rules.names.values()):
+    if not any(old_id in ids for rules in (current, after_rollback) for ids in rules.names.values()):
         return None
-    if present.until:
+    if current.until:
         message = f"nothing was changed: the rules have to be signed again for {old.name}, but they are on trial"
         raise LocalError("rules-on-trial", message, "run `smeg-cli rules confirm` or `smeg-cli rules undo` first")
     if state.lost:
         message = f"nothing was changed: the rules name {old.name}, and two admins have changed them at the same time"
         raise LocalError("bad-rules", message, "resolve that conflict first: see `smeg-cli status`")
-    names = {name: tuple(new_id if each == old_id else each for each in ids) for name, ids in present.names.items()}
-    return replace(present, names=names)
+    names = {name: tuple(new_id if each == old_id else each for each in ids) for name, ids in current.names.items()}
+    return replace(current, names=names)

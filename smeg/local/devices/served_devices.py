@@ -1,8 +1,9 @@
-"""The devices to which this node offers a tunnel: its own, and those for which it is the spare.
+"""Decides which devices this node has tunnels for: its own, and those for which it is the backup peer (`spare`).
 
-The node takes its turn when a device connects that the other peer serves, and publishes when each device was connected
-(`smeg/model/devices/sightings.py`). The annex is also its memory across a restart. It changes when a device comes or
-goes, and otherwise once an hour.
+Of a device's two peers, the one with the higher epoch number (`turn`) is active. When the device connects to the
+standby peer, that peer takes over by raising its epoch. Epochs and handshake times (`Sighting`) are published in an
+annex, which also preserves them across a restart. It changes when a device connects or disconnects, and otherwise
+hourly.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ REFRESH_SECONDS = 3600
 """The published time of a connected device is at most about this old."""
 TURN_INTERVAL_SECONDS = 10.0
 TURNS_AT_ONCE = 10
-"""A node takes so many turns for one device without delay, and then one in each interval."""
+"""A token bucket limits the takeovers of one device: this many at once, then one in each interval."""
 
 
 class ServedDevices(Behaviour):
@@ -41,101 +42,102 @@ class ServedDevices(Behaviour):
         self._seen = m.DevicesSeen(context.mesh, {}, {})
         self._sightings: Mapping[bytes, Sighting] = {}
         """The contents of the annex, which may not be published yet."""
-        self._turns = TokenBuckets(1 / TURN_INTERVAL_SECONDS, TURNS_AT_ONCE, None, MAX_STATIC + MAX_BACKUP_DEVICES)
+        self._takeover_limits = TokenBuckets(1 / TURN_INTERVAL_SECONDS, TURNS_AT_ONCE, None, MAX_STATIC + MAX_BACKUP_DEVICES)
         self._is_outdated = False
-        self._review_at: float | None = None
+        self._update_at: float | None = None
         self._problems: list[Problem] = []
 
     def update(self, message: Message, now: float) -> None:
         if isinstance(message, m.FactsChanged):
             self._is_outdated = True
         elif isinstance(message, m.DevicesSeen):
-            self._seen, self._review_at = message, now
+            self._seen, self._update_at = message, now
 
     def serve(self, own: tuple[StaticClient, ...]) -> m.DevicesServed:
-        """`own` are the static clients of this node that are on disk."""
+        """Recompute the served devices. `own` are this node's saved devices."""
         context, directory = self._context, self._directory
         self._own, self._is_outdated = own, False
         devices = context.facts.devices.values()
         own_keys = {client.wireguard for client in own}
-        left_out = own_keys | expired_here(context, (client for _, client in devices))
-        others = (each for each in devices if each[1].wireguard not in left_out)
-        named = devices_backed_by(directory.own, directory.members, others)
-        context.backup_devices = tuple(named[:MAX_BACKUP_DEVICES])
+        excluded = own_keys | expired_here(context, (client for _, client in devices))
+        others = (each for each in devices if each[1].wireguard not in excluded)
+        backed_up = devices_backed_by(directory.own, directory.members, others)
+        context.backup_devices = tuple(backed_up[:MAX_BACKUP_DEVICES])
         keys = own_keys | {client.wireguard for client in context.backup_devices}
         standby = {
             client.wireguard: sighting(directory.facts.annexes, peer, client.wireguard).turn
             for peer, client in devices
-            if client.wireguard in keys and peer != directory.own and self._is_shared(client)
+            if client.wireguard in keys and peer != directory.own and self._has_two_peers(client)
         }
         enabled = (client for client in own if client.details is None or not client.details.disabled)
         self._served = m.DevicesServed(context.mesh, (*enabled, *context.backup_devices), standby)
-        self._problems = [*self._contested(), *_too_many(len(named))]
-        self._review_at = 0.0 if keys or self._sightings else None
+        self._problems = [*self._key_conflicts(), *_too_many(len(backed_up))]
+        self._update_at = 0.0 if keys or self._sightings else None
         return self._served
 
-    def _is_shared(self, client: StaticClient) -> bool:
+    def _has_two_peers(self, client: StaticClient) -> bool:
         return client.details is not None and self._directory.own in (client.first_peer, client.details.spare)
 
     def act(self, schedule: Schedule) -> list[Message]:
         before = self._served
         if self._is_outdated:
             self.serve(self._own)
-        if schedule.is_due(self._review_at):
-            self._review(schedule.now)
+        if schedule.is_due(self._update_at):
+            self._update_sightings(schedule.now)
         return [] if self._served == before else [self._served]
 
-    def _review(self, now: float) -> None:
+    def _update_sightings(self, now: float) -> None:
         wall, keys = self._context.wall(), [client.wireguard for client in (*self._own, *self._context.backup_devices)]
-        self._review_at = None
+        self._update_at = None
         before = {key: self._last_sighting(key) for key in keys}
-        current = {key: self._current_sighting(key, last, wall, now) for key, last in before.items()}
-        self._sightings = current if any(_is_news(before[key], current[key]) for key in keys) else before
+        current = {key: self._advance_sighting(key, last, wall, now) for key, last in before.items()}
+        self._sightings = current if any(_is_worth_publishing(before[key], current[key]) for key in keys) else before
         self._context.publisher.annexes.set(device_sightings.LABEL, device_sightings.body(self._sightings))
 
     def _last_sighting(self, key: bytes) -> Sighting:
-        """After a restart, or the loss of the database, only the annex knows it."""
+        """After a restart, or the loss of the database, only the published annex has the last sighting."""
         published = sighting(self._directory.facts.annexes, self._directory.own, key)
         last = self._sightings.get(key, NOT_SEEN)
         return published if last == NOT_SEEN or published.turn > last.turn else last
 
-    def _current_sighting(self, key: bytes, last: Sighting, wall: int, now: float) -> Sighting:
-        turn, others_turn = last.turn, self._served.standby.get(key)
-        if others_turn is not None and self._seen.calling.get(key) == others_turn and turn <= others_turn:
-            if self._turns.take(key, now):
-                turn = min(others_turn + 1, MAX_TURN)
+    def _advance_sighting(self, key: bytes, last: Sighting, wall: int, now: float) -> Sighting:
+        turn, other_turn = last.turn, self._served.standby.get(key)
+        if other_turn is not None and self._seen.calling.get(key) == other_turn and turn <= other_turn:
+            if self._takeover_limits.take(key, now):
+                turn = min(other_turn + 1, MAX_TURN)
             else:
-                self._review_by(now + TURN_INTERVAL_SECONDS)
+                self._schedule_update(now + TURN_INTERVAL_SECONDS)
         at = self._seen.handshakes.get(key, last.at)
         remaining = at + GONE_AFTER_SECONDS - wall if 0 < at <= wall else 0
         if remaining > 0:
-            self._review_by(now + remaining)
+            self._schedule_update(now + remaining)
         return Sighting(turn, at, remaining > 0)
 
-    def _review_by(self, at: float) -> None:
-        self._review_at = at if self._review_at is None else min(self._review_at, at)
+    def _schedule_update(self, at: float) -> None:
+        self._update_at = at if self._update_at is None else min(self._update_at, at)
 
     def problems(self) -> list[Problem]:
         return self._problems
 
-    def _contested(self) -> Iterator[Problem]:
+    def _key_conflicts(self) -> Iterator[Problem]:
         """A problem for each device of this node that another peer has taken or blocked by listing its key."""
         context, directory = self._context, self._directory
         listed = context.facts.listings if self._own else {}
         for client in self._own:
             claims = listed.get(client.wireguard, [])
-            rivals: list[NodeKey] = [peer for peer, _ in claims if peer != directory.own]
-            if rivals and ((found := valid_listing(context.mesh, claims)) is None or found[0] != directory.own):
-                name = directory.members[rivals[0]].record.name
+            competitors: list[NodeKey] = [peer for peer, _ in claims if peer != directory.own]
+            if competitors and ((found := valid_listing(context.mesh, claims)) is None or found[0] != directory.own):
+                name = directory.members[competitors[0]].record.name
                 message = f"members do not reach the device {client.name}, because {name} lists its key, too"
                 yield DEVICE_CONTESTED.problem(message, name=name)
 
 
-def _is_news(before: Sighting, now: Sighting) -> bool:
+def _is_worth_publishing(before: Sighting, now: Sighting) -> bool:
     return (before.turn, before.connected) != (now.turn, now.connected) or abs(now.at - before.at) >= REFRESH_SECONDS
 
 
-def _too_many(named: int) -> Iterator[Problem]:
-    if named > MAX_BACKUP_DEVICES:
-        message = f"{named} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
+def _too_many(backed_up: int) -> Iterator[Problem]:
+    """`backed_up` is the number of devices that name this node as their backup peer."""
+    if backed_up > MAX_BACKUP_DEVICES:
+        message = f"{backed_up} devices have this node as their spare, and it takes only {MAX_BACKUP_DEVICES}"
         yield TOO_MANY_STATIC.problem(message)
