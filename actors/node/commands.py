@@ -146,7 +146,8 @@ def _add_device(context: CommandContext, arguments: AddDeviceRequest) -> list[Me
 
 def _change_names(context: CommandContext, arguments: InMesh) -> list[Message]:
     config = context.factory.config
-    return context.to_mesh(zone=config.dns_zone, mesh_zones=mesh_zones(config, context.meshes.names()))
+    zones = tuple(mesh_zones(config, context.meshes.names()))
+    return replace(context, request=replace(context.request, dns_zone=config.dns_zone, mesh_zones=zones)).to_mesh()
 
 
 HANDLERS.update(dict.fromkeys((names.ADD_NAME, names.FORWARD_DOMAIN, names.REMOVE_NAME), _change_names))

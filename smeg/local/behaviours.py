@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from smeg.local.admin.certificate_renewal import CertificateRenewer
-from smeg.local.admin.dns_records import DnsRecordCommands
 from smeg.local.admin.evicting_devices import DeviceEvictionUpgrade
 from smeg.local.admin.forgetting import RejoinIfForgotten
 from smeg.local.admin.granting import GrantCommands
@@ -39,7 +38,6 @@ class Behaviours:
         self.alarms = MembershipAlarms(context)
         self.contacts = StoredContacts(context)
         self.known_endpoints = KnownEndpoints(context)
-        self.names = DnsRecordCommands(context)
         self.presence = PresenceReporter(context)
         self.profile = OwnProfile(context, settings)
         self.key_rotation = KeyRotation(context)
@@ -77,7 +75,6 @@ class Behaviours:
         self.with_commands = (
             self.granting,
             self.leaving,
-            self.names,
             self.profile,
             self.key_rotation,
             self.rules,

@@ -30,7 +30,7 @@ def handles(command: Command[A, R]) -> Callable[[Handler[MeshContext, A, R]], Ha
 
 
 def method_handles(command: Command[A, R]) -> Callable[[Handler[_Owner, A, R]], Handler[_Owner, A, R]]:
-    """Register a method. Its object has to be listed in `Behaviours.with_commands`."""
+    """Register a method. Its object has to be passed to `handler_for`, usually by `Behaviours.with_commands`."""
 
     def register(method: Handler[_Owner, A, R]) -> Handler[_Owner, A, R]:
         METHODS[command] = method

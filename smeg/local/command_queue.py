@@ -17,6 +17,7 @@ from smeg.commands.meshes import JOIN_MESH, LEAVE_MESH, TEST_PORTS
 from smeg.core import Message
 from smeg.errors import LocalError
 from smeg.local.admin import admins, evicting, invitations, ipv4_setting
+from smeg.local.admin.dns_records import DnsRecordCommands
 from smeg.local.behaviours import Behaviours
 from smeg.local.command_handlers import handler_for
 from smeg.local.joining import join_again
@@ -74,6 +75,7 @@ class CommandQueue:
             return behaviours.role.test_ports(request, now)
         if command is JOIN_MESH:
             return join_again(behaviours.context, behaviours.role, behaviours.alarms, behaviours.contacts, request)
-        handler = handler_for(command, behaviours.context, behaviours.with_commands)
+        dns_commands = DnsRecordCommands(self._context, request.dns_zone, request.mesh_zones)
+        handler = handler_for(command, self._context, (*behaviours.with_commands, dns_commands))
         committer.commit(handler(request.arguments), request.ticket)
         return []

@@ -24,6 +24,9 @@ class Request:
     result: Mapping[str, Any] | None = field(default=None, repr=False)
     """Set if the Node actor has already executed the command. The Host actor replies with it once it has taken
     effect."""
+    dns_zone: str = ""
+    mesh_zones: tuple[str, ...] = ()
+    """For commands on DNS records, the Node actor adds this host's `dnsZone` and the zones of all its meshes."""
 
 
 @dataclass(frozen=True, slots=True)

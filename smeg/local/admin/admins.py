@@ -79,8 +79,8 @@ def add_admin(context: MeshContext, arguments: MemberArguments) -> Change[AddedA
         return Change(response={**response, "already": True, "changed": False})
     # If the member was an admin before, the new certificate needs a higher serial than the revoked ones.
     changes = ((change, context.verifier.read(change.admin)) for change in context.directory.documents(AdminChange))
-    revoked_serials = [each.serial for each, certificate in changes if isinstance(certificate, AdminCertificate) and certificate.key == target.key]
-    serial = max(context.wall(), max(revoked_serials, default=0) + 1)
+    revoked = [each.serial for each, old in changes if isinstance(old, AdminCertificate) and old.key == target.key]
+    serial = max(context.wall(), max(revoked, default=0) + 1)
     grant = Grant(Role.PEER, EVERYWHERE, True, context.wall() + LIFETIME)
     return Change(documents=_appoint(context, target.key, serial, grant, at=0), response=response)
 

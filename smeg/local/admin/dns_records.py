@@ -1,9 +1,12 @@
-"""The commands by which an admin gives names and forwards domains. Each signs a new version of the setting."""
+"""Handles the commands by which an admin adds and removes DNS records and split DNS domains.
+
+All records are one mesh-wide setting: a last-writer-wins map from a record's key to a `Decision`, which has the record
+or a tombstone. A key is relative to the mesh's zone, or ends in a dot if the name is outside that zone.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import TypedDict, cast
+from collections.abc import Sequence
 
 from smeg.commands.names import (
     ADD_NAME,
@@ -35,38 +38,32 @@ from smeg.names.record_warnings import access_denied_warning, incomplete_name_wa
 _MAKE_ROOM = "remove some with `smeg-cli name remove`; a wildcard can replace many names"
 
 
-class HostZones(TypedDict):
-    """Node adds these to the arguments, because the actors of one mesh do not know them."""
-
-    zone: str
-    """This host's `dnsZone`."""
-    mesh_zones: list[str]
-    """The zones of all meshes of this node."""
-
-
 class DnsRecordCommands:
-    def __init__(self, context: MeshContext) -> None:
+    """Handles one request. `zone` is this host's `dnsZone`, and `mesh_zones` are the zones of all its meshes."""
+
+    def __init__(self, context: MeshContext, zone: str, mesh_zones: Sequence[str]) -> None:
         self._context = context
         self._directory = context.directory
+        self._zone = zone
+        self._mesh_zones = mesh_zones
 
     @method_handles(ADD_NAME)
     def add(self, arguments: AddRecordRequest) -> Change[ChangedName]:
-        name = self._finder(arguments).name(self._key(arguments["name"], arguments), arguments["target"])
+        name = self._finder(arguments).name(self._parse_key(arguments["name"]), arguments["target"])
         if name.is_outside and name.is_exact and "." not in name.base:
             raise LocalError("bad-argument", f"{name.key} is a top-level domain", "leave out the dot")
         if name.is_outside and name.is_exact and name.base in endpoint_names([self._directory.members]):
             message = f"{name.base} is the endpoint of a member, which must resolve without the mesh"
             raise LocalError("name-taken", message, "choose another name")
-        change, zone = self._give(name, arguments), _zones(arguments)["zone"]
+        change = self._put_record(name, arguments)
         assert change.response is not None
-        change.response["warnings"] = list(
-            incomplete_name_warnings(self._context.facts, name, self._directory.mesh_name, zone)
-        )
+        warnings = incomplete_name_warnings(self._context.facts, name, self._directory.mesh_name, self._zone)
+        change.response["warnings"] = list(warnings)
         return change
 
     @method_handles(FORWARD_DOMAIN)
     def forward(self, arguments: ForwardDomainRequest) -> Change[ChangedName]:
-        key = self._key(arguments["domain"].strip().removesuffix(".") + ".", arguments)
+        key = self._parse_key(arguments["domain"].strip().removesuffix(".") + ".")
         if key.startswith(WILDCARD) or not key.endswith("."):
             message = "only a domain outside the zone of the mesh can be forwarded, and it needs no wildcard"
             raise LocalError("bad-argument", message, "give a domain such as office.lan")
@@ -74,54 +71,54 @@ class DnsRecordCommands:
         context, members = self._context, self._directory.all_members()
         servers = {each: each.text(lambda node: members[node].record.name) for each in name.servers}
         refused = {each: members_denied_access(context, each) for each in servers}
-        change = self._give(name, arguments)
+        change = self._put_record(name, arguments)
         assert change.response is not None
         change.response["servers"] = list(servers.values())
-        change.response["refused"] = list(dict.fromkeys(asker for askers in refused.values() for asker in askers))
+        change.response["refused"] = list(dict.fromkeys(member for denied in refused.values() for member in denied))
         change.response["warnings"] = [
-            *(access_denied_warning(askers, servers[each], each.port) for each, askers in refused.items() if askers),
+            *(access_denied_warning(denied, servers[each], each.port) for each, denied in refused.items() if denied),
             *old_version_warnings(context.facts, [name]),
         ]
         return change
 
     @method_handles(REMOVE_NAME)
     def remove(self, arguments: RecordArguments) -> Change[ChangedName]:
-        key, decisions = self._key(arguments["name"], arguments), self._directory.facts.settings.merged_names.decisions
-        # A forwarded domain may have a single label, such as `lan`.
+        key, decisions = self._parse_key(arguments["name"]), self._directory.facts.settings.merged_names.decisions
+        # A split DNS domain may have a single label, such as `lan`.
         known = [decisions[each] for each in (key, f"{key}.") if each in decisions and (each == key or "." not in key)]
         if not known:
-            message = f"there is no DNS record {self._full_name(key, arguments)}"
+            message = f"there is no DNS record {self._full_name(key)}"
             raise LocalError("unknown-name", message, "`smeg-cli name list` shows the names")
-        return self._decide(min(known, key=lambda each: each.name is None).key, None, arguments)
+        return self._sign_decision(min(known, key=lambda each: each.name is None).key, None)
 
     def _finder(self, arguments: TargetArguments) -> TargetFinder:
-        labels, apexes = (self._directory.mesh_name, self._context.mesh), (_zones(arguments)["zone"], DEFAULT_ZONE)
+        labels, apexes = (self._directory.mesh_name, self._context.mesh), (self._zone, DEFAULT_ZONE)
         zones = [f"{label}.{apex}" for label in labels for apex in apexes]
         return TargetFinder(self._context, zones, arguments.get("site"))
 
-    def _key(self, text: str, arguments: Mapping[str, object]) -> str:
+    def _parse_key(self, text: str) -> str:
         """Raises `LocalError`, also if this node is no admin."""
         self._context.authority.require_admin()
         try:
-            return key_of(text, (self._directory.mesh_name, self._context.mesh), _zones(arguments)["zone"])
+            return key_of(text, (self._directory.mesh_name, self._context.mesh), self._zone)
         except ValueError as error:
             hint = "give a label such as wiki, or a full name such as wiki.example.org or '*.lab.example.org'"
             raise LocalError("bad-argument", f"the name {error}", hint) from None
 
-    def _full_name(self, key: str, arguments: Mapping[str, object]) -> str:
-        return full_name(key, f"{self._directory.mesh_name}.{_zones(arguments)['zone']}")
+    def _full_name(self, key: str) -> str:
+        return full_name(key, f"{self._directory.mesh_name}.{self._zone}")
 
-    def _give(self, name: DnsRecord, arguments: TargetArguments) -> Change[ChangedName]:
-        zones, present = _zones(arguments), self._directory.facts.settings.given_names.by_key
-        if name.is_outside and (name.base == zones["zone"] or closest(name.base, zones["mesh_zones"])):
+    def _put_record(self, name: DnsRecord, arguments: TargetArguments) -> Change[ChangedName]:
+        current = self._directory.facts.settings.given_names.by_key
+        if name.is_outside and (name.base == self._zone or closest(name.base, self._mesh_zones)):
             raise LocalError("bad-argument", f"{name.base} is reserved for the zones of meshes", "use another domain")
-        if name.key not in present:
+        if name.key not in current:
             self._check_is_unused(name.key)
-            _check_limits(DnsRecords([*present.values(), name]))
-        elif present[name.key] != name and not arguments.get("replace"):
-            message = f"{self._full_name(name.key, arguments)} already has another target"
+            _check_limits(DnsRecords([*current.values(), name]))
+        elif current[name.key] != name and not arguments.get("replace"):
+            message = f"{self._full_name(name.key)} already has another target"
             raise LocalError("name-taken", message, "to change its target, add --replace")
-        return self._decide(name.key, name, arguments)
+        return self._sign_decision(name.key, name)
 
     def _check_is_unused(self, key: str) -> None:
         members = self._directory.all_members()
@@ -137,12 +134,12 @@ class DnsRecordCommands:
             if device.name == label and (key == label or peer in names_of(members[device.first_peer or serving])):
                 raise LocalError("name-taken", f"{key} already resolves to a device", "choose another name")
 
-    def _decide(self, key: str, name: DnsRecord | None, arguments: Mapping[str, object]) -> Change[ChangedName]:
-        """A decision that counts already is signed again only to settle a conflict."""
+    def _sign_decision(self, key: str, name: DnsRecord | None) -> Change[ChangedName]:
+        """Sign the record, or a tombstone if `name` is None. An unchanged one is signed only to resolve a conflict."""
         signer, merged = self._context.setting_signer, self._directory.facts.settings.merged_names
         before = merged.decisions.get(key)
         response = ChangedName(
-            name=self._full_name(key, arguments),
+            name=self._full_name(key),
             domain=name.base if name is not None and name.is_outside else None,
             refused=[],
             servers=[],
@@ -169,7 +166,7 @@ class DnsRecordCommands:
         signed = signer.sign_change(self._directory.setting(SETTING), value)
         if name is None or name.forwarding == Forwarding():
             return Change(documents=signed.documents, response=response)
-        # The details come first, so that members rarely have the domain without them.
+        # Publish the port, site and second server first, so that members rarely have the domain without them.
         documents = *self._sign_forwarding(name, (admin, signed.number)), *signed.documents
         return Change(documents=tuple(dict.fromkeys(documents)), response=response)
 
@@ -183,10 +180,6 @@ class DnsRecordCommands:
                 "too-many-names", f"the DNS servers would take more than {MAX_VALUE_BYTES} bytes", _MAKE_ROOM
             )
         return self._context.setting_signer.sign_change(state, lambda _: packed).documents
-
-
-def _zones(arguments: Mapping[str, object]) -> HostZones:
-    return cast("HostZones", arguments)
 
 
 def _check_limits(names: DnsRecords) -> None:

@@ -68,10 +68,8 @@ class GrantCommands:
 
 def _change_tags(context: MeshContext, member: Member, arguments: GrantRequest) -> tuple[tuple[bytes, ...], list[str]]:
     """Sign the change of a member's tags. Returns the documents and the resulting tags."""
-    before, requested = (
-        tags.merged_tags(member, context.directory.facts.settings.merged_states),
-        tags.checked(arguments.get("tags", ())),
-    )
+    before = tags.merged_tags(member, context.directory.facts.settings.merged_states)
+    requested = tags.checked(arguments.get("tags", ()))
     after = tags.changed(before.tags, requested, arguments.get("revoke") is True)
     if not requested or (after == before.tags and not before.overruled):
         return (), sorted(after)

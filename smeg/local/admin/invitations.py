@@ -173,7 +173,8 @@ class TokenExpiry(Behaviour):
         for key in expired:
             used_by = users.get(key, set())
             staying = used_by if len(used_by) <= MAX_LIST_ENTRIES else _users_to_keep(directory, key)
-            # A used-up token needs no closing: a further user would be quarantined. A token with more users than a list can hold only expires.
+            # A used-up token needs no closing: a further user would be quarantined. A token with more users than a list
+            # can hold only expires.
             if uses.get(key, len(used_by)) < invites[key].uses and len(staying) <= MAX_LIST_ENTRIES:
                 context.committer.commit(Change(documents=_sign_closing(context, key, staying)))
         return min((close_at for close_at in close_times.values() if close_at > now), default=None)

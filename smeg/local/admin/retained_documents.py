@@ -67,10 +67,13 @@ def documents_in_use(directory: MemberDirectory, certificates: frozenset[bytes],
 
 
 def _rank(
-    document: AdminDocument, nodes: Collection[NodeKey], surviving_invites: Collection[bytes], used_tags: Collection[str]
+    document: AdminDocument,
+    nodes: Collection[NodeKey],
+    surviving_invites: Collection[bytes],
+    used_tags: Collection[str],
 ) -> _Rank:
-    """`nodes` are all known nodes, `surviving_invites` the invitations that may outlast the admin, and `used_tags` the names of
-    the settings of used invitations."""
+    """`nodes` are all known nodes, `surviving_invites` the invitations that may outlast the admin, and `used_tags` the
+    names of the settings of used invitations."""
     match document:
         case AdminChange() | Confirmation():
             return _Rank.WHOLE_MESH

@@ -1,6 +1,6 @@
 """Garbage-collects ("retires") an admin's expired invitation tokens once their last user is gone.
 
-For each period the admin signs a watermark, `ExpiredTokens`: tokens that expired before it are invalid, except those
+For each period the admin signs a cutoff time, `ExpiredTokens`: tokens that expired before it are invalid, except those
 listed as `in_use` (`smeg/membership/retired_tokens.py`). That would lock out any user that the admin does not know, so
 the daemon first has to be well connected to the mesh for a while.
 """
@@ -81,8 +81,8 @@ class TokenRetirement(Behaviour):
         for period, tokens in sorted(expired.items()):
             latest = max(tokens, key=lambda token: token.deadline)
             previous = retired.list_for(latest)
-            watermark = _watermark(latest, previous)
-            in_use = {each.invite for each in self._tokens - tokens if each.period == period and each.deadline < watermark}
+            cutoff = _cutoff(latest, previous)
+            in_use = {each.invite for each in self._tokens - tokens if each.period == period and each.deadline < cutoff}
             in_use |= previous.in_use & used if previous is not None else set()
             if len(in_use) <= MAX_LIST_ENTRIES:
                 lists.append((latest, in_use))
@@ -108,15 +108,15 @@ def exempt_new_token(context: MeshContext, token: TokenSummary) -> tuple[bytes, 
     return _sign(context, token, {token.invite, *previous.in_use})
 
 
-def _watermark(latest: TokenSummary, previous: ExpiredTokens | None) -> int:
-    """The watermark for the next list. It never decreases."""
+def _cutoff(latest: TokenSummary, previous: ExpiredTokens | None) -> int:
+    """The cutoff time for the next list. It never decreases."""
     return max(latest.deadline + 1, previous.before if previous is not None else 0)
 
 
 def _sign(context: MeshContext, latest: TokenSummary, in_use: set[bytes]) -> tuple[bytes, ...]:
     admin, seed = context.authority.admin()
     previous = context.directory.retired_tokens().list_for(latest)
-    watermark = _watermark(latest, previous)
-    serial = max(watermark, previous.serial + 1 if previous is not None else 0)
-    document = seal_expired_tokens(context.mesh, admin.document, seed, serial, watermark, in_use, context.wall())
+    cutoff = _cutoff(latest, previous)
+    serial = max(cutoff, previous.serial + 1 if previous is not None else 0)
+    document = seal_expired_tokens(context.mesh, admin.document, seed, serial, cutoff, in_use, context.wall())
     return admin.document.raw, document.raw

@@ -1,8 +1,8 @@
 """Formats and parses short invitation codes like `7-amber-fox@203.0.113.7`, and tracks which ones are valid.
 
 A code stands for a token, which is too long to type. The number says which code is meant and is no secret. The words
-are the password: there are 65,536 combinations, and a code is invalid after three attempts, right or wrong. The address is
-that of the machine that gives out the token. A machine behind a router has two, separated by a comma: the router's
+are the password: there are 65,536 combinations, and a code is invalid after three attempts, right or wrong. The address
+is that of the machine that gives out the token. A machine behind a router has two, separated by a comma: the router's
 address, and its own address for machines behind the same router.
 
 An old code that is typed again must not use up the attempts of a new one. So a number is not used again soon. Numbers

@@ -35,10 +35,10 @@ def prepare_config(
         "options": (renewed.file_options if renewed is not None else FileOptions()).fields(),
         "exit": details.exit,
         "namesakes": _others_with_name(context, name),
-        "warnings": [f"{name} stays disabled until you run `smeg-cli device enable {name}`"]
-        if details.disabled
-        else [],
+        "warnings": [],
     }
+    if details.disabled:
+        response["warnings"].append(f"{name} stays disabled until you run `smeg-cli device enable {name}`")
     if peer := better_peer(context.directory, context.publisher.record):
         response["better_peer"] = peer
     if renewed is not None:
@@ -65,8 +65,7 @@ def _others_with_name(context: MeshContext, name: str) -> list[str]:
 
 
 def with_config_file(context: MeshContext, details: DeviceDetails, arguments: AddDeviceRequest) -> DeviceDetails:
-    """Add the contents of the config files to a new device's details. Call it after the backup peer is set. Raises
-    `LocalError`."""
+    """Record the inputs of the config files in `details`, which has its backup peer. Raises `LocalError`."""
     if "domain" not in arguments:
         return details
     fields: dict[str, object] = {

@@ -42,7 +42,9 @@ class ServedDevices(Behaviour):
         self._seen = m.DevicesSeen(context.mesh, {}, {})
         self._sightings: Mapping[bytes, Sighting] = {}
         """The contents of the annex, which may not be published yet."""
-        self._takeover_limits = TokenBuckets(1 / TURN_INTERVAL_SECONDS, TURNS_AT_ONCE, None, MAX_STATIC + MAX_BACKUP_DEVICES)
+        self._takeover_limits = TokenBuckets(
+            1 / TURN_INTERVAL_SECONDS, TURNS_AT_ONCE, None, MAX_STATIC + MAX_BACKUP_DEVICES
+        )
         self._is_outdated = False
         self._update_at: float | None = None
         self._problems: list[Problem] = []

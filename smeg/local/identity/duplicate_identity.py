@@ -130,11 +130,8 @@ class DuplicateDetector:
         kind, items = unpack(message.payload)
         (sealed,) = expect(items, MESSAGE_BYTES)
         if kind is PayloadKind.DUPLICATE_HELLO and message.sender is not None:
-            return [
-                m.SendToKeyHolders(
-                    message.mesh, message.curve, (), pack(PayloadKind.DUPLICATE_HELLO_FORWARDED, [sealed])
-                )
-            ]
+            mirrored = pack(PayloadKind.DUPLICATE_HELLO_FORWARDED, [sealed])
+            return [m.SendToKeyHolders(message.mesh, message.curve, (), mirrored)]
         if kind is not PayloadKind.DUPLICATE_HELLO_FORWARDED or message.mesh not in self._meshes:
             return []
         state, received = self._meshes[message.mesh], unseal(sealed, message.mesh, self._identity)

@@ -7,8 +7,10 @@ import pytest
 from smeg.commands.catalogue import COMMANDS
 from smeg.commands.meshes import TEST_PORTS
 from smeg.commands.profile import PUT_ALIAS
+from smeg.local.admin.dns_records import DnsRecordCommands
 from smeg.local.behaviours import Behaviours
-from smeg.local.command_queue import function_for
+from smeg.local.command_handlers import handler_for
+from smeg.local.command_queue import HANDLER_MODULES
 from smeg.model.membership.record_settings import MeshSettings, RoleSetting
 from tests.helpers.builders import MadeMesh
 from tests.local.worlds import context_of
@@ -21,12 +23,14 @@ def node() -> Behaviours:
 
 
 def test_every_command_has_a_function(node: Behaviours) -> None:
+    assert HANDLER_MODULES, "importing them registers their handlers"
+    dns_commands = DnsRecordCommands(node.context, "smeg", ())
     for command in COMMANDS:
         if command.actor == "mesh" and command is not TEST_PORTS:
-            assert callable(function_for(command, node.context, node.with_commands))
+            assert callable(handler_for(command, node.context, (*node.with_commands, dns_commands)))
 
 
 @pytest.mark.parametrize("count", [0, 2])
 def test_a_method_needs_exactly_one_object(node: Behaviours, count: int) -> None:
     with pytest.raises(LookupError, match=f"{count} objects .* put-alias"):
-        function_for(PUT_ALIAS, node.context, [node.rules, *[node.profile] * count])
+        handler_for(PUT_ALIAS, node.context, [node.rules, *[node.profile] * count])
