@@ -94,9 +94,8 @@ class DropMonitor:
                 versions = " and ".join(f"IPv{family}" for family in families)
                 message = f"another firewall drops the {versions} {flow.description}"
                 commands = ", ".join(f"`{each}`" for each in suspects(flow.hook, families))
-                yield flow.kind.problem(
-                    message, "suspects" if commands else DEFAULT_REMEDY, commands=commands, hook=flow.hook
-                )
+                remedy = "suspects" if commands else DEFAULT_REMEDY
+                yield flow.kind.problem(message, remedy, commands=commands, hook=flow.hook)
 
     def _is_persistent(self, flow: _Flow, family: int, now: float) -> bool:
         first, last = self._drops.get((flow, family), (now, now))

@@ -94,7 +94,7 @@ def _may_send(sender: _Sender, expected: ExpectedRoute, layout: Layout, routed_f
     if _is_in(address, layout.offered):
         # A subnet that is shared in one direction may only reply to members.
         if expected.goal is Goal.SHARE:
-            return _is_in(address, layout.invited)
+            return _is_in(address, layout.initiators)
         return expected.goal is Goal.MESH or is_routed_for
     if _is_in(address, NOT_INTERNET):
         return is_routed_for

@@ -80,7 +80,7 @@ def expected_routes(layout: Layout) -> Iterator[ExpectedRoute]:
             for address in (each for each in _samples(network, facts) if each not in facts.servers):
                 yield ExpectedRoute(f"the shared subnet {network}", Packet(address, SAMPLE_PORT), Goal.SHARE, network)
     for address in _INTERNET:
-        if address.version in layout.exit_families and not any(address in each for each in layout.near):
+        if address.version in layout.exit_families and not any(address in each for each in layout.exit_exempt):
             yield ExpectedRoute(f"the internet over IPv{address.version}", Packet(address, SAMPLE_PORT), Goal.EXIT)
     if layout.sends_dns_to_exit and not layout.settings.exit.or_direct:
         for server in facts.resolvers:

@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from smeg.host.layout import GLOBAL_FORWARDING, Layout
 from smeg.model.host_setup.firewall_openings import Opening
-from smeg.model.host_setup.forwarding import ForwardingScope, Mode
+from smeg.model.host_setup.forwarding import Mode
 from smeg.model.host_setup.host_plan import HostLink, MeshOnHost, Sysctls
 from smeg.model.routes.exit_choice import DNS_PORT
 
@@ -63,7 +63,7 @@ class ForwardingPlan(Struct, frozen=True):
 
     def _offers_by_command(self, family: int) -> bool:
         layout = self.layout
-        is_offered = layout.is_exit or any(each.version == family for each in layout.shares)
+        is_offered = layout.is_exit or any(each.version == family for each in layout.own_subnets)
         return is_offered and self.is_filtered and any(family == 6 or mesh.address for mesh in layout.meshes)
 
     @property
@@ -82,44 +82,38 @@ class ForwardingPlan(Struct, frozen=True):
         """The interfaces on which only smegmesh has turned on forwarding."""
         if not self._opens_outer_links(family):
             return []
-        if family == 6 and self._ipv6_setting is ForwardingScope.HOST:
+        if family == 6 and self._ipv6_is_global:
             # A container engine that starts later finds forwarding on, and relies on it.
             return [link.name for link in self.layout.facts.links if not link.is_for_containers]
         return [link.name for link in self.outer_links(family) if not forwards(self._baseline, link.name, family)]
 
     def inside(self, family: int) -> list[str]:
         """The LAN interfaces for which this host is the gateway, and on which its owner has enabled forwarding."""
-        behind = {link.name for link in self.outer_links(family) if self.layout.is_behind(link)}
+        behind = {link.name for link in self.outer_links(family) if self.layout.is_gateway_for(link)}
         return [name for name in behind.difference(self.opened(family)) if forwards(self._baseline, name, family)]
 
     def _opens_outer_links(self, family: int) -> bool:
         if family == 6 and (self.layout.settings.forwarding is Mode.NONE or self._is_ipv6_router):
             return False
-        return (self._offers_by_command(family) or self._devices_need_global(family)) and self._baseline.get(
-            GLOBAL_FORWARDING[family]
-        ) != _ON
+        is_needed = self._offers_by_command(family) or self._devices_need_global(family)
+        return is_needed and self._baseline.get(GLOBAL_FORWARDING[family]) != _ON
 
     def _devices_need_global(self, family: int) -> bool:
         """Whether devices from `device add` need global IPv6 forwarding."""
-        return (
-            family == 6
-            and self._ipv6_setting is ForwardingScope.HOST
-            and self.is_filtered
-            and bool(self.layout.devices)
-        )
+        return family == 6 and self._ipv6_is_global and self.is_filtered and bool(self.layout.devices)
 
     @property
-    def _ipv6_setting(self) -> ForwardingScope:
-        return ForwardingScope.INTERFACE if forwarding_sysctl("all", 6) in self._baseline else ForwardingScope.HOST
+    def _ipv6_is_global(self) -> bool:
+        """Whether the kernel lacks per-interface IPv6 forwarding."""
+        return forwarding_sysctl("all", 6) not in self._baseline
 
     @property
     def _is_ipv6_router(self) -> bool:
         """Whether `forwarding: host` enables global IPv6 forwarding permanently."""
         meshes = self.layout.meshes
-        between = any(mesh.forwards_between_members for mesh in meshes) and self._ipv6_setting is ForwardingScope.HOST
-        return (
-            self.layout.settings.forwarding is Mode.HOST and bool(meshes) and (between or self._offers_by_configuration)
-        )
+        between = any(mesh.forwards_between_members for mesh in meshes) and self._ipv6_is_global
+        is_needed = bool(meshes) and (between or self._offers_by_configuration)
+        return is_needed and self.layout.settings.forwarding is Mode.HOST
 
     # Sysctls.
 
@@ -134,7 +128,7 @@ class ForwardingPlan(Struct, frozen=True):
         if family == 6:
             if self._baseline.get(GLOBAL_FORWARDING[6]) == _ON or self.layout.settings.forwarding is Mode.NONE:
                 return
-            if self._is_ipv6_router or (self._opens_outer_links(6) and self._ipv6_setting is ForwardingScope.HOST):
+            if self._is_ipv6_router or (self._opens_outer_links(6) and self._ipv6_is_global):
                 yield from self._global_ipv6()
                 return
         meshes = (
@@ -159,7 +153,7 @@ class ForwardingPlan(Struct, frozen=True):
         needs_mark = self.layout.ipv4_uses_exit and self._baseline.get("ipv4/conf/all/src_valid_mark") != _ON
         links = self.layout.facts.links if needs_mark else ()
         for name in filter(self._is_strict, (link.name for link in links)):
-            # The filter stays strict. With this it sees the mark of the packets that bypass the exit.
+            # The filter stays strict. With this it sees the mark of the packets that bypass the exit node.
             yield f"ipv4/conf/{name}/src_valid_mark", _ON
 
     def _is_strict(self, interface: str) -> bool:
@@ -183,7 +177,7 @@ class ForwardingPlan(Struct, frozen=True):
                     family,
                     between,
                     beyond,
-                    behind=tuple(each for each in layout.invited if each.version == family) if beyond else (),
+                    behind=tuple(each for each in layout.initiators if each.version == family) if beyond else (),
                     routed=tuple(each for each in routed if each.version == family),
                     dns_port=DNS_PORT if gets_queries else 0,
                     guarded=tuple(each for each in layout.offered if each.version == family and only_shares),

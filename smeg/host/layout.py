@@ -1,4 +1,4 @@
-"""Classifies a host's networks and interfaces. Most classes become nftables sets of the same name (`networks`)."""
+"""Classifies a host's networks and interfaces, for its routing rules and for the nftables sets in `networks`."""
 
 from __future__ import annotations
 
@@ -48,24 +48,24 @@ class Layout(Struct, frozen=True, dict=True):
 
     @property
     def sends_dns_to_exit(self) -> bool:
-        """Whether DNS queries use the exit node even if their server is in a local network (`near`)."""
+        """Whether DNS queries use the exit node even if their server is in an `exit_exempt` network."""
         return self.ipv4_uses_exit and not self.settings.exit.local_names
 
     @cached_property
-    def private(self) -> list[Network]:
+    def exit_sources(self) -> list[Network]:
         """The source networks whose packets use the exit node when this host forwards them."""
         return [*NOT_INTERNET, *self.offered]
 
     @cached_property
-    def near(self) -> list[Network]:
+    def exit_exempt(self) -> list[Network]:
         """The local destinations, which bypass the exit node. A public network counts only if this host is its router.
         Otherwise a hostile router could declare any part of the internet to be local."""
         containers = _networks(link for link in self.facts.links if link.is_for_containers)
         is_router = self.facts.sysctls.get(GLOBAL_FORWARDING[6]) == "1"
-        lans = _networks(link for link in self.facts.links if is_router and self.is_behind(link))
-        return [*self.private, *containers, *(each for each in lans if each.version == 6 and each.prefixlen >= 64)]
+        lans = _networks(link for link in self.facts.links if is_router and self.is_gateway_for(link))
+        return [*self.exit_sources, *containers, *(each for each in lans if each.version == 6 and each.prefixlen >= 64)]
 
-    def is_behind(self, link: HostLink) -> bool:
+    def is_gateway_for(self, link: HostLink) -> bool:
         """Whether this host is the internet gateway of the machines on this link."""
         has_uplink = any(each.default_routes for each in self.facts.links)
         return link.is_for_containers or (has_uplink and not link.default_routes and not link.is_tunnel)
@@ -79,7 +79,7 @@ class Layout(Struct, frozen=True, dict=True):
 
     @property
     def is_exit(self) -> bool:
-        """Whether `exit offer` has made this host an exit. `advertiseDefaults` leaves the setup to the user."""
+        """Whether `exit offer` has set up an exit node here. `advertiseDefaults` leaves the setup to the user."""
         return self.settings.exit.offer is True
 
     @property
@@ -87,7 +87,7 @@ class Layout(Struct, frozen=True, dict=True):
         return DEFAULT in self.settings.routes.behind
 
     @cached_property
-    def shares(self) -> list[Network]:
+    def own_subnets(self) -> list[Network]:
         """This host's own shared subnets (`smeg-cli share`)."""
         return [*(share.network for share in self.settings.shared.ipv4), *self.settings.shared.ipv6]
 
@@ -98,19 +98,20 @@ class Layout(Struct, frozen=True, dict=True):
 
     @cached_property
     def offered(self) -> list[Network]:
-        return [*self.shares, *self.advertised]
+        """All subnets for which this host is a subnet router."""
+        return [*self.own_subnets, *self.advertised]
 
     @cached_property
     def both_ways(self) -> list[Network]:
-        return [each for each in self.shares if each in self.settings.shared.both_ways]
+        return [each for each in self.own_subnets if each in self.settings.shared.both_ways]
 
     @cached_property
-    def invited(self) -> list[Network]:
+    def initiators(self) -> list[Network]:
         """The subnets whose machines may initiate connections to members, without source NAT."""
         return [*self.both_ways, *self.advertised]
 
     @cached_property
-    def translated(self) -> list[Network]:
+    def masqueraded(self) -> list[Network]:
         """The shared subnets towards which the members' addresses are masqueraded."""
         shared = self.settings.shared
         ipv6 = (network for network, is_translated in shared.ipv6.items() if is_translated)
@@ -137,12 +138,12 @@ class Layout(Struct, frozen=True, dict=True):
                 if address in share.network:
                     yield mesh, mapped[int(address) - int(share.network.network_address)]
 
-    # The meshes, their devices, and the subnets that other members share (`shared`).
+    # The meshes, their devices (plain WireGuard clients such as phones), and the subnets that other members share.
 
     @cached_property
     def own_meshes(self) -> list[Network]:
         ipv4 = (mesh.address.network for mesh in self.meshes if mesh.address is not None)
-        return [*(mesh.overlay for mesh in self.meshes), *ipv4, *self.phones]
+        return [*(mesh.overlay for mesh in self.meshes), *ipv4, *self.device_networks]
 
     def addresses_hidden_from(self, mesh: MeshOnHost) -> Iterator[Address]:
         """This host's addresses in other meshes that `mesh` must not reach. Bridging covers only IPv6."""
@@ -153,7 +154,7 @@ class Layout(Struct, frozen=True, dict=True):
                 yield from (each for each in self.facts.mesh_addresses if each in other.overlay)
 
     @cached_property
-    def phones(self) -> list[Network]:
+    def device_networks(self) -> list[Network]:
         return [mesh.phones for mesh in self.meshes if mesh.phones is not None]
 
     @cached_property
@@ -165,18 +166,18 @@ class Layout(Struct, frozen=True, dict=True):
         return [address for mesh in self.meshes for address in mesh.exit_devices]
 
     @cached_property
-    def shared(self) -> list[Network]:
+    def remote_subnets(self) -> list[Network]:
         return [network for mesh in self.meshes for network in mesh.shared]
 
     @cached_property
     def shadowed_servers(self) -> list[Network]:
         """The gateways and DNS servers of this host whose addresses are also inside another member's shared subnet."""
-        return [host for host in map(ip_network, self.facts.servers) if _within(host, self.shared)]
+        return [host for host in map(ip_network, self.facts.servers) if _within(host, self.remote_subnets)]
 
     @cached_property
     def public_links(self) -> list[Network]:
-        """The directly connected public networks that are not `near`."""
-        return [network for network in _networks(self.facts.links) if not _within(network, self.near)]
+        """The directly connected public networks that are not `exit_exempt`."""
+        return [network for network in _networks(self.facts.links) if not _within(network, self.exit_exempt)]
 
     def networks(self) -> Mapping[str, Collection[Network]]:
         """The elements of the nftables address sets, by set name."""
@@ -188,17 +189,17 @@ class Layout(Struct, frozen=True, dict=True):
             "devices": self.devices,
             "exit_devices": self.exit_devices,
             "foreign_devices": [address for mesh in self.meshes for address in mesh.foreign_devices],
-            "shared": self.shared,
+            "shared": self.remote_subnets,
             "local": [*_networks(self.facts.links), *self.shadowed_servers],
             "public_links": self.public_links,
             "not_internet": NOT_INTERNET,
-            "private": self.private,
-            "near": self.near,
+            "private": self.exit_sources,
+            "near": self.exit_exempt,
             "direct_dns": self.direct_dns,
             "offered": self.offered,
-            "invited": self.invited,
+            "invited": self.initiators,
             "both_ways": self.both_ways,
-            "translated": self.translated,
+            "translated": self.masqueraded,
             "closed_to_users": self.closed_to_users,
         }
 

@@ -70,7 +70,7 @@ class HostMeshes:
         match message:
             case m.HostConfigured():
                 if bool(message.settings.exit.offer) != bool(self.settings.exit.offer):
-                    # The actor that answers DNS is replaced.
+                    # The DNS actor is replaced, so its last report is stale.
                     self.dns = m.ExitDnsServed(frozenset())
                 self.settings = message.settings
             case m.StaleInterfacesFound():

@@ -169,9 +169,8 @@ def _is_set_up(expected: ExpectedRoute, facts: HostFacts) -> bool:
 def _is_own_network(packet: Packet, routed: RouteLookup, culprit: _Culprit | None, facts: HostFacts) -> bool:
     addresses = (each for link in facts.links if link.name == routed.interface for each in link.addresses)
     route = culprit.route if culprit is not None and routed.table == MAIN_TABLE else None
-    return (route is not None and not route.is_default_like) or any(
-        packet.destination in each.network for each in addresses
-    )
+    is_on_link = any(packet.destination in each.network for each in addresses)
+    return is_on_link or (route is not None and not route.is_default_like)
 
 
 def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) -> Iterator[Problem]:
@@ -179,7 +178,7 @@ def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) 
     lookups = {name: {packet: look_up(packet) for packet in packets} for name, packets in tunnels.items()}
     others = {name: found for name, found in lookups.items() if all(each.kind != "local" for each in found.values())}
     blocked = {
-        name: found for name, found in others.items() if not any(_leaves_host(one, facts) for one in found.values())
+        name: found for name, found in others.items() if not any(_egresses(one, facts) for one in found.values())
     }
     for name, found in blocked.items():
         for packet, routed in found.items():
@@ -191,7 +190,7 @@ def _tunnel_problems(facts: HostFacts, tunnels: TunnelPackets, look_up: LookUp) 
         yield NO_DEFAULT_ROUTE.problem("this host has no route to the internet")
 
 
-def _leaves_host(routed: RouteLookup, facts: HostFacts) -> bool:
+def _egresses(routed: RouteLookup, facts: HostFacts) -> bool:
     return routed.interface not in ("", SINK_INTERFACE, *facts.mesh_indexes)
 
 

@@ -123,7 +123,7 @@ class Outcome(Struct, frozen=True, dict=True):
         if error and self.plan.packet_path is not None:
             message = f"hosts on the LAN can reach services on this host's mesh addresses: {error}"
             yield MESH_ADDRESSES_OPEN.problem(message, nft_remedy(error))
-        if error and (layout.is_exit or layout.shares or layout.phones):
+        if error and (layout.is_exit or layout.own_subnets or layout.device_networks):
             yield _nat_problem(error)
         if error := self.applied.holding_error:
             message = f"after a reload of the firewall, smegmesh's tables are missing for a moment: {error}"
@@ -148,9 +148,8 @@ class Outcome(Struct, frozen=True, dict=True):
         layout, error = self.layout, self.applied.table_error
         # The DNS actor runs only for an exit node or devices. Otherwise its last problem is stale.
         dns_problem = self.dns_problem if layout.is_exit or layout.devices else None
-        return [
-            for_devices(layout, mesh, device_dns_problem(error) if error else dns_problem) for mesh in layout.meshes
-        ]
+        problem = device_dns_problem(error) if error else dns_problem
+        return [for_devices(layout, mesh, problem) for mesh in layout.meshes]
 
     @cached_property
     def devices_blocked(self) -> Problem | None:
@@ -166,8 +165,8 @@ class Outcome(Struct, frozen=True, dict=True):
     def closed_to_users(self) -> m.DnsDeniedNetworks:
         layout = self.layout
         dns_aliases = (ip_network(str(each)) for each in ANY_DNS_SERVER)
-        local = (*layout.closed_to_users, *layout.near)
-        return m.DnsDeniedNetworks((*local, *layout.shared, *layout.own_meshes, *dns_aliases))
+        local = (*layout.closed_to_users, *layout.exit_exempt)
+        return m.DnsDeniedNetworks((*local, *layout.remote_subnets, *layout.own_meshes, *dns_aliases))
 
     @cached_property
     def offers(self) -> list[tuple[m.AdvertisementsChecked, Mapping[IPv6Network, Problem]]]:
@@ -187,7 +186,7 @@ class Outcome(Struct, frozen=True, dict=True):
         ipv6_fault = self._fault(mesh, 6)
         ipv4_fault = nat_problem or self.plan.clashes.get(mesh.interface) or self._fault(mesh, 4)
         for network in layout.settings.routes.behind - {DEFAULT}:
-            yield network, (nat_problem if network in layout.shares else None) or ipv6_fault
+            yield network, (nat_problem if network in layout.own_subnets else None) or ipv6_fault
         published = {share.network for share in mesh.shares}
         for share in layout.settings.shared.ipv4:
             if ipv4_fault is not None or share.network in published:

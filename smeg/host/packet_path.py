@@ -119,7 +119,7 @@ def _guard_addresses(layout: Layout) -> Chains:
 
 
 def _remember_requests(layout: Layout) -> Chains:
-    # A machine in a shared network may connect through the mesh, or through the host's own networks.
+    # A machine in a shared subnet may connect through the mesh, or through the host's own networks.
     rules = [
         f"saddr @shared {_FROM_MESH} {_REQUEST} ct mark set {_EXIT}",
         f"saddr @shared {_FROM_OUTSIDE} {_REQUEST} ct mark 0 ct mark set {_DIRECT}",
@@ -162,7 +162,7 @@ def _redirect_queries(layout: Layout) -> Chains:
         rules.append(f"daddr != @meshes daddr != @offered {to_daemon}")
     yield "queries", "nat hook prerouting priority dstnat - 10", rules
     arriving, own = "nat hook prerouting priority dstnat + 10", "nat hook output priority -90"
-    # If the address of a local DNS server is also in a shared network, WireGuard would take its queries there.
+    # If the address of a local DNS server is also in a shared subnet, WireGuard would take its queries there.
     servers = ["daddr @shared daddr @local"] if layout.sends_dns_to_exit else []
     if any(mesh.has_dns_fallback for mesh in layout.meshes):
         servers.append("daddr != @meshes daddr != @shared" + ("" if layout.sends_dns_to_exit else " daddr != @near"))

@@ -44,7 +44,7 @@ def plan_host(
     usable, clashes = without_clashes(meshes, facts)
     layout = Layout(settings, tuple(usable), facts, has_kill_switch)
     forwarding = ForwardingPlan(layout, is_filtered)
-    needs_owned_copy = has_kill_switch or has_rules or layout.is_exit or bool(layout.shares or layout.exit_devices)
+    needs_owned_copy = has_kill_switch or has_rules or layout.is_exit or bool(layout.own_subnets or layout.exit_devices)
     is_needed = has_kill_switch or settings.answers_containers or bool(usable or facts.mesh_addresses)
     return layout, HostPlan(
         has_kill_switch=has_kill_switch,

@@ -108,7 +108,7 @@ def _exit_rules(layout: Layout, family: int, gossip_ports: Collection[int]) -> I
             RoutingRule(_QUERIES, UNMARKED_TABLE, destination=str(network), protocol=each) for each in (TCP, UDP, _ICMP)
         )
         yield RoutingRule(_NEAR, goto=_END, destination=str(network))
-    yield from (RoutingRule(_NEAR, goto=_END, destination=str(each)) for each in collapsed(layout.near, family))
+    yield from (RoutingRule(_NEAR, goto=_END, destination=str(each)) for each in collapsed(layout.exit_exempt, family))
 
     yield RoutingRule(_INTERNET, UNMARKED_TABLE)
     if family == 6 and not layout.settings.exit.or_direct:
@@ -135,7 +135,7 @@ def _share_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     Packets from the host's addresses outside the meshes skip the shared subnets, so replies leave by the request's
     interface and pass a strict `rp_filter`. Packets marked by WireGuard or another VPN skip them too, because a
     tunnel's endpoint may lie in such a subnet."""
-    if not collapsed(layout.shared, family):
+    if not collapsed(layout.remote_subnets, family):
         return
     for server in collapsed(layout.shadowed_servers, family):
         yield RoutingRule(_SHADOWED, MAIN_TABLE, destination=str(server))
@@ -159,7 +159,7 @@ def _preempting_rules(layout: Layout, family: int) -> Iterator[RoutingRule]:
     if vpn_priority is None:
         return
     first = min(vpn_priority - PREEMPTING_PRIORITIES, _SHADOWED)
-    meshes, shared = collapsed(layout.networks()["meshes"], family), collapsed(layout.shared, family)
+    meshes, shared = collapsed(layout.networks()["meshes"], family), collapsed(layout.remote_subnets, family)
     # The rules of `ipv6_rules.py` choose among bridges, so they must still apply first if they precede the VPN's rule.
     to_main = first + 1 if vpn_priority <= INTERFACE_RULES.stop else vpn_priority - 1
     yield from (RoutingRule(to_main, MAIN_TABLE, suppress=0, destination=str(each)) for each in meshes)

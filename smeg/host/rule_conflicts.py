@@ -67,7 +67,7 @@ def rule_problems(layout: Layout) -> Iterator[Problem]:
     if layout.ipv4_uses_exit and (problem := conflicting_vpn_problem(facts, layout.exit_families)):
         yield problem
     for family, rules in facts.other_rules.items():
-        diversion, has_shares = rules.diversion, any(each.version == family for each in layout.shared)
+        diversion, has_shares = rules.diversion, any(each.version == family for each in layout.remote_subnets)
         if diversion and has_shares and diversion.priority != facts.overtaken.get(family):
             message = f"this host cannot reach shared subnets, because {_describe(diversion, family)}"
             yield SHARES_DIVERTED.problem(message, interface=diversion.interface)

@@ -32,7 +32,7 @@ def counting_chains() -> Chains:
     request = f"ct state new iifname {MESHES} daddr != @near"
     leaving = f"{request} oifname != {MESHES} jump count_destinations"
     yield "count_internet_requests", f"filter hook forward priority {2**31 - 1}", [leaving]
-    # Without a route, no destination can answer. But many exits have none for IPv6, and their users fall back to IPv4.
+    # Without a route, no reply can come. But many exit nodes have none for IPv6, and their users fall back to IPv4.
     without_route = f"meta nfproto ipv4 {request} fib daddr . mark oif missing fib daddr type != local"
     counting = f"{without_route} jump count_known_destinations"
     yield "count_without_route", "filter hook prerouting priority filter", [counting]

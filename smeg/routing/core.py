@@ -336,7 +336,7 @@ class RoutingTable(Scheduled):
                 hop_proofs(self._own, mesh, advertisements.values(), self._meshes),
                 routed.ipv4.number,
                 routed.ipv4.offered,
-                # The members keep their IPv4 addresses while a share is held back.
+                # The members keep their IPv4 addresses while a shared subnet is withheld.
                 self._policy.ipv4_for_all or routed.ipv4.shares != routed.ipv4.offered,
                 routed.chain,
                 routed.withheld,

@@ -37,9 +37,7 @@ def exposed_files(config: Config, config_file: str) -> Iterator[str]:
             files += [(f"a file of {hook}", path) for path in _ABSOLUTE_PATH.findall(words)]
     state_folder = os.path.realpath(config.state_dir)
     for what, file in files:
-        if file and any(
-            Path(resolve(file)).is_relative_to(state_folder) for resolve in (os.path.abspath, os.path.realpath)
-        ):
+        if file and any(Path(each(file)).is_relative_to(state_folder) for each in (os.path.abspath, os.path.realpath)):
             yield f"{what} ({file}) is in the state folder"
         elif file and belongs_to_daemon(Path(file)):
             yield f"{what} ({file}) belongs to the user {NAME}"
@@ -51,9 +49,8 @@ def missing_access(config: Config) -> Iterator[str]:
         yield f"the service lacks the capabilities {', '.join(missing)}"
     needed = [config.state_dir.resolve().parent, config.state_dir.absolute().parent]
     needed += [Path(sys.executable).resolve(), Path(__file__).resolve().parent]
-    program = (
-        shutil.which(choose_program(config.wireguard_program)) if config.backend in ("auto", "userspace") else None
-    )
+    may_use_userspace = config.backend in ("auto", "userspace")
+    program = shutil.which(choose_program(config.wireguard_program)) if may_use_userspace else None
     for path in (*needed, *([Path(program).resolve()] if program else [])):
         for folder in (path, *path.parents):
             if folder.exists() and not folder.stat().st_mode & stat.S_IXOTH:

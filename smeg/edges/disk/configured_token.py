@@ -14,7 +14,7 @@ from smeg.text_decoding import decode
 
 MAX_FILE_BYTES = 128 * 1024
 """A token may be in UTF-16, and have other text around it."""
-_MARKER_PREFIX = "stays-out."
+_PREFIX = "stays-out."
 
 
 def read_token_file(path: str) -> str:
@@ -38,14 +38,10 @@ class NoRejoinMarkers:
 
     def read(self) -> set[str]:
         with store_errors(f"read {self._folder}"):
-            return {
-                name.removeprefix(_MARKER_PREFIX)
-                for name in os.listdir(self._folder)
-                if name.startswith(_MARKER_PREFIX)
-            }
+            return {name.removeprefix(_PREFIX) for name in os.listdir(self._folder) if name.startswith(_PREFIX)}
 
     def save(self, mesh: str, stays_out: bool) -> None:
-        path = self._folder / f"{_MARKER_PREFIX}{mesh}"
+        path = self._folder / f"{_PREFIX}{mesh}"
         with store_errors(f"change {path}"):
             if stays_out:
                 path.touch(PRIVATE_FILE)

@@ -23,12 +23,8 @@ def read_ended_meshes(folder: Path) -> tuple[EndedMesh, ...]:
     """The recorded meshes, oldest first."""
     try:
         rows = orjson.loads((folder / FILE).read_bytes())["ended"]
-        meshes = [
-            EndedMesh(
-                str(row["mesh"]), Problem(str(row["code"]), str(row["message"]), str(row["hint"])), int(row["at"])
-            )
-            for row in rows
-        ]
+        problems = [Problem(str(row["code"]), str(row["message"]), str(row["hint"])) for row in rows]
+        meshes = [EndedMesh(str(row["mesh"]), why, int(row["at"])) for row, why in zip(rows, problems, strict=True)]
     except (OSError, ValueError, LookupError, TypeError):
         return ()
     return tuple(sorted(meshes, key=lambda ended: ended.at)[-MAX_ENDED_MESHES:])

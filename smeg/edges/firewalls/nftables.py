@@ -66,7 +66,7 @@ def _is_found(request: int, family: str, names: bytes) -> bool:
 
 class NftablesTable:
     """`family` and `name` identify the table. With `has_large_sets`, the elements of sets are not checked for changes
-    by other programs, because listing them takes long."""
+    by other tools, because listing them takes long."""
 
     def __init__(self, family: str, name: str, has_large_sets: bool = False) -> None:
         self._family = family

@@ -34,7 +34,7 @@ from smeg.model.host_setup.firewall_openings import FOR_CONTAINERS, Opening
 from smeg.problems.host import PACKET_FILTER
 
 MAX_ROUNDS = 4
-"""How often the firewalls are changed in one call of `ensure`, if other programs change them at the same time."""
+"""How often the firewalls are changed in one call of `ensure`, if other tools change them at the same time."""
 RETRY_SECONDS = 10.0
 """After this time a command that failed is tried again, even if nothing has changed."""
 

@@ -51,9 +51,8 @@ class CounterCheck:
             self.internet = UplinkMonitor()
             self.problems = [each for each in self.problems if each != _NO_INTERNET]
         # A firewall that is known to block traffic already has its own problem, with the commands that fix it.
-        self._is_monitoring = bool(outcome.layout.meshes) and not (
-            outcome.applied.table_error or outcome.applied.closed
-        )
+        has_known_problem = outcome.applied.table_error or outcome.applied.closed
+        self._is_monitoring = bool(outcome.layout.meshes) and not has_known_problem
         if not self._is_monitoring:
             self.problems, self._drops, self.internet = [], DropMonitor(), UplinkMonitor()
             self._raw_counters, self._read_at = None, 0.0

@@ -43,7 +43,7 @@ _OWN_SETTING = re.compile("|".join(each.format("[^/]+") for each in (GLOBAL_FORW
 _ON = "1"
 _BORROWED = "2"
 ChangeCallback = Callable[[str, str, str, bool], None]
-"""Gets the name of a setting, the old and the new value, and whether another program had overridden it."""
+"""Called with a sysctl's name, the old and the new value, and whether another process had overridden it."""
 
 
 class SysctlManager:

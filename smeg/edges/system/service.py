@@ -244,9 +244,9 @@ class Background:
             return False
         # If the daemon takes too long, its own SIGALRM kills it. A daemon that hangs sets no alarm.
         process = OtherProcess.find(pid)
-        if process and not (
-            process.signal_and_wait(how, MAX_SHUTDOWN_SECONDS) or process.signal_and_wait(signal.SIGKILL, 5.0)
-        ):
+        if process is None or process.signal_and_wait(how, MAX_SHUTDOWN_SECONDS):
+            return True
+        if not process.signal_and_wait(signal.SIGKILL, 5.0):
             message = f"{NAME} (process {pid}) has not ended, even after SIGKILL"
             raise LocalError("stop-failed", message, f"see its state with `ps -l {pid}`, or restart the host")
         return True
