@@ -1,5 +1,5 @@
-"""The Gossip actor (`actor.py`), which owns the sockets between nodes, and its parts.
+"""Holds the Gossip actor (`actor.py`), which owns the sockets between nodes, and its helpers.
 
-A mesh sends a message: `send_queue.py` holds it until its turn, and `outbox.py` finds or dials the connection to its
-receiver. `heartbeats.py` sends a heartbeat by UDP instead, where UDP is known to arrive.
+An outgoing message waits in `send_queue.py`. Then `outbox.py` finds or dials the TCP connection to its receiver, or
+`heartbeats.py` sends it by UDP. `link_status.py`, `own_addresses.py` and `peer_search.py` report on connectivity.
 """

@@ -1,4 +1,4 @@
-"""Heartbeats in the Gossip actor: it sends them as datagrams where these arrive, and reads the datagrams of others."""
+"""Sends and receives heartbeats as authenticated UDP datagrams, which cost less than the TCP gossip connections."""
 
 from __future__ import annotations
 
@@ -18,21 +18,15 @@ from smeg.wire import PayloadKind, unpack
 
 HEARTBEAT = m.Channel.HEARTBEAT
 _BEAT, _PING = PayloadKind.BEAT.value, PayloadKind.PING.value
-_NEGOTIATION = (
-    PayloadKind.UDP_HEARTBEAT_OFFER.value,
-    PayloadKind.UDP_HEARTBEAT_ACK.value,
-    PayloadKind.UDP_HEARTBEAT_SHORT.value,
-)
+_NEGOTIATION = (PayloadKind.UDP_HEARTBEAT_OFFER, PayloadKind.UDP_HEARTBEAT_ACK, PayloadKind.UDP_HEARTBEAT_SHORT)
 MAX_READS_PER_SECOND = 20
-"""If datagrams come more often, they are left waiting for a moment and read together. To wake the threads for each
-datagram costs several times as much as the heartbeat in it."""
+"""Above this rate, datagrams are read in batches, because a wake-up costs several times as much as a heartbeat."""
 PAUSE_SECONDS = 0.1
-"""Nobody is pinged because of a pause: all waiting datagrams are read before each `CaughtUp`."""
+"""The time between two batches. It causes no false suspicion, because the socket is drained before a member is
+pinged."""
 
 
 class UdpHeartbeats:
-    """Times are monotonic seconds."""
-
     def __init__(self, address_book: AddressBook) -> None:
         self._address_book = address_book
         self._datagrams = BeatDatagrams()
@@ -40,17 +34,16 @@ class UdpHeartbeats:
         self.counts = self._datagrams.counts
         self._reads = TokenBucket(MAX_READS_PER_SECOND, MAX_READS_PER_SECOND)
         self.paused_until: float | None = None
-        """None unless datagrams are left waiting. The owner has to call `read` at this time."""
+        """Set while reads are batched: the monotonic time at which the actor has to call `read`."""
         self.is_polled = False
-        """Whether the owner ignores `descriptor`, and calls `read` whenever it has sent a heartbeat."""
+        """Whether the actor ignores `descriptor`, and calls `read` whenever it has sent a heartbeat."""
         self._read_at = 0.0
 
     def close(self) -> None:
         self._datagrams.close()
 
     def intercept(self, message: m.Received, transport: Transport, address: str, now: float) -> bool:
-        """Handle a message that came over a connection, if it is about datagrams. Returns whether no other actor
-        needs it. `address`: where this daemon listens."""
+        """Negotiate UDP in response to a TCP message. Returns whether it was consumed. `address`: the bind address."""
         kind = message.payload[:1]
         if kind == _BEAT:
             for offer in self._datagrams.offer(message.curve, (address, transport.port), now):
@@ -85,10 +78,10 @@ class UdpHeartbeats:
                 transport.send(each.curve, shared_mesh, HEARTBEAT.value, each.ack)
         self._read_at = now
         was_paused = self.paused_until is not None
-        pauses = bool(senders) and (was_paused or not self._reads.take(now))
-        self.paused_until = now + PAUSE_SECONDS if pauses else None
-        if pauses != was_paused:
-            self._datagrams.set_polling_enabled(not pauses)
+        should_pause = bool(senders) and (was_paused or not self._reads.take(now))
+        self.paused_until = now + PAUSE_SECONDS if should_pause else None
+        if should_pause != was_paused:
+            self._datagrams.set_polling_enabled(not should_pause)
         return [m.HeartbeatsReceived(mesh, beat, tuple(keys), at) for (mesh, beat, at), keys in senders.items()]
 
     def send(
@@ -97,17 +90,16 @@ class UdpHeartbeats:
         """If this is a heartbeat, try to send it as a datagram. Returns whether that was done."""
         if message.payload[:1] != _BEAT:
             return False
-        ways = partial(self._ways, target, resolve, now)
-        if not self._datagrams.send(target.curve, message.mesh, message.payload, ways, now):
+        destinations = partial(self._destinations, target, resolve, now)
+        if not self._datagrams.send(target.curve, message.mesh, message.payload, destinations, now):
             return False
         transport.mark_used(target.curve, now)
         return True
 
-    def _ways(self, target: ConnectionTarget, resolve: Resolve, now: float) -> list[Destination]:
-        """Only clients are reached by the way back. Between two peers it may be unused for long, and then closes."""
+    def _destinations(self, target: ConnectionTarget, resolve: Resolve, now: float) -> list[Destination]:
+        """Only a client is sent to at its source address. Between two peers, that NAT mapping may idle and expire."""
         is_client = not self._address_book.endpoints_of(target.curve)
         return [*(self._datagrams.return_paths(target.curve) if is_client else ()), *resolve(target.endpoints, now)]
 
     def disconnected(self, curve: bytes) -> None:
-        """A connection with the holder of this CURVE key has ended."""
         self._datagrams.forget(curve)

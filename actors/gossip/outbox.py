@@ -1,5 +1,4 @@
-"""The sending half of the Gossip actor. It finds the connection to the receiver of a message. If there is none, it
-dials the receiver and holds the message back."""
+"""Sends gossip messages over the receiver's connection. Without one, it dials and buffers the messages meanwhile."""
 
 from __future__ import annotations
 
@@ -17,17 +16,15 @@ from smeg.schedule import Schedule
 
 HELD_FOR = 5.0
 """Seconds for which messages wait for a connection."""
-MAX_HELD_MESSAGES = 64
-"""The limit for each receiver."""
-MAX_HELD_BYTES = 512 * 1024
-"""The limit for each receiver."""
+MAX_HELD_MESSAGES, MAX_HELD_BYTES = 64, 512 * 1024
+"""The limits for each receiver."""
 MAX_HELD_RECEIVERS = 1024
 
 Outgoing = m.SendMember | m.SendNonMember
 
 
 class HeldMessages:
-    """The messages for one receiver, which wait until `until`. If there are too many, the oldest are dropped."""
+    """The buffer for one receiver, which expires at `until`. On overflow, the oldest messages are dropped."""
 
     def __init__(self, endpoints: tuple[Endpoint, ...], until: float) -> None:
         self.endpoints = endpoints
@@ -47,20 +44,18 @@ class HeldMessages:
 
 
 class Outbox:
-    """Nodes are named by their CURVE keys. Times are monotonic seconds."""
+    """A `curve` is a node's CurveZMQ public key. Times are monotonic seconds."""
 
-    def __init__(
-        self, transport: Transport, address_book: AddressBook, resolver: Resolver, beats: UdpHeartbeats
-    ) -> None:
+    def __init__(self, transport: Transport, address_book: AddressBook, resolver: Resolver, udp: UdpHeartbeats) -> None:
         self.transport = transport
         self._address_book = address_book
         self._resolver = resolver
-        self._beats = beats
+        self._heartbeats = udp
         self._held: dict[bytes, HeldMessages] = {}
         self.unanswered = 0
         """Messages that were dropped because no connection was made in time."""
         self.unknown_receivers = 0
-        """Messages that were dropped because the switchboard does not know their receiver."""
+        """Messages that were dropped because the address book does not know their receiver."""
 
     def send(self, message: Outgoing, now: float) -> None:
         try:
@@ -68,13 +63,13 @@ class Outbox:
         except RemoteError:
             self.unknown_receivers += 1
             return
-        if self._is_ready(target):
+        if self._flush_if_ready(target):
             self._transmit(target.curve, message)
         else:
             self._hold(target, message, now)
 
     def spread(self, message: m.Spread, now: float) -> bool:
-        """Returns whether the message went to all receivers as a datagram."""
+        """Send to several members. Returns whether all of them got the message by UDP."""
         connected: list[bytes] = []
         datagrams = 0
         for key in message.to:
@@ -83,9 +78,9 @@ class Outbox:
             except RemoteError:
                 self.unknown_receivers += 1
                 continue
-            if not self._is_ready(target):
+            if not self._flush_if_ready(target):
                 self._hold(target, m.SendMember(message.mesh, message.channel, key, message.payload), now)
-            elif self._beats.send(target, message, self.transport, self.resolve, now):
+            elif self._heartbeats.send(target, message, self.transport, self.resolve, now):
                 datagrams += 1
             else:
                 connected.append(target.curve)
@@ -96,19 +91,18 @@ class Outbox:
     def send_to_holders(self, message: m.SendToKeyHolders, now: float) -> None:
         self._address_book.add_reflector(message)
         target, channel = ConnectionTarget(message.curve, message.endpoints), m.Channel.TWINS
-        if self._is_ready(target):
+        if self._flush_if_ready(target):
             self.transport.send_to_holders(target.curve, message.mesh, channel.value, message.payload)
         else:
             self._hold(target, m.SendNonMember(message.mesh, channel, target.curve, message.payload), now)
 
     def send_packets(self, mesh: str, key: NodeKey, payload: bytes, now: float) -> bool:
-        """Send WireGuard packets over the gossip connection. They are never held back. Returns whether they were
-        sent."""
+        """Send WireGuard packets over TCP, without buffering. Returns whether they were sent."""
         try:
             target = self._address_book.member(mesh, key)
         except RemoteError:
             return False
-        if self._is_ready(target):
+        if self._flush_if_ready(target):
             return self.transport.send(target.curve, mesh, m.Channel.TUNNEL.value, payload)
         self.dial(target.curve, target.endpoints, now)
         return False
@@ -120,12 +114,12 @@ class Outbox:
                 self._transmit(curve, message)
 
     def hold_until(self, curve: bytes, until: float) -> None:
-        """A connection is being made, and may take until this time on a slow link. Hold its messages until then."""
+        """Extend the buffering for a handshake that is in progress on a slow link."""
         if held := self._held.get(curve):
             held.until = max(held.until, until)
 
     def mesh_stopped(self, mesh: str) -> None:
-        """Drop the requests of a join that has failed. The next join would take their refusal for its own."""
+        """Drop the requests of a failed join, or the next join would mistake their refusal for its own."""
         for held in self._held.values():
             held.drop(mesh, m.Channel.JOIN)
 
@@ -133,8 +127,8 @@ class Outbox:
         for curve in [curve for curve, held in self._held.items() if schedule.is_due(held.until)]:
             self.unanswered += len(self._held.pop(curve).messages)
 
-    def _is_ready(self, target: ConnectionTarget) -> bool:
-        """Whether there is a connection, or no endpoint at which to make one. Held messages are sent first."""
+    def _flush_if_ready(self, target: ConnectionTarget) -> bool:
+        """Flush the buffer if connected. Returns False if a new message has to wait for a dial."""
         if not self.transport.reaches(target.curve):
             return not target.endpoints
         self.flush(target.curve)
@@ -150,8 +144,6 @@ class Outbox:
     def _transmit(self, curve: bytes, message: Outgoing) -> None:
         self.transport.send(curve, message.mesh, message.channel.value, message.payload)
 
-    # Dialling.
-
     def dial(self, curve: bytes, endpoints: tuple[Endpoint, ...], now: float) -> None:
         if resolved := self.resolve(endpoints, now):
             self.transport.dial(curve, resolved, now)
@@ -165,7 +157,7 @@ class Outbox:
                 self.dial(curve, self._address_book.endpoints_of(curve), now)
 
     def resolve(self, endpoints: tuple[Endpoint, ...], now: float) -> tuple[Endpoint, ...]:
-        """The literal addresses of these endpoints, without the one of this daemon's own socket."""
+        """Resolve the endpoints to IP addresses, without this daemon's own socket."""
         resolved = self._resolver.in_order(endpoints, now)
         port = self.transport.port
         return tuple(each for each in resolved if each.port != port or not self._resolver.is_own(each.host, now))

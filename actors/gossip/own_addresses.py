@@ -1,11 +1,14 @@
-"""The addresses at which this host is reached: its own, and the one that other members see."""
+"""Tracks this host's addresses: the local ones, and the public one that other members observe (as in STUN)."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from random import Random
 
+from actors.gossip.outbox import Outbox
 from smeg import messages as m
 from smeg.core import Message
+from smeg.documents.keys import NodeKey
 from smeg.edges.netlink.host_watch import AddressWatch
 from smeg.edges.system.interfaces import read_local_networks
 from smeg.edges.underlay.addresses import local_addresses
@@ -15,21 +18,24 @@ from smeg.membership.address_book import AddressBook
 REFRESH_EVERY = 30.0
 """Seconds between two readings of this host's own addresses."""
 REFRESH_SOON = 0.3
-"""Seconds from a change that the kernel reports until the next reading. Often several addresses change together."""
+"""Debounces the kernel's address notifications, in seconds. Often several addresses change together."""
 
 
 class OwnAddresses:
-    """`discovery` collects the addresses at which other members see this host. Times are monotonic seconds."""
-
-    def __init__(self, address_book: AddressBook, now: float) -> None:
+    def __init__(self, own: NodeKey, address_book: AddressBook, random: Random, now: float) -> None:
+        self._own = own
         self._address_book = address_book
+        self._random = random
         self._watch = AddressWatch()
         self.descriptors = self._watch.descriptors
         self.discovery = AddressDiscovery()
         self.local = local_addresses()
         self.refresh_at = now + REFRESH_EVERY
         self._reported: tuple[tuple[str, ...], tuple[str, ...]] = self.local, ()
-        address_book.is_near = read_local_networks().is_on_link
+        self._networks = read_local_networks()
+
+    def is_on_link(self, host: str) -> bool:
+        return self._networks.is_on_link(host)
 
     def check_kernel(self, now: float) -> None:
         """Refresh soon if the kernel reports that an address has changed."""
@@ -39,29 +45,28 @@ class OwnAddresses:
     def refresh(self, now: float) -> set[str]:
         """Read this host's own addresses again. Returns those that are gone."""
         self.refresh_at = now + REFRESH_EVERY
-        before = self.local
-        found = local_addresses()
-        # Another VPN may take over the default route. The address at which others know this host is still there, so it
-        # stays.
-        links = read_local_networks()
-        self._address_book.is_near = links.is_on_link
-        self.local = (
-            *(each for each in before if links.is_own(each)),
-            *(each for each in found if each not in before),
-        )
+        before, found = self.local, local_addresses()
+        self._networks = read_local_networks()
+        # Keep an address while it is assigned, even if another VPN has taken over the default route.
+        self.local = (*filter(self._networks.is_own, before), *(each for each in found if each not in before))
         return set(before).difference(self.local)
 
-    def changes(self) -> Iterable[Message]:
-        """Report the addresses at which this host seems to be reached, if they have changed."""
+    def take_changes(self) -> Iterable[Message]:
+        """The addresses at which this host seems reachable, if they have changed since the last call."""
         found = self.local, self.discovery.agreed(self._address_book.curves, self.local)
         if found == self._reported:
             return []
         self._reported = found
         return [m.AddressesFound(*found)]
 
-    def ask_another(self) -> bool:
-        """Whether to dial one more member, because the dialled ones do not agree on the address of this host."""
-        return self.discovery.try_extra_dial(self._address_book.curves, self.local)
+    def seek_agreement(self, outbox: Outbox, now: float) -> None:
+        """On a peer: dial one more peer if the connected ones disagree about this host's public address."""
+        book = self._address_book
+        if book.is_client(self._own) is not False or not self.discovery.try_extra_dial(book.curves, self.local):
+            return
+        if others := set(book.peers(but=self._own)).difference(outbox.transport.dialled()):
+            public_key = self._random.choice(sorted(others))
+            outbox.dial(public_key, book.endpoints_of(public_key), now)
 
     def close(self) -> None:
         self._watch.close()

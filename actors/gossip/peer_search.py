@@ -1,8 +1,6 @@
-"""The part of the Gossip actor that dials some peers again and again while this node hears no member of a mesh.
+"""Redials some peers periodically while this node is isolated from all members of a mesh.
 
-It reports the last result at each endpoint, from which `smeg/answers/paths/isolation.py` takes the cause and the
-remedy. The results begin with the search, and are forgotten when this host has slept or moved. Times are monotonic
-seconds.
+It reports the last result at each endpoint, from which `status` diagnoses the cause. Suspend or roaming clears them.
 """
 
 from __future__ import annotations
@@ -26,9 +24,8 @@ from smeg.messages import DialResult
 from smeg.schedule import Schedule
 
 DIAL_EVERY = 4.0
-"""Seconds between two rounds."""
+"""Seconds between two rounds, in each of which up to `MAX_PEERS` are dialled."""
 MAX_PEERS = 8
-"""Peers that are dialled in each round."""
 _RESULTS = {
     Reason.UNREACHABLE: DialResult.NO_ANSWER,
     Reason.REFUSED: DialResult.REFUSED,
@@ -43,23 +40,23 @@ _RESULTS = {
 class _Peer(Struct):
     key: NodeKey
     published: dict[Endpoint, Endpoint] = field(default_factory=dict)
-    """For each endpoint that is dialled, the endpoint that the peer has published. They differ for a host name."""
+    """Resolved endpoint → the endpoint in the peer's record. They differ for a host name."""
     results: dict[Endpoint, DialResult] = field(default_factory=dict)
-    former: tuple[m.DialledEndpoint, ...] = ()
-    """The results of the last round. When a host name gets another address, they stand until that address has one."""
+    previous: tuple[m.DialledEndpoint, ...] = ()
+    """The results of the last round. They are reported until a host name's new address has a result."""
     was_connected: bool = False
     """Whether there was a connection in the last round, and no attempt has failed since."""
     is_silent: bool = False
-    """Whether that connection has lasted for a whole round."""
+    """Whether that connection has lasted for a whole round, although nothing has arrived."""
 
-    def dialled(self) -> Iterator[m.DialledEndpoint]:
-        lacking = set(self.published.values())
+    def report(self) -> Iterator[m.DialledEndpoint]:
+        without_result = set(self.published.values())
         for endpoint, published in self.published.items():
             if result := DialResult.SILENT if self.is_silent else self.results.get(endpoint):
                 address = endpoint.host if endpoint != published else ""
-                lacking.discard(published)
+                without_result.discard(published)
                 yield m.DialledEndpoint(self.key, published, result, address)
-        yield from (each for each in self.former if each.endpoint in lacking)
+        yield from (each for each in self.previous if each.endpoint in without_result)
 
 
 class _Search(Struct):
@@ -85,8 +82,7 @@ class PeerSearch:
     def mesh_stopped(self, mesh: str) -> None:
         self._searches.pop(mesh, None)
 
-    def begin_again(self, now: float) -> None:
-        """This host has slept or moved, so the results say nothing about the present."""
+    def restart(self, now: float) -> None:
         self._searches = {mesh: _Search(now) for mesh in self._searches}
 
     def connect_failed(self, event: ConnectFailed, transport: Transport) -> None:
@@ -116,10 +112,10 @@ class PeerSearch:
                     member.certified.curve: self._dial(mesh, member, search, outbox, schedule.now)
                     for member in self._address_book.best_peers(mesh, self._own, MAX_PEERS)
                 }
-            yield m.PeersDialled(mesh, tuple(each for peer in search.peers.values() for each in peer.dialled()))
+            yield m.PeersDialled(mesh, tuple(each for peer in search.peers.values() for each in peer.report()))
 
     def _dial(self, mesh: str, member: Member, search: _Search, outbox: Outbox, now: float) -> _Peer:
-        """Returns the peer with its present endpoints, and with the results that are still about them."""
+        """Redial one peer. Returns its new state, with the earlier results for the endpoints that it still has."""
         target, transport = self._address_book.member(mesh, member.key), outbox.transport
         before, peer = search.peers.get(target.curve) or _Peer(member.key), _Peer(member.key)
         for published in target.endpoints:
@@ -134,6 +130,6 @@ class PeerSearch:
         if peer.was_connected:
             peer.results.clear()
         else:
-            peer.former = tuple(each for each in before.dialled() if each.result is not DialResult.SILENT)
+            peer.previous = tuple(each for each in before.report() if each.result is not DialResult.SILENT)
             transport.redial(target.curve, outbox.resolve(target.endpoints, now), None, now)
         return peer

@@ -188,7 +188,7 @@ class Node(Actor):
         slots = {**running, (ActorKind.NODE, ""): self.address}
         if slots != self._registry.slots:
             registry = ActorRegistry(self._registry.version + 1, slots)
-            self._use_directory(registry, now)
+            self._use_registry(registry, now)
             for address in running.values():
                 address.tell(registry)
         return [m.SupervisorReport(self._supervisor.states()), *self._reloading.domain_state()]

@@ -64,7 +64,7 @@ class ActorEnvironment(Struct, frozen=True):
     verifier: Callable[[], Verifier] = Verifier
     """Creates a signature verifier for an actor. In the simulator, all nodes share one."""
     document_store: Callable[[str], DocumentStore] = new_document_store
-    """Makes the first ledger of a mesh from the mesh id. In the simulator, it has what all nodes of the mesh know."""
+    """Creates the in-memory document store for a mesh id. The simulator preloads it."""
     device: type[WireGuardDeviceActor] = WireGuardDeviceActor
     optional: Mapping[ActorKind, OptionalActor] = field(default_factory=dict)
     handshake_interval: float = 0.0

@@ -1,4 +1,4 @@
-"""The address of an actor, by which others send messages to it."""
+"""Defines the kinds of actors, and the interfaces between an actor and its mailbox."""
 
 from __future__ import annotations
 
@@ -37,15 +37,15 @@ class CurrentMessage(NamedTuple):
     """The message that an actor is handling."""
 
     number: int
-    """Differs for each message of this actor."""
+    """A sequence number for each actor."""
     message: str
     """The name of its type."""
     cpu_seconds: float
-    """The processor time of the actor's thread so far, for all messages."""
+    """The CPU time of the actor's thread so far, for all messages."""
 
 
 class Address(Protocol):
-    """Sends messages to one actor. Any thread may do so. A message to an actor that has ended does no harm.
+    """The handle of one actor's mailbox. Any thread may call `tell`, which does nothing after the actor has stopped.
 
     Only the actor itself calls `arm` and `watch`.
     """
@@ -57,7 +57,7 @@ class Address(Protocol):
 
     @property
     def dropped(self) -> int:
-        """The number of messages that were dropped because too many were waiting."""
+        """The number of messages that were dropped because the mailbox was full."""
 
     @property
     def waiting(self) -> int:
@@ -65,16 +65,15 @@ class Address(Protocol):
 
     @property
     def work(self) -> CurrentMessage | None:
-        """None between two messages."""
+        """The message that the actor is handling; None while it is idle."""
 
     def tell(self, message: Message) -> None: ...
 
     def arm(self, deadline: float | None) -> None:
-        """Send the actor one `Tick` at this time, or none if it is None. A later call replaces an earlier one."""
+        """Set the actor's one timer, which sends a `Tick`. None cancels it."""
 
     def watch(self, descriptors: tuple[int, ...]) -> None:
-        """Send the actor a `Readable` whenever one of these descriptors can be read. A later call replaces an earlier
-        one."""
+        """Replace the set of file descriptors for which the actor gets `Readable`."""
 
 
 class Addressable(Protocol):
@@ -87,4 +86,4 @@ class Addressable(Protocol):
     address: Address
 
     def receive(self, message: Message) -> None:
-        """Handle one message. Raises no exception: an actor that fails ends."""
+        """Handle one message. Never raises: an actor that fails stops instead."""

@@ -1,10 +1,11 @@
-"""The base class of all actors. It hands each message to the actor's logic, and sends the results to the others.
+"""Defines the base class of all actors, which passes each message to the actor's logic and routes the results.
 
-`CoreActor` passes the messages to a core (`smeg/core.py`). The other subclasses have the same methods themselves, and
-each handles a part of the outside world: a socket, an interface, a disk. Actors never call each other, and never wait.
-They know nothing about threads: a runtime calls `receive` with one message after another.
+`CoreActor` delegates to a core: a sans-I/O state machine (`smeg/core.py`). The other subclasses do I/O themselves, on a
+socket, an interface or a disk. Actors never call or wait for each other, and know nothing about threads: a runtime
+calls `receive` with one message after another. An actor that raises is closed and reported to its supervisor.
 
-An actor that raises an exception is closed and reported to Node, which starts a new one (`actors/node/actor.py`).
+A state message (`STATES`) describes something completely. It is sent only if it has changed, and is replayed to
+receivers that start later.
 """
 
 from __future__ import annotations
@@ -24,10 +25,10 @@ from smeg.schedule import Scheduled
 class Actor(Scheduled):
     kind: ActorKind
     supervisor: Address | None = None
-    """The address of Node, which gets `ActorFailed` or `ActorStopped` when this actor ends."""
+    """The address of the Node actor, which gets `ActorFailed` or `ActorStopped` when this actor exits."""
 
     def __init__(self, runtime: Runtime, mesh: str = "") -> None:
-        """`mesh`: the id of its mesh. Empty for the daemon's own actors."""
+        """`mesh`: the id of the actor's mesh. Empty for daemon-wide actors."""
         self.runtime = runtime
         self.mesh = mesh
         self.name = f"{self.kind.value}@{mesh}" if mesh else self.kind.value
@@ -35,7 +36,7 @@ class Actor(Scheduled):
         self._inbox_turn = InboxTurn(self.address)
         self._registry: ActorRegistry | None = None
         self._early: list[Message] = []
-        """Messages that came before the first directory."""
+        """Messages that came before the first `ActorRegistry`, without which this actor cannot send."""
         self._states: dict[StateKey, Message] = {}
         """The newest state of each kind that this actor has sent."""
         self._reported_problems: Mapping[str, tuple[Problem, ...]] = {}
@@ -46,14 +47,14 @@ class Actor(Scheduled):
         raise NotImplementedError
 
     def problems_by_mesh(self) -> Mapping[str, Iterable[Problem]]:
-        """An actor of the daemon whose problems belong to single meshes overrides this instead of `problems`."""
+        """A daemon-wide actor whose problems belong to single meshes overrides this instead of `problems`."""
         return {self.mesh: self.problems()}
 
     def release(self) -> None:
-        """Remove what the actor holds outside this process. A second call does no harm."""
+        """Remove the actor's external state, such as routes or files. Idempotent."""
 
     def close(self) -> None:
-        """Close what the actor holds inside this process. Called once, also after a failure."""
+        """Close the actor's resources in this process. Called once, also after a failure."""
 
     # The runtime calls `receive`, which calls the rest.
 
@@ -71,7 +72,7 @@ class Actor(Scheduled):
                 self.end()
                 return
             case ActorRegistry():
-                self._use_directory(message, now)
+                self._use_registry(message, now)
             case Release():
                 self.release()
             case _ if self._registry is None:
@@ -80,7 +81,7 @@ class Actor(Scheduled):
             case _:
                 self._deliver(message, now)
         if self._registry is not None:
-            if not self.address.waiting or self._inbox_turn.is_over():
+            if not self.address.waiting or self._inbox_turn.count_message():
                 self._inbox_turn.end()
                 out = self.settle(now)
                 self._report_problems()
@@ -89,17 +90,17 @@ class Actor(Scheduled):
 
     def _deliver(self, message: Message, now: float) -> None:
         if isinstance(message, MeshStopped):
-            # The listeners forget the states of this mesh. If the node joins it again, equal ones are news.
+            # The receivers forget this mesh's states, so after a rejoin even equal ones must be sent again.
             self._states = {key: state for key, state in self._states.items() if key[1] != message.mesh}
             self._reported_problems = {}
         self.emit(self.handle(message, now))
 
     def end(self) -> None:
-        """The actor was told to end, and has handled all earlier messages."""
+        """Stop, after a `Stop` message."""
         self._finish(ActorStopped(self.name, self.address.actor_id))
 
     def fail(self, failure: Exception) -> None:
-        """The actor has raised an exception, and ends."""
+        """Stop after an exception, and report it to the supervisor."""
         if isinstance(failure, SmegError):
             problem = failure.problem
         else:
@@ -120,7 +121,7 @@ class Actor(Scheduled):
 
     def emit(self, messages: Iterable[Message]) -> None:
         """Send each message to all actors that listen to its type. A state is only sent if it has changed."""
-        directory = self._registry
+        registry = self._registry
         for message in messages:
             if type(message) in STATES:
                 key = state_key(message)
@@ -128,10 +129,10 @@ class Actor(Scheduled):
                     continue
                 self._states[key] = message
             elif type(message) is Reply:
-                # The user may ask for `status` next.
+                # Update the problems first, because the user may ask for `status` right after the reply.
                 self._report_problems()
-            if directory is not None:
-                for address in directory.addresses(message):
+            if registry is not None:
+                for address in registry.addresses(message):
                     address.tell(message)
 
     def _report_problems(self) -> None:
@@ -140,12 +141,12 @@ class Actor(Scheduled):
             self._reported_problems = problems
             self.emit([ProblemsChanged(mesh, self.kind.value, found) for mesh, found in problems.items()])
 
-    def _use_directory(self, directory: ActorRegistry, now: float) -> None:
-        """Use a newer directory. Actors that are new in it get the states that they missed."""
+    def _use_registry(self, registry: ActorRegistry, now: float) -> None:
+        """Adopt a newer registry. The first one starts this actor; later ones replay its states to new actors."""
         before = self._registry
-        if before is not None and directory.version <= before.version:
+        if before is not None and registry.version <= before.version:
             return
-        self._registry = directory
+        self._registry = registry
         if before is None:
             self.emit(self.begin(now))
             early, self._early = self._early, []
@@ -153,15 +154,13 @@ class Actor(Scheduled):
                 self._deliver(message, now)
             return
         for message in self._states.values():
-            for slot in directory.listeners(message):
-                address = directory.slots.get(slot)
+            for slot in registry.listeners(message):
+                address = registry.slots.get(slot)
                 if address is not None and address is not before.slots.get(slot):
                     address.tell(message)
 
 
 class CoreActor(Actor):
-    """An actor that owns a core, and only passes messages to it and from it."""
-
     def __init__(self, runtime: Runtime, mesh: str, core: Core) -> None:
         super().__init__(runtime, mesh)
         self.core = core

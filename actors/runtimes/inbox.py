@@ -1,9 +1,9 @@
-"""The messages that wait for one actor. Both runtimes keep them here.
+"""Implements an actor's bounded mailbox, which coalesces state messages. Both runtimes use it.
 
-A state (`STATES` in `wiring.py`) is never dropped. A newer one replaces an older one of the same kind, unless another
-sort of message lies between the two. That message may depend on the older state, as a `Reply` does, or undo it, as
-`MeshStopped` does. So an actor gets its messages in the order in which they were sent, and handles each message that is
-no state with exactly the states that were sent before it.
+A state message (`STATES` in `wiring.py`) describes something completely, and is never dropped. A newer one replaces a
+waiting one of the same kind, unless a non-state message lies between them: that message may depend on the older state,
+as a `Reply` does, or undo it, as `MeshStopped` does. So each non-state message is handled with exactly the states that
+were sent before it.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from smeg.replacing import replace
 
 
 class WaitingMessages:
-    """It has no lock of its own."""
+    """Not thread-safe."""
 
     __slots__ = ("_gossip", "_newest_states", "_queue", "dropped")
 
     def __init__(self) -> None:
         self._queue: deque[Message] = deque()
         self._newest_states: dict[StateKey, Message] = {}
-        """The states that came after everything in the queue, in their order. Only these can still be replaced."""
+        """The states that came after everything in `_queue`, in order. Only these can still be replaced."""
         self._gossip = WaitingGossip()
         self.dropped = 0
         """The number of messages for which there was no room."""
@@ -35,14 +35,14 @@ class WaitingMessages:
         return len(self._queue) + len(self._newest_states)
 
     def put(self, message: Message) -> bool:
-        """Returns False if the message was dropped, or has replaced another."""
+        """Returns whether the message was added, and neither dropped nor coalesced."""
         if type(message) in STATES:
             key = state_key(message)
             older = self._newest_states.pop(key, None)
-            self._newest_states[key] = message if older is None else _in_place_of(older, message)
+            self._newest_states[key] = message if older is None else _coalesce(older, message)
             return older is None
         if type(message) in GOSSIP_TYPES:
-            has_room = self._gossip.admit(message)
+            has_room = self._gossip.try_admit(message)
         else:
             has_room = len(self) - self._gossip.messages < MAX_INBOX_MESSAGES or isinstance(message, NEVER_DROPPED)
         if not has_room:
@@ -52,14 +52,14 @@ class WaitingMessages:
             self._queue.extend(self._newest_states.values())
             self._newest_states.clear()
         self._queue.append(message)
-        if self._gossip.is_too_much:
+        if self._gossip.is_over_limit:
             kept = self._gossip.shed_lowest_priority(self._queue)
             self.dropped += len(self._queue) - len(kept)
             self._queue = kept
         return True
 
     def take(self) -> Message:
-        """Remove the next message, and return it. There has to be one."""
+        """Dequeue the next message. The mailbox must not be empty."""
         if not self._queue:
             return self._newest_states.pop(next(iter(self._newest_states)))
         message = self._queue.popleft()
@@ -73,8 +73,8 @@ class WaitingMessages:
         self._newest_states.clear()
 
 
-def _in_place_of(older: Message, newer: Message) -> Message:
-    """The state that replaces `older`. The receiver still has to learn why the members in that one are gone."""
+def _coalesce(older: Message, newer: Message) -> Message:
+    """The state that replaces `older`. The lists of departed members (`gone`) are deltas, so they are merged."""
     if isinstance(newer, MembersChanged | FactsChanged) and older.gone:
         return replace(newer, gone=tuple(dict((*older.gone, *newer.gone)).items()))
     return newer

@@ -1,7 +1,7 @@
-"""Limits the gossip in one inbox: the messages from other nodes, and the messages to them.
+"""Bounds the gossip in one actor's inbox (messages from and to other nodes), and sheds it by priority on overflow.
 
-Gossip has room of its own, so it never keeps out a message that this daemon's actors send each other. When there is too
-much gossip, a quarter of its room is cleared in one pass. Until then, a message costs only a few additions.
+Gossip has a separate byte budget, so it never displaces local messages. An overflow frees a quarter of the budget in
+one pass, which keeps the amortised cost of a message low.
 """
 
 from __future__ import annotations
@@ -18,15 +18,14 @@ from smeg.replacing import replace
 GOSSIP_TYPES = frozenset(get_args(Gossip))
 MAX_BYTES = 32 * 1024 * 1024
 MESSAGE_BYTES = 1600
-"""Each message counts so many bytes more than its payload, and so does each heartbeat in a batch. So about 20,000 small
-messages fit."""
+"""The overhead charged for each message, and for each heartbeat in a batch. About 20,000 small messages fit."""
 MAX_JOIN_BYTES = 1024 * 1024
-"""The room for the messages of strangers that ask to join. It is enough for about 250 requests."""
+"""A separate budget for the join requests of non-members. It is enough for about 250 requests."""
 BYTES_AFTER_CLEARING = MAX_BYTES * 3 // 4
 
 
 class WaitingGossip:
-    """Counts the gossip in an inbox. The inbox keeps the messages."""
+    """Does the accounting only. The inbox holds the messages."""
 
     __slots__ = ("_bytes", "_join_bytes", "messages")
 
@@ -36,11 +35,11 @@ class WaitingGossip:
         self._join_bytes = 0
 
     @property
-    def is_too_much(self) -> bool:
+    def is_over_limit(self) -> bool:
         return self._bytes > MAX_BYTES
 
-    def admit(self, message: Gossip) -> bool:
-        """Count a message, unless it is a join for which there is no room. Returns whether it was counted."""
+    def try_admit(self, message: Gossip) -> bool:
+        """Charge a message to its budget. Returns False for a join request that does not fit."""
         if not _is_join(message):
             self._bytes += _size(message)
         elif self._join_bytes < MAX_JOIN_BYTES:
@@ -58,22 +57,22 @@ class WaitingGossip:
             self._bytes -= _size(message)
 
     def shed_lowest_priority(self, inbox: deque[Message]) -> deque[Message]:
-        """The messages that stay, in their order."""
+        """Drop superseded liveness messages, then the newest of the lowest priority. Returns the rest, in order."""
         messages = list(inbox)
-        dropped = self._drop_older_signs_of_life(messages)
-        places = [at for at, message in _newest_first(messages) if at not in dropped]
-        for at in sorted(places, key=lambda at: priority_of(messages[at])):
+        dropped = self._drop_superseded_liveness(messages)
+        candidates = [index for index, message in _newest_first(messages) if index not in dropped]
+        for index in sorted(candidates, key=lambda index: priority_of(messages[index])):
             if self._bytes <= BYTES_AFTER_CLEARING:
                 break
-            self.release(messages[at])
-            dropped.add(at)
-        return deque(message for at, message in enumerate(messages) if at not in dropped)
+            self.release(messages[index])
+            dropped.add(index)
+        return deque(message for index, message in enumerate(messages) if index not in dropped)
 
-    def _drop_older_signs_of_life(self, messages: list[Message]) -> set[int]:
-        """Returns their places. A batch of heartbeats loses the senders that have sent a newer heartbeat."""
+    def _drop_superseded_liveness(self, messages: list[Message]) -> set[int]:
+        """Returns the dropped indexes. A batch of heartbeats is trimmed in place to its senders without a newer one."""
         dropped: set[int] = set()
         seen: set[Hashable] = set()
-        for at, message in _newest_first(messages):
+        for index, message in _newest_first(messages):
             if priority_of(message) is not Priority.LIVENESS:
                 continue
             kind, members = (message.mesh, message.payload[:1]), _members(message)
@@ -81,18 +80,18 @@ class WaitingGossip:
             seen.update((kind, member) for member in newest)
             if not newest:
                 self.release(message)
-                dropped.add(at)
+                dropped.add(index)
             elif isinstance(message, m.HeartbeatsReceived):
-                messages[at] = replace(message, senders=tuple(filter(newest.__contains__, message.senders)))
-                self._bytes += _size(messages[at]) - _size(message)
+                messages[index] = replace(message, senders=tuple(filter(newest.__contains__, message.senders)))
+                self._bytes += _size(messages[index]) - _size(message)
         return dropped
 
 
 def _newest_first(messages: Sequence[Message]) -> Iterator[tuple[int, Gossip]]:
-    """The gossip with its places, without joins."""
-    for at in reversed(range(len(messages))):
-        if isinstance(message := messages[at], Gossip) and not _is_join(message):
-            yield at, message
+    """Yield the gossip with its indexes, without join requests."""
+    for index in reversed(range(len(messages))):
+        if isinstance(message := messages[index], Gossip) and not _is_join(message):
+            yield index, message
 
 
 def _is_join(message: Gossip) -> bool:

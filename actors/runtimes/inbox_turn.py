@@ -1,7 +1,7 @@
-"""Shares the time of a busy actor between its inbox and its other work: timers, sockets and reports.
+"""Keeps a full inbox from starving an actor's other work: timers, sockets and reports.
 
-The inbox's turn lasts for the messages that wait at its beginning, however slow the machine is. The answers to what
-Gossip reads end up in its inbox, so with a shorter turn a crowded peer would read faster than it answers.
+One turn of the inbox covers exactly the messages that wait at its start. A shorter turn would let an overloaded Gossip
+actor read requests faster than it sends the responses, which come through its inbox.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ class InboxTurn:
         self._messages_left: int | None = None
 
     def end(self) -> None:
-        """The actor turns to its other work."""
+        """Reset the count, because the actor now does its other work."""
         self._messages_left = None
 
-    def is_over(self) -> bool:
-        """Call this after each message. Returns whether the other work is next although more messages wait."""
+    def count_message(self) -> bool:
+        """Count a handled message. Returns whether the turn is used up although more messages wait."""
         self._messages_left = self._inbox.waiting if self._messages_left is None else self._messages_left - 1
         return self._messages_left <= 0 < self._inbox.waiting

@@ -1,7 +1,6 @@
-"""The log of the daemon: one line for each event, to standard error, as text for people or as JSON for programs.
+"""Writes the daemon's structured log to standard error, as text or as JSON lines.
 
-In text, a traceback takes more lines. It is logged only if the program itself fails. Anything that looks like a key or
-a token is left out, although no code should log one.
+Bytes and invitation tokens are redacted, in case code logs a secret by mistake.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ def configure_logs(level: str, log_format: str) -> None:
 
 class Handler(logging.StreamHandler[TextIO]):
     def handleError(self, record: logging.LogRecord) -> None:
-        """If the disk is full, the line is lost. There is no traceback about it later."""
+        """Drop the line silently on an `OSError`, such as a full disk."""
         if not isinstance(sys.exc_info()[1], OSError):
             super().handleError(record)
 
@@ -69,12 +68,11 @@ class JsonLines(logging.Formatter):
 
 
 def _fields(record: logging.LogRecord) -> Mapping[str, object]:
-    found = getattr(record, "fields", {})
-    return {name: _redact_value(value) for name, value in found.items()} if isinstance(found, Mapping) else {}
+    fields = getattr(record, "fields", {})
+    return {name: _redact_value(value) for name, value in fields.items()} if isinstance(fields, Mapping) else {}
 
 
 def _redact_value(value: object) -> object:
-    """The value without anything that might be a key or a token, in case one was logged by mistake."""
     match value:
         case str():
             return _TOKEN.sub(r"\1…", value)
@@ -91,7 +89,7 @@ def _redact_value(value: object) -> object:
 
 
 def _redact(text: str) -> str:
-    """A text from the program without tokens, and without bytes as Python shows them."""
+    """Remove tokens and `bytes` literals from a traceback or a `repr`."""
     return _TOKEN.sub(r"\1…", _BYTES.sub("<bytes>", text))
 
 

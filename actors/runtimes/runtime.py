@@ -1,7 +1,7 @@
-"""The interface between actors and the runtime that runs them: clocks, random numbers, addresses, and starting actors.
+"""Defines what a runtime provides to actors: clocks, random numbers, mailboxes and logging.
 
-There are two runtimes. `threads.ThreadedRuntime` runs each actor on a thread. `virtual.VirtualRuntime` runs all of them
-on one thread in virtual time. The same actor classes run in both.
+`threads.ThreadedRuntime` runs each actor on a thread. `virtual.VirtualRuntime` runs all of them on one thread in
+virtual time. The same actor classes run in both.
 """
 
 from __future__ import annotations
@@ -14,16 +14,15 @@ from actors.runtimes.wiring import ActorRegistry
 from smeg import messages as m
 
 MAX_INBOX_MESSAGES = 20_000
-"""Further messages for an actor are dropped and counted, unless they are states or `NEVER_DROPPED`. Gossip is counted
-apart: see `inbox_gossip.py`."""
+"""Further messages for an actor are dropped and counted, except state messages and `NEVER_DROPPED`. Gossip has a
+separate limit: see `inbox_gossip.py`."""
 NEVER_DROPPED = (
     *(ActorRegistry, m.Readable, m.Tick, m.Release, m.Stop, m.Shutdown, m.ActorFailed, m.ActorStopped),
     *(m.MeshAnnounced, m.MeshStopped, m.MeshRekeyed, m.SleptOrMoved),
     *(m.Reconfigured, m.SelfConfigured, m.InterfaceConfigured, m.HostConfigured, m.ListenAt),
     *(m.Publish, m.Published, m.CaughtUp, m.Reply),
 )
-"""The messages that run an actor, begin and end a mesh, report a sleep or a move, change the configuration, publish
-this node's documents, or answer a `CatchUp` or a command. They are few, and nobody would send them again."""
+"""Lifecycle events, configuration changes and replies. They are rare, and would not be sent again."""
 
 
 class Runtime(Protocol):
@@ -33,7 +32,7 @@ class Runtime(Protocol):
         """Monotonic seconds."""
 
     def wall(self) -> int:
-        """Seconds since 1970: for the expiry and the serials of certificates, and nothing else."""
+        """Unix time in seconds. For timestamps and expiry dates, never for timeouts."""
 
     def random(self, name: str) -> Random:
         """A random number generator for the actor or object called `name`."""

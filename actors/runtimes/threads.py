@@ -1,10 +1,10 @@
-"""The runtime of the daemon, with real clocks and random numbers from the operating system.
+"""Runs the daemon's actors on threads, with real clocks and random numbers from the operating system.
 
-Pykka runs each actor on a thread of its own (`ActorThread`). That thread waits in one `epoll` for the actor's messages,
-sockets and deadline, and turns the last two into `Readable` and `Tick`.
+Pykka gives each actor a thread (`ActorThread`). The thread waits in one `epoll` for the actor's messages, sockets and
+deadline, and turns the last two into `Readable` and `Tick`.
 
-Waking a thread costs more than sending a heartbeat. So while the Gossip actor is idle, the actors in `HELPERS` handle
-its next few messages on their own thread. A lock keeps two threads from running one actor at the same time.
+Waking a thread costs more than sending a heartbeat. So while the Gossip actor is idle, the actors in `HELPERS` run it
+inline, on their own thread, for a few messages. A lock keeps two threads from running one actor at the same time.
 """
 
 from __future__ import annotations
@@ -29,23 +29,23 @@ from smeg.messages import Readable, Tick
 MAX_WAIT = 3600.0
 """Seconds that a thread waits at most."""
 HELPERS = frozenset({ActorKind.HEARTBEAT, ActorKind.PATHS})
-"""These actors never block, so their messages for Gossip can wait until they have handled their own. They lose nothing
-if Gossip hangs on their thread, because they cannot work without it."""
+"""These actors never block, so they can defer waking the Gossip actor until they have handled their own messages. If it
+hangs on their thread, nothing more is lost, because they cannot work without it."""
 MAX_HELPED_MESSAGES = 4
 """If more messages wait for Gossip, its own thread handles them."""
 
 
 class _ThisThread(threading.local):
     is_helper = False
-    to_help: ThreadInbox | None = None
-    """The inbox of Gossip, if this thread has put a message into it without waking its thread."""
+    deferred_gossip: ThreadInbox | None = None
+    """The Gossip actor's inbox, if this thread has put a message into it without waking its thread."""
 
 
 _this_thread = _ThisThread()
 
 
 class ThreadInbox:
-    """Passes messages to one actor. See `address.Address`."""
+    """The mailbox and event loop of one actor. Implements `address.Address`."""
 
     def __init__(self, actor: Addressable) -> None:
         self.actor_id = 0
@@ -54,7 +54,7 @@ class ThreadInbox:
         self._running = threading.Lock()
         """Held by the thread that runs the actor."""
         self._deadline = inf
-        self._watched: tuple[int, ...] = ()
+        self._descriptors: tuple[int, ...] = ()
         self._epoll = select.epoll()
         self._wake_up: int | None = None
         """An eventfd. None before the actor's start and after its end."""
@@ -66,7 +66,7 @@ class ThreadInbox:
         """When the actor's thread wakes up by itself. `-inf` while it is awake."""
         self._taken = 0
         self._handling: tuple[str, int] | None = None
-        """The type of the message that was taken and is not done, and the CPU clock of the thread that handles it."""
+        """The type of the message in progress, and the CPU clock id of the thread that handles it."""
 
     @property
     def waiting(self) -> int:
@@ -79,7 +79,7 @@ class ThreadInbox:
 
     @property
     def work(self) -> CurrentMessage | None:
-        # The clock ends with its thread, which cannot finish the message meanwhile.
+        # A CPU clock is valid only while its thread lives. The lock keeps that thread from finishing.
         with self._lock:
             if self._handling is None:
                 return None
@@ -91,8 +91,12 @@ class ThreadInbox:
             return
         with self._lock:
             self._inbox.put(message)
-        if self._actor.kind is ActorKind.GOSSIP and _this_thread.is_helper and _this_thread.to_help in (None, self):
-            _this_thread.to_help = self
+        if (
+            self._actor.kind is ActorKind.GOSSIP
+            and _this_thread.is_helper
+            and _this_thread.deferred_gossip in (None, self)
+        ):
+            _this_thread.deferred_gossip = self
         else:
             self.wake_by(0.0)
 
@@ -100,18 +104,18 @@ class ThreadInbox:
         self._deadline = inf if deadline is None else deadline
 
     def watch(self, descriptors: tuple[int, ...]) -> None:
-        for each in self._watched:
+        for each in self._descriptors:
             # The descriptor may be closed already.
             with suppress(OSError):
                 self._epoll.unregister(each)
-        self._watched = descriptors
+        self._descriptors = descriptors
         for each in descriptors:
             self._epoll.register(each, select.EPOLLIN)
 
     def open(self) -> None:
         """Accept messages from now on."""
         self._wake_up = os.eventfd(0, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
-        # Each write is an edge, so nobody has to read it.
+        # Edge-triggered: each write wakes the thread, so the eventfd is never read.
         self._epoll.register(self._wake_up, select.EPOLLIN | select.EPOLLET)
 
     def run(self) -> None:
@@ -123,15 +127,15 @@ class ThreadInbox:
             with self._running:
                 self._add_events(ready)
                 self._handle_waiting()
-            if (gossip := _this_thread.to_help) is not None:
-                _this_thread.to_help = None
-                gossip.help()
+            if (gossip := _this_thread.deferred_gossip) is not None:
+                _this_thread.deferred_gossip = None
+                gossip.run_inline()
         with self._running, self._wake_up_lock:
             self._epoll.close()
             os.close(self._wake_up)
             self._wake_up = None
 
-    def help(self) -> None:
+    def run_inline(self) -> None:
         """Run the actor on the calling thread if it is idle and has little to do. Leave the rest to its own thread."""
         if self.waiting <= MAX_HELPED_MESSAGES and self._running.acquire(blocking=False):
             try:
@@ -146,7 +150,7 @@ class ThreadInbox:
             if at >= self._sleeps_until:
                 return
             self._sleeps_until = -inf
-        # The woken thread takes `_lock` first, and would have to sleep again.
+        # Write outside `_lock`, on which the woken thread would block at once.
         with self._wake_up_lock:
             if self._wake_up is not None:
                 os.eventfd_write(self._wake_up, 1)
@@ -156,13 +160,13 @@ class ThreadInbox:
         with self._lock:
             until = self._sleeps_until = self._deadline if self.alive and not self._inbox else -inf
         seconds = min(until - time.monotonic(), MAX_WAIT)
-        ready = self._epoll.poll(max(0.0, seconds)) if seconds > 0 or self._watched else []
+        ready = self._epoll.poll(max(0.0, seconds)) if seconds > 0 or self._descriptors else []
         with self._lock:
             self._sleeps_until = -inf
         return ready
 
     def _add_events(self, ready: list[tuple[int, int]]) -> None:
-        readable = frozenset(each for each, _ in ready if each in self._watched)
+        readable = frozenset(each for each, _ in ready if each in self._descriptors)
         with self._lock:
             if self._deadline <= time.monotonic():
                 self._deadline = inf
@@ -171,12 +175,12 @@ class ThreadInbox:
                 self._inbox.put(Readable(readable))
 
     def _handle_waiting(self) -> None:
-        """Handle the messages that wait now. Sockets and the deadline have their turn before later ones."""
+        """Handle only the messages that wait now, so that later ones cannot starve sockets and the timer."""
         clock = time.pthread_getcpuclockid(threading.get_ident())
         for _ in range(self.waiting):
-            if (gossip := _this_thread.to_help) is not None:
-                # This thread has more work of its own.
-                _this_thread.to_help = None
+            if (gossip := _this_thread.deferred_gossip) is not None:
+                # This thread has more work of its own, so wake the Gossip actor's thread after all.
+                _this_thread.deferred_gossip = None
                 gossip.wake_by(0.0)
             with self._lock:
                 if not self.alive or not self._inbox:
@@ -206,7 +210,7 @@ class ActorThread(pykka.ThreadingActor):
 
 
 class ThreadedRuntime:
-    """See `runtime.Runtime`."""
+    """Implements `runtime.Runtime`."""
 
     def now(self) -> float:
         return time.monotonic()
@@ -232,7 +236,7 @@ class ThreadedRuntime:
 
     def failed(self, name: str, failure: Exception) -> None:
         if isinstance(failure, LocalError):
-            # This is not a bug in the program, so a traceback would not help.
+            # This is not a bug in the program, so a traceback would not run_inline.
             problem = failure.problem
             log("error", "actor failed", {"actor": name, "code": problem.code, "problem": str(problem)})
         else:

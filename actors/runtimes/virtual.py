@@ -1,8 +1,7 @@
-"""The runtime of the simulator: it runs all actors of all hosts on one thread, in virtual time, and in an order drawn
-from a seed.
+"""Runs all actors of all simulated hosts on one thread: a deterministic discrete-event simulation in virtual time.
 
-Equal seeds give equal traces, in any process and under any hash seed. If an actor fails, the run fails, unless the run
-is about failures.
+The delivery order is drawn from a seed. Equal seeds give equal traces, in any process and under any hash seed. A
+failing actor fails the run, unless `VirtualRuntime.tolerant` is set.
 """
 
 from __future__ import annotations
@@ -26,26 +25,25 @@ from smeg.core import Message
 from smeg.messages import FactsChanged, Tick
 
 WALL_START = 1_800_000_000
-"""Seconds since 1970 at virtual time 0."""
+"""The Unix time at virtual time 0."""
 
 
 MAX_EVENTS_AT_ONCE = 1_000_000
-"""Events at one instant after which a run is given up. The limit is high, because ten thousand nodes may start at
-once."""
+"""Events at one instant that count as a livelock. The limit is high, because ten thousand nodes may start at once."""
 
 
 class Processor(Protocol):
-    """Decides how much virtual time the actors of one host need for their messages."""
+    """Models a host's CPU: decides how much virtual time its actors need for their messages."""
 
     def handled(self, actor: Addressable, message: Message) -> None:
-        """The actor begins to handle this message."""
+        """Charge the CPU time for a message that the actor is about to handle."""
 
     def wait_of(self, actor: Addressable) -> float:
-        """The seconds after which to ask again. 0 if the actor can handle its next message."""
+        """The seconds until the actor may get the CPU; 0 if it can handle its next message now."""
 
 
 class VirtualInbox:
-    """The messages and the timer of one actor. See `address.Address`."""
+    """The mailbox and the timer of one actor. Implements `address.Address`."""
 
     __slots__ = (
         "_deadline",
@@ -73,11 +71,11 @@ class VirtualInbox:
         self._timer: float | None = None
         """When the runtime next calls `_fire` for this inbox, by the same clock."""
         self._scheduled = False
-        """Whether this inbox is in the runtime's list of those that have messages."""
+        """Whether this inbox is in the runtime's ready list."""
         self._is_busy = False
-        """Whether the actor waits for the processor of its host."""
+        """Whether the actor waits for the simulated CPU."""
         self._is_tick_waiting = False
-        """Only tracked on a host with a processor. Elsewhere no timer fires before the last tick is handled."""
+        """Only tracked with a simulated CPU. Without one, no timer fires before the last tick is handled."""
         self._waiting = WaitingMessages()
 
     @property
@@ -90,7 +88,7 @@ class VirtualInbox:
 
     @property
     def work(self) -> None:
-        """No simulated actor hangs in a message."""
+        """Always None, because a simulated actor never hangs in a message."""
 
     def tell(self, message: Message) -> None:
         if not self.alive or not self._waiting.put(message):
@@ -168,7 +166,7 @@ class VirtualInbox:
 
 
 class VirtualHost:
-    """The runtime as one simulated machine sees it. See `runtime.Runtime`."""
+    """The runtime as one simulated machine sees it. Implements `runtime.Runtime`."""
 
     def __init__(self, runtime: VirtualRuntime, name: str) -> None:
         self.runtime = runtime
@@ -245,8 +243,7 @@ class VirtualHost:
             inbox.reset_timer()
 
     def stop(self) -> None:
-        """Pause all actors, like SIGSTOP. Their messages wait, and so does at most one tick for each. No actor may call
-        this."""
+        """Pause all actors, like SIGSTOP. Messages queue up, with at most one tick each. Actors must not call this."""
         self.stopped = True
         for inbox in self._inboxes:
             inbox._scheduled = False
@@ -339,7 +336,7 @@ class VirtualRuntime:
             call(argument)
 
     def _drain(self) -> None:
-        """Deliver all waiting messages. Chance decides which actor is next."""
+        """Deliver all waiting messages, each to a randomly chosen ready actor."""
         ready, random = self._ready, self._random
         while ready:
             count = len(ready)
@@ -371,7 +368,7 @@ def _call(event: Callable[[], None]) -> None:
 def describe(message: object) -> str:
     """A message as text that is the same in every process. Sets and maps are sorted, and secrets are left out."""
     if isinstance(message, FactsChanged):
-        # The members are in `MembersChanged`, and which facts have been derived so far makes no difference.
+        # Leave out the lazily derived values, and the members, which `MembersChanged` has.
         return describe((message.facts.wall, message.facts.annexes, message.facts.settings))
     if is_dataclass(message) and not isinstance(message, type):
         parts = ",".join(describe(getattr(message, item.name)) for item in fields(message) if item.repr)

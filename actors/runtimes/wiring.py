@@ -1,7 +1,7 @@
-"""Which actors listen to which message: the one table by which all messages are delivered.
+"""Defines the publish-subscribe table that routes each message type to the actors that listen to it.
 
-An actor emits a message without knowing who listens. A `ActorRegistry` has the addresses of all actors. `Node` sends a
-new one to all actors whenever an actor starts, fails or is told to stop.
+An actor emits a message without knowing the receivers. An `ActorRegistry` has the addresses of all running actors. The
+Node actor broadcasts a new one whenever an actor starts, fails or is told to stop.
 """
 
 from __future__ import annotations
@@ -14,15 +14,15 @@ from smeg import messages as m
 from smeg.core import Message
 
 Slot = tuple[ActorKind, str]
-"""A kind of actor, and a mesh id that is empty for the daemon's own actors. A slot has one actor at a time."""
+"""An actor's identity across restarts: its kind, and its mesh id, which is empty for daemon-wide actors."""
 
 MESH_ACTORS = (ActorKind.WIREGUARD_DEVICE, ActorKind.PATHS, ActorKind.MEMBERSHIP, ActorKind.HEARTBEAT, ActorKind.MESH)
 """The actors that every mesh has, in the order in which they are started."""
 
-_ZONE_KEEPERS = (ActorKind.DNS, ActorKind.HOSTS, ActorKind.EXIT_DNS, ActorKind.CONTAINER_DNS)
-"""The actors that know the names and networks of the meshes."""
+_ZONE_LISTENERS = (ActorKind.DNS, ActorKind.HOSTS, ActorKind.EXIT_DNS, ActorKind.CONTAINER_DNS)
+"""The actors that keep a copy of the meshes' DNS zone."""
 NAME_SERVICES = (ActorKind.DNS, ActorKind.HOSTS)
-"""The actors that make names known on this host."""
+"""The actors that provide name resolution to this host."""
 
 LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.SendMember: (ActorKind.GOSSIP,),
@@ -54,7 +54,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.MESH,
         ActorKind.HOST,
         ActorKind.RULES,
-        *_ZONE_KEEPERS,
+        *_ZONE_LISTENERS,
     ),
     m.LivenessChanged: (
         ActorKind.MEMBERSHIP,
@@ -63,7 +63,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.PATHS,
         ActorKind.MESH,
         ActorKind.CONTROL,
-        *_ZONE_KEEPERS,
+        *_ZONE_LISTENERS,
     ),
     m.TunnelsPolled: (ActorKind.PATHS, ActorKind.MESH, ActorKind.ROUTING),
     m.PathStates: (ActorKind.CONTROL,),
@@ -102,7 +102,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.MESH,
         ActorKind.CONTROL,
         ActorKind.HOST,
-        *_ZONE_KEEPERS,
+        *_ZONE_LISTENERS,
     ),
     m.ForwardingNeeded: (ActorKind.HOST,),
     m.FilterWanted: (ActorKind.HOST,),
@@ -117,7 +117,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
     m.ContainerBridges: (ActorKind.CONTAINER_DNS,),
     m.UplinkChanged: (ActorKind.ROUTING, ActorKind.CONTROL),
     m.NetworksLost: (ActorKind.ROUTING, ActorKind.CONTROL),
-    m.DomainsAccepted: (ActorKind.CONTROL, *_ZONE_KEEPERS),
+    m.DomainsAccepted: (ActorKind.CONTROL, *_ZONE_LISTENERS),
     m.DomainsApplied: (ActorKind.CONTROL,),
     m.DnsRecordsApplied: (ActorKind.CONTROL,),
     m.DnsServed: (ActorKind.CONTROL,),
@@ -183,7 +183,7 @@ LISTENERS: Mapping[type[Message], tuple[ActorKind, ...]] = {
         ActorKind.ROUTING,
         ActorKind.RULES,
         ActorKind.HOST,
-        *_ZONE_KEEPERS,
+        *_ZONE_LISTENERS,
     ),
     m.MeshStopped: (
         ActorKind.NODE,
@@ -302,22 +302,22 @@ STATES = frozenset(
         m.AddressesFound,
     }
 )
-"""Messages that describe a state completely. An actor may emit one as often as it likes: it is sent if it differs from
-the last one of its kind, and again to an actor that replaces another. No inbox drops one (`inbox.py`)."""
+"""State messages, which describe something completely. An actor may emit one as often as it likes: it is sent only if
+it has changed, and is replayed to a restarted receiver. No inbox drops one (`inbox.py`)."""
 UNCOMPARED = frozenset(
     {
         *(m.MembersChanged, m.FactsChanged, m.InterfaceApplied),
         *(m.InterfaceReady, m.PathsChanged, m.CatchUp),
     }
 )
-"""States that are sent whenever they are emitted. The first three grow with the mesh, so comparing them would cost too
-much. The others are also news if they are equal: the interface was opened again, or an answer is needed again."""
+"""States that are sent even if unchanged. The first three grow with the mesh, so comparing them would cost too much.
+For the others, a repetition has a meaning: the interface was reopened, or another reply is needed."""
 
 StateKey = tuple[type[Message], str, str]
 
 
 def state_key(state: Message) -> StateKey:
-    """The kind of a state: its type, its mesh, and its `source` if several actors send this type."""
+    """What a state supersedes: those with the same type, mesh, and `source` (if several actors send the type)."""
     return type(state), getattr(state, "mesh", ""), getattr(state, "source", "")
 
 
@@ -329,7 +329,7 @@ def short_name(slot: Slot) -> str:
 
 @dataclass(frozen=True, slots=True)
 class ActorRegistry:
-    """The addresses of all actors. The newest version counts."""
+    """The addresses of all running actors. A higher version supersedes a lower one."""
 
     version: int
     slots: Mapping[Slot, Address] = field(repr=False)
@@ -339,7 +339,7 @@ class ActorRegistry:
     """The results of `addresses`, by everything that they depend on."""
 
     def listeners(self, message: Message) -> list[Slot]:
-        """The slots that listen to `message`, in the order of the table. A message without a mesh concerns all."""
+        """The slots that listen to `message`, in table order. A message without a mesh goes to all meshes."""
         meshes = [message.mesh] if hasattr(message, "mesh") else sorted({mesh for _, mesh in self.slots if mesh})
         kinds = (BY_CHANNEL[message.channel],) if isinstance(message, m.Received) else LISTENERS[type(message)]
         return [(kind, mesh) for kind in kinds for mesh in (meshes if kind in MESH_ACTORS else [""])]

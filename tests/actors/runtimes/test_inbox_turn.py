@@ -12,7 +12,7 @@ def test_a_turn_lasts_for_the_messages_that_wait_at_its_beginning() -> None:
     turn = InboxTurn(inbox)
     for waiting in (3, 500):
         inbox.waiting, handled = waiting, 0
-        while handled < 1000 and not turn.is_over():
+        while handled < 1000 and not turn.count_message():
             handled += 1
             inbox.waiting += 1
         assert handled == waiting

@@ -1,0 +1,79 @@
+"""Turns the Gossip actor's connection events into reports on failed links, RTTs and reached hosts.
+
+It also redials the members that the failure detector monitors. A `curve` is a node's CurveZMQ public key.
+"""
+
+from collections.abc import Iterator
+from random import Random
+
+from actors.gossip.outbox import Outbox
+from smeg import messages as m
+from smeg.core import Message
+from smeg.documents.endpoints import Endpoint
+from smeg.edges.gossip.events import ConnectFailed, Reason
+from smeg.edges.gossip.transport import Transport
+from smeg.liveness.member_rtts import MemberRtts
+from smeg.liveness.monitored_links import MonitoredLinks, Outcome
+from smeg.membership.address_book import AddressBook
+from smeg.schedule import Schedule
+
+MEASURE_EVERY = 1.0
+"""Seconds between two RTT samples. An upload slows a link at once, and timeouts must grow before they expire."""
+MAX_HOSTS = 1024
+"""Addresses of other nodes that are remembered for each mesh."""
+_TIMEOUTS = (Reason.HANDSHAKE_TIMEOUT, Reason.NO_ANSWER)
+OUTCOMES = {
+    Reason.REFUSED: Outcome.REFUSED,
+    Reason.UNREACHABLE: Outcome.SILENT,
+    **dict.fromkeys((Reason.CLOSED, Reason.NO_HANDSHAKE, Reason.DENIED, *_TIMEOUTS), Outcome.ACCEPTED),
+}
+"""What became of the TCP connect in a failed attempt. For any other reason, the endpoint was not tried."""
+
+
+class LinkStatus:
+    def __init__(self, address_book: AddressBook, random: Random) -> None:
+        self._address_book = address_book
+        self.monitored = MonitoredLinks(address_book, random)
+        self.rtts = MemberRtts(address_book)
+        self.has_traffic = False
+        """Set by the actor when a message arrives. The kernel measures no RTT on idle connections."""
+        self._measure_at = 0.0
+        self._reached_hosts: dict[str, frozenset[str]] = {}
+
+    def mesh_stopped(self, mesh: str) -> None:
+        self.monitored.mesh_stopped(mesh)
+        self._reached_hosts.pop(mesh, None)
+
+    def redial(self, outbox: Outbox, schedule: Schedule) -> None:
+        for due in self.monitored.due(schedule):
+            if outbox.transport.reaches(due.curve):
+                self.monitored.reached(due.curve)
+                continue
+            endpoints = outbox.resolve(due.endpoints, schedule.now)
+            dialled = outbox.transport.redial(due.curve, endpoints, due.first, schedule.now)
+            self.monitored.set_dialled_endpoints(due.curve, dialled)
+
+    def sample_rtts(self, transport: Transport, now: float) -> None:
+        if self.has_traffic and now >= self._measure_at:
+            self.has_traffic, self._measure_at = False, now + MEASURE_EVERY
+            for curve, rtt in transport.rtts().items():
+                self.rtts.measured(curve, rtt)
+
+    def connected(self, curve: bytes, endpoint: Endpoint) -> Iterator[Message]:
+        """Report the connection, and the host that has answered. WireGuard tries that host first."""
+        yield from self.monitored.connected(curve, endpoint)
+        for mesh in self._address_book.meshes_of(curve):
+            before = self._reached_hosts.get(mesh, frozenset())
+            if endpoint.host not in before and len(before) < MAX_HOSTS:
+                self._reached_hosts[mesh] = before | {endpoint.host}
+                yield m.HostsReached(mesh, self._reached_hosts[mesh])
+
+    def connect_failed(self, event: ConnectFailed, transport: Transport, now: float) -> Iterator[Message]:
+        """Report a failed attempt to every mesh for which the key was dialled, and to the failure detector."""
+        curve, endpoint, reason = event.curve, event.endpoint, event.reason
+        for mesh in self._address_book.meshes_of(curve):
+            yield m.LinkFailed(mesh, curve, endpoint, str(reason), reason is Reason.UNREACHABLE, reason in _TIMEOUTS)
+        if transport.reaches(curve):
+            self.monitored.reached(curve)
+        else:
+            yield from self.monitored.attempt_failed(curve, endpoint, OUTCOMES.get(reason, Outcome.UNTRIED), now)
