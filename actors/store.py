@@ -115,11 +115,11 @@ class StoreActor(Actor):
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
-            case m.SaveMesh(mesh, ticket, forget_root):
-                answer = self._save(mesh.id, ticket, lambda: self._save_mesh(mesh, forget_root))
+            case m.SaveMesh(mesh, request_id, forget_root):
+                answer = self._save(mesh.id, request_id, lambda: self._save_mesh(mesh, forget_root))
                 return [*answer, *self._report_keys_only_here()]
-            case m.SaveOwn(mesh_id, documents, ticket):
-                return self._save(mesh_id, ticket, lambda: self.disk.replace_documents(mesh_id, (), documents))
+            case m.SaveOwn(mesh_id, documents, request_id):
+                return self._save(mesh_id, request_id, lambda: self.disk.replace_documents(mesh_id, (), documents))
             case m.DocumentsLearned():
                 self._pending.setdefault(message.mesh, _PendingWrite()).merge(message)
                 if self._write_at is None:
@@ -136,12 +136,12 @@ class StoreActor(Actor):
                 return [*self._forget(mesh_id, ended), *self._report_keys_only_here()]
             case m.SetStateAside():
                 return self._set_aside(now)
-            case m.TakeBackup(ticket):
-                return self._back_up(ticket, now)
-            case m.NoteBackup(ticket, meshes):
-                return self._mark_keys_as_copied(ticket, lambda: self.disk.mark_backed_up(meshes))
-            case m.NoteExport(ticket, mesh_id):
-                return self._mark_keys_as_copied(ticket, lambda: self.disk.mark_root_exported(mesh_id))
+            case m.TakeBackup(request_id):
+                return self._back_up(request_id, now)
+            case m.NoteBackup(request_id, meshes):
+                return self._mark_keys_as_copied(request_id, lambda: self.disk.mark_backed_up(meshes))
+            case m.NoteExport(request_id, mesh_id):
+                return self._mark_keys_as_copied(request_id, lambda: self.disk.mark_root_exported(mesh_id))
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
@@ -153,12 +153,12 @@ class StoreActor(Actor):
             self._write_pending(self.runtime.now())
             self._disk.close()
 
-    def _save(self, mesh: str, ticket: int, write: Callable[[], None]) -> Iterable[Message]:
+    def _save(self, mesh: str, request_id: int, write: Callable[[], None]) -> Iterable[Message]:
         try:
             write()
         except LocalError as error:
-            return [m.SaveFailed(mesh, ticket, error.problem), m.DiskFailed(mesh, error.problem)]
-        return [m.Saved(mesh, ticket)]
+            return [m.SaveFailed(mesh, request_id, error.problem), m.DiskFailed(mesh, error.problem)]
+        return [m.Saved(mesh, request_id)]
 
     def _save_mesh(self, mesh: StoredMesh, forget_root: bool) -> None:
         if forget_root:
@@ -174,7 +174,7 @@ class StoreActor(Actor):
             return [message.reply]
         problem = failures[0].problem
         hint = f"{problem.hint}; smeg-node then completes this by itself"
-        return [*failures, m.Reply(message.reply.ticket, problem=replace(problem, hint=hint))]
+        return [*failures, m.Reply(message.reply.request_id, problem=replace(problem, hint=hint))]
 
     def _write_pending(self, now: float) -> list[m.DiskFailed]:
         self._write_at = None
@@ -213,22 +213,22 @@ class StoreActor(Actor):
         except LocalError as error:
             return [m.DiskFailed("", error.problem)]
 
-    def _back_up(self, ticket: int, now: float) -> Iterable[Message]:
+    def _back_up(self, request_id: int, now: float) -> Iterable[Message]:
         self._write_pending(now)
         try:
             only_here = sorted(self.disk.only_here())
-            return [m.Reply(ticket, Archive(archive=str(self.disk.take_backup()), meshes=only_here, changed=True))]
+            return [m.Reply(request_id, Archive(archive=str(self.disk.take_backup()), meshes=only_here, changed=True))]
         except LocalError as error:
-            return [m.Reply(ticket, problem=error.problem)]
+            return [m.Reply(request_id, problem=error.problem)]
 
-    def _mark_keys_as_copied(self, ticket: int, write_mark: Callable[[], None]) -> Iterable[Message]:
+    def _mark_keys_as_copied(self, request_id: int, write_mark: Callable[[], None]) -> Iterable[Message]:
         try:
             before = self.disk.only_here(), self.disk.roots_only_here()
             write_mark()
             changed = before != (self.disk.only_here(), self.disk.roots_only_here())
         except LocalError as error:
-            return [m.Reply(ticket, problem=error.problem)]
-        return [m.Reply(ticket, Changed(changed=changed)), *self._report_keys_only_here()]
+            return [m.Reply(request_id, problem=error.problem)]
+        return [m.Reply(request_id, Changed(changed=changed)), *self._report_keys_only_here()]
 
     def _report_keys_only_here(self) -> Iterable[Message]:
         """Report which keys exist only on this node."""

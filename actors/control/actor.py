@@ -99,7 +99,7 @@ class ControlActor(Actor):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.Reply():
-                if pending := self._forwarded.pop(message.ticket, None):
+                if pending := self._forwarded.pop(message.request_id, None):
                     self._log_change(pending.command, message)
                     problem = message.problem and self._naming_admins(message.problem, pending.command)
                     self._reply(pending.client, problem or message.result or {})
@@ -185,7 +185,7 @@ class ControlActor(Actor):
             request = self._forward(replace(pending, command=Command(command.name, arguments)), now)
             if command is not EXIT_CHECK:
                 return [request]
-            self._exit_checker.check(query.wall, lambda answer: self.address.tell(m.Reply(request.ticket, answer)))
+            self._exit_checker.check(query.wall, lambda answer: self.address.tell(m.Reply(request.request_id, answer)))
         return []
 
     def _forward(self, pending: _Pending, now: float) -> m.Request:
@@ -213,9 +213,9 @@ class ControlActor(Actor):
 
     def _expire_forwarded(self, schedule: Schedule) -> None:
         problem = Problem("timeout", "smeg-node did not finish in time", "see `smeg-cli status`")
-        for ticket, pending in list(self._forwarded.items()):
+        for request_id, pending in list(self._forwarded.items()):
             if schedule.is_due(pending.since + REQUEST_TIMEOUT):
-                del self._forwarded[ticket]
+                del self._forwarded[request_id]
                 self._reply(pending.client, problem)
 
     def _log_change(self, command: Command, reply: m.Reply) -> None:

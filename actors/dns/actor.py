@@ -17,7 +17,7 @@ from pathlib import Path
 
 from actors.dns.forwarded_queries import ExternalQueries
 from actors.dns.name_check import NameCheck, Probe
-from actors.dns.short_names import ShortNameKeeper
+from actors.dns.short_names import ShortNameManager
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
@@ -79,7 +79,9 @@ class DnsActor(Actor):
         self._responder = Responder(self._zone)
         self._outside = ExternalQueries(upstream, self._listening)
         self._asked_outside = 0
-        self._short_names = ShortNameKeeper(self, self._zone, meanings, overrules_resolver=False, is_metered=is_metered)
+        self._short_names = ShortNameManager(
+            self, self._zone, meanings, overrules_resolver=False, is_metered=is_metered
+        )
         self._decision = Decision({}, ())
         """The last decision about the short names."""
         self._check = NameCheck(self, self._is_resolver_told) if checks_resolver else None
@@ -118,7 +120,7 @@ class DnsActor(Actor):
                     self.runtime.log("warning", "systemd-resolved may still have the accepted domains", problem=error)
                 self._resolved = None
             case m.SleptOrMoved():
-                self._outside.forget_network()
+                self._outside.reset()
                 if self._check is not None:
                     self._check.restart(now)
             case m.HostnameResolved():
@@ -181,7 +183,7 @@ class DnsActor(Actor):
             case Reply(raw):
                 query.reply(raw)
             case ToSplitDns() | ToUpstream():
-                self._outside.pass_on(choice, query, now)
+                self._outside.forward(choice, query, now)
 
     def _listen(self, now: float) -> None:
         """Listen at all addresses where this actor does not listen yet."""

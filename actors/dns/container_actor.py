@@ -38,7 +38,7 @@ RETRY_INTERVAL = 2.0
 """Seconds between two attempts to listen at an interface."""
 RATE, BURST = 4000.0, 8000.0
 """Queries per second that are answered, and in a row after a pause."""
-RATE_OF_CONTAINER, BURST_OF_CONTAINER = 2000.0, 4000.0
+RATE_PER_CONTAINER, BURST_PER_CONTAINER = 2000.0, 4000.0
 _MAX_CONTAINERS = 4096
 """Addresses whose rate is remembered."""
 
@@ -69,7 +69,9 @@ class ContainerDnsActor(Actor):
         self._listen_at: float | None = None
         """None at first: after a restart, the Host actor names the bridges only when the meshes are known."""
         self._unusable: Problem | None = None
-        self._allowance = TokenBuckets(RATE_OF_CONTAINER, BURST_OF_CONTAINER, TokenBucket(RATE, BURST), _MAX_CONTAINERS)
+        self._allowance = TokenBuckets(
+            RATE_PER_CONTAINER, BURST_PER_CONTAINER, TokenBucket(RATE, BURST), _MAX_CONTAINERS
+        )
         self._pending = PendingQueries()
         self._waiting: dict[tuple[bytes, bool], list[OnAnswer]] = {}
         """The receivers of each answer that another server owes: by the query without its id, and whether it is TCP."""

@@ -57,7 +57,7 @@ CHECK_INTERVAL = 2.0
 """Seconds between two checks whether this actor listens at each interface."""
 RATE, BURST = 2000.0, 4000.0
 """Queries per second that are answered, and in a row after a pause."""
-RATE_OF_USER, BURST_OF_USER = 500.0, 1000.0
+RATE_PER_CLIENT, BURST_PER_CLIENT = 500.0, 1000.0
 """The same for one address."""
 _MAX_USERS = 4096
 """Addresses whose rate is remembered."""
@@ -107,7 +107,7 @@ class ExitDnsActor(Actor):
         """By mesh id."""
         self._served: dict[int, _Served] = {}
         """By the index of the interface, which differs when the interface has been made again."""
-        self._allowance = TokenBuckets(RATE_OF_USER, BURST_OF_USER, TokenBucket(RATE, BURST), _MAX_USERS)
+        self._allowance = TokenBuckets(RATE_PER_CLIENT, BURST_PER_CLIENT, TokenBucket(RATE, BURST), _MAX_USERS)
         self._pending = PendingQueries()
         self._check_at = 0.0
 

@@ -52,7 +52,7 @@ class ExternalQueries:
         self._failure: Problem | None = None
         self._noted_until: float | None = None
 
-    def pass_on(self, to: ToSplitDns | ToUpstream, received: ReceivedQuery, now: float) -> None:
+    def forward(self, to: ToSplitDns | ToUpstream, received: ReceivedQuery, now: float) -> None:
         """Answer a query, now or later."""
         if self._pending >= MAX_PENDING or self._repeats[_question(to.query)] >= MAX_REPEATS:
             received.reply(empty_response(to.query, dns.rcode.SERVFAIL).to_wire())
@@ -76,7 +76,7 @@ class ExternalQueries:
             self._check_at = schedule.now + CHECK_EVERY
             self.lacks_upstream = not is_upstream_known()
 
-    def forget_network(self) -> None:
+    def reset(self) -> None:
         self._failure = self._noted_until = None
         self._upstream.forget()
         self.forwarder.split_dns_health.forget()

@@ -7,7 +7,7 @@ from ipaddress import IPv4Network
 from pathlib import Path
 
 from actors.dns.name_check import NameCheck, Probe
-from actors.dns.short_names import ShortNameKeeper
+from actors.dns.short_names import ShortNameManager
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import Actor
 from actors.runtimes.runtime import Runtime
@@ -51,7 +51,7 @@ class HostsActor(Actor):
         self._file = hosts_file_at(path, zone)
         self._zone = Zone((), tuple(zone.split(".")))
         is_of_host = Path(path) == Path(HOSTS_FILE)
-        self._short_names = ShortNameKeeper(
+        self._short_names = ShortNameManager(
             self, self._zone, meanings, overrules_resolver=True, is_metered=is_metered,
             serves_dns=lambda: is_of_host and serves_dns_to_network(),
         )  # fmt: skip

@@ -20,9 +20,9 @@ from smeg.names.resolver_checks import RANDOM_BYTES, ResolverChecks, dns_failure
 from smeg.names.zone_meshes import CHECK, dotted
 from smeg.schedule import Schedule
 
-WATCH_INTERVAL = 4.0
+POLL_INTERVAL = 4.0
 """Seconds between two looks at the resolver's settings."""
-WATCH_SLACK = 2.0
+POLL_SLACK = 2.0
 
 
 class Probe(Struct, frozen=True):
@@ -79,7 +79,7 @@ class NameCheck:
             self._checks.note_query(name)
 
     def act(self, schedule: Schedule) -> None:
-        if self._probes and schedule.is_due(self._watch_at, WATCH_SLACK):
+        if self._probes and schedule.is_due(self._watch_at, POLL_SLACK):
             self._watch(schedule.now)
         if self._running is not None and not self._running.answer.empty():
             ended, self._running = self._running, None
@@ -93,7 +93,7 @@ class NameCheck:
                 self._start(domain, self._probes[domain])
 
     def _watch(self, now: float) -> None:
-        self._watch_at = now + WATCH_INTERVAL
+        self._watch_at = now + POLL_INTERVAL
         uses_dns = any(probe.name_in_file is None for probe in self._probes.values())
         # A resolver on this host reads its own configuration when it restarts.
         settings = settings_fingerprint(), frozenset(dns_sockets() if uses_dns else ())

@@ -15,7 +15,7 @@ from smeg.names.short_names import Decision, MemberName, ShortNameOwners
 from smeg.names.zone import Zone
 
 
-class ShortNameKeeper:
+class ShortNameManager:
     def __init__(
         self,
         actor: Actor,

@@ -290,7 +290,7 @@ class Node(Actor):
             parts = self._factory, self._supervisor, self._meshes, self._reloading, self._configured_join
             return dispatch(CommandContext(request, now, *parts, self._devices, self._deferred.append))
         except LocalError as error:
-            return [m.Reply(request.ticket, problem=error.problem)]
+            return [m.Reply(request.request_id, problem=error.problem)]
 
     # Failure and end.
 

@@ -96,7 +96,7 @@ def _create_mesh(context: CommandContext, arguments: NewMeshRequest) -> list[Mes
         message = "this node is a client, so others could not connect to it to join its mesh"
         raise LocalError("client-founds", message, "create the mesh on a peer, then join it from this node")
     assert context.factory.keys is not None, "requests wait until the state folder is read"
-    context.meshes.create(arguments["name"], context.factory.keys, context.request.ticket)
+    context.meshes.create(arguments["name"], context.factory.keys, context.request.request_id)
     return []
 
 
@@ -109,7 +109,7 @@ def _join_mesh(context: CommandContext, arguments: JoinMeshRequest) -> list[Mess
     elif entry is not None and entry.progress is MeshProgress.HAS_WORKED:
         return context.to_mesh(mesh=token.mesh)
     else:
-        context.meshes.join(token, context.request.ticket)
+        context.meshes.join(token, context.request.request_id)
     return []
 
 
@@ -117,7 +117,7 @@ def _join_mesh(context: CommandContext, arguments: JoinMeshRequest) -> list[Mess
 def _leave_mesh(context: CommandContext, arguments: InMesh) -> list[Message]:
     """The reply is sent later, when the mesh's actors have stopped and its state is deleted."""
     entry = context.meshes.find_running(arguments["mesh"])
-    entry.add_request(context.request.ticket)
+    entry.add_request(context.request.request_id)
     context.configured_join.on_leave_requested(entry.stored.id)
     context.supervisor.tell((ActorKind.MESH, entry.stored.id), context.request)
     return []
@@ -133,7 +133,7 @@ def _apply_rules(context: CommandContext, arguments: ApplyRulesRequest) -> list[
 def _device_host(context: CommandContext, arguments: InMesh) -> list[Message]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored
     host = read_peer_host(context.factory.config, mesh, context.devices.services(mesh).forwards_ipv6)
-    return [m.Reply(context.request.ticket, host)]
+    return [m.Reply(context.request.request_id, host)]
 
 
 @handles(RENEW_DEVICE)
@@ -156,32 +156,32 @@ HANDLERS.update(dict.fromkeys((names.ADD_NAME, names.FORWARD_DOMAIN, names.REMOV
 @handles(names.ACCEPT_DOMAIN)
 def _accept_domain(context: CommandContext, arguments: names.AcceptDomainRequest) -> list[Message]:
     mesh = context.meshes.find_running(arguments["mesh"]).stored.id
-    return context.reloading.accept(context.request.ticket, checked_domain(arguments["domain"]), mesh, context.now)
+    return context.reloading.accept(context.request.request_id, checked_domain(arguments["domain"]), mesh, context.now)
 
 
 @handles(names.DECLINE_DOMAIN)
 def _decline_domain(context: CommandContext, arguments: names.DomainArguments) -> list[Message]:
-    return context.reloading.decline(context.request.ticket, checked_domain(arguments["domain"]), context.now)
+    return context.reloading.decline(context.request.request_id, checked_domain(arguments["domain"]), context.now)
 
 
 @handles(RELOAD)
 def _reload(context: CommandContext, arguments: NoArguments) -> list[Message]:
-    return context.reloading.reload(context.request.ticket, context.now)
+    return context.reloading.reload(context.request.request_id, context.now)
 
 
 @handles(BACKUP)
 def _back_up(context: CommandContext, arguments: NoArguments) -> list[Message]:
-    return context.to_store(m.TakeBackup(context.request.ticket))
+    return context.to_store(m.TakeBackup(context.request.request_id))
 
 
 @handles(BACKUP_WRITTEN)
 def _note_backup(context: CommandContext, arguments: BackupWrittenRequest) -> list[Message]:
     known = tuple(mesh for mesh in arguments.get("meshes", ()) if mesh in context.meshes)
-    return context.to_store(m.NoteBackup(context.request.ticket, known))
+    return context.to_store(m.NoteBackup(context.request.request_id, known))
 
 
 @handles(ROOT_EXPORTED)
 def _note_export(context: CommandContext, arguments: InMesh) -> list[Message]:
     return context.to_store(
-        m.NoteExport(context.request.ticket, context.meshes.find_running(arguments["mesh"]).stored.id)
+        m.NoteExport(context.request.request_id, context.meshes.find_running(arguments["mesh"]).stored.id)
     )

@@ -159,10 +159,10 @@ class MeshEntry(Struct):
             return [m.LoadMesh(self.stored.id)]
         return [m.ForgetMesh(self.stored.id, self.ended)] if self.phase is MeshPhase.DELETING else []
 
-    def add_request(self, ticket: int) -> None:
-        self.request_ids = [*self.request_ids[-MAX_PENDING_REQUESTS:], ticket]
+    def add_request(self, request_id: int) -> None:
+        self.request_ids = [*self.request_ids[-MAX_PENDING_REQUESTS:], request_id]
 
     def answer_requests(self, result: Mapping[str, object] | None, problem: Problem | None = None) -> list[Message]:
-        replies: list[Message] = [m.Reply(ticket, result, problem) for ticket in self.request_ids]
+        replies: list[Message] = [m.Reply(request_id, result, problem) for request_id in self.request_ids]
         self.request_ids = []
         return replies

@@ -70,7 +70,7 @@ class Meshes(dict[str, MeshEntry]):
 
     # Starting.
 
-    def create(self, name: str, keys: Keys, ticket: int) -> None:
+    def create(self, name: str, keys: Keys, request_id: int) -> None:
         """Start a new mesh. Raises `LocalError`."""
         self._check_may_add()
         name = label_or_text(name)
@@ -80,7 +80,7 @@ class Meshes(dict[str, MeshEntry]):
         wireguard, wall = new_secret(entropy), self._runtime.wall()
         taken = [*self._factory.environment.routed(), *(derived_network(mesh) for mesh in self)]
         stored = authority.create_mesh(name, keys.identity, keys.curve, wireguard, "", 0, entropy, wall, taken)
-        self._add(MeshEntry(stored, MeshProgress.FOUNDING, None, [ticket]))
+        self._add(MeshEntry(stored, MeshProgress.FOUNDING, None, [request_id]))
 
     def join(self, token: Token, *request_ids: int) -> MeshEntry:
         """Start the mesh of a token. Raises `LocalError`."""

@@ -55,18 +55,18 @@ class ReloadHandler:
         self._unconfirmed: list[m.Request] = []
         """Override commands that were saved, and are yet to be forwarded to the Host actor."""
 
-    def reload(self, ticket: int | None, now: float) -> list[Message]:
-        """`ticket` is None after SIGHUP, when nobody waits for an answer."""
+    def reload(self, request_id: int | None, now: float) -> list[Message]:
+        """`request_id` is None after SIGHUP, when nobody waits for an answer."""
         self._problems.clear("reload-failed")
         try:
             change = compare(self._factory.config, self._read())
             environment = self._environment_for(change)
         except LocalError as error:
             self._report_failure(error.problem)
-            return [m.Reply(ticket, problem=error.problem)] if ticket is not None else []
+            return [m.Reply(request_id, problem=error.problem)] if request_id is not None else []
         out = self._apply(change, environment, now)
         result = Reloaded(changed=list(change.at_once), restart=list(change.restart))
-        return [*out, m.Reply(ticket, result)] if ticket is not None else out
+        return [*out, m.Reply(request_id, result)] if request_id is not None else out
 
     def apply_override(self, request: m.Request, now: float) -> list[Message]:
         """Execute and save a runtime override. Raises `LocalError`, and then nothing has changed."""
@@ -86,22 +86,22 @@ class ReloadHandler:
             self._supervisor.retire(_HOST_ACTOR, now)
         return self._apply(change, environment, now)
 
-    def accept(self, ticket: int, domain: str, mesh: str, now: float) -> list[Message]:
+    def accept(self, request_id: int, domain: str, mesh: str, now: float) -> list[Message]:
         """Let a mesh serve DNS records in an external domain. Raises `LocalError`."""
         self._check_not_simulated()
         names = self._meshes.names()
         wanted, is_unsaved = after_accepting(self._factory.config, names, domain, mesh, self._saved_domains)
         if is_unsaved:
             save_accepted_domains(wanted, f"accept {names[mesh]} {domain}")
-        return self._apply_domains(ticket, domain, wanted, now)
+        return self._apply_domains(request_id, domain, wanted, now)
 
-    def decline(self, ticket: int, domain: str, now: float) -> list[Message]:
+    def decline(self, request_id: int, domain: str, now: float) -> list[Message]:
         """Undo `accept`. Raises `LocalError`."""
         self._check_not_simulated()
         wanted, is_unsaved = after_declining(self._factory.config, self._meshes.names(), domain, self._saved_domains)
         if is_unsaved:
             save_accepted_domains(wanted, f"decline {domain}")
-        return self._apply_domains(ticket, domain, wanted, now)
+        return self._apply_domains(request_id, domain, wanted, now)
 
     def _check_not_simulated(self) -> None:
         if self._factory.environment.for_config is None:
@@ -110,11 +110,11 @@ class ReloadHandler:
     def _saved_domains(self) -> dict[str, str]:
         return read_accepted_domains(self._factory.config.state_dir)
 
-    def _apply_domains(self, ticket: int, domain: str, wanted: Config, now: float) -> list[Message]:
+    def _apply_domains(self, request_id: int, domain: str, wanted: Config, now: float) -> list[Message]:
         change = compare(self._factory.config, wanted)
         out = self._apply(change, self._environment_for(change), now)
         answer = ChangedDomain(domain=domain, changed=bool(change.at_once))
-        return [*out, *self.domain_state(), m.Reply(ticket, answer)]
+        return [*out, *self.domain_state(), m.Reply(request_id, answer)]
 
     def domain_state(self) -> list[Message]:
         """The state message with the accepted split DNS domains. A simulated host serves no DNS, and sends none."""
@@ -126,7 +126,7 @@ class ReloadHandler:
         """Have the Host actor reply once the overrides are in effect. Until then, packets can bypass an exit node."""
         requests, self._unconfirmed = self._unconfirmed, []
         if _HOST_ACTOR not in self._supervisor.slots:
-            return [m.Reply(request.ticket, request.result) for request in requests]
+            return [m.Reply(request.request_id, request.result) for request in requests]
         return [reply for request in requests for reply in self._supervisor.forward(_HOST_ACTOR, request, _NOT_SET_UP)]
 
     def end_pause(self, schedule: Schedule) -> list[Message]:

@@ -137,7 +137,7 @@ class Supervisor:
         If that actor is not running, or exits later, the reply is the error `if_unanswered`, so that the command does
         not time out. Only the first reply to a request reaches the client.
         """
-        fallback = m.Reply(request.ticket, problem=if_unanswered)
+        fallback = m.Reply(request.request_id, problem=if_unanswered)
         if slot not in self.running():
             return [fallback]
         self._children[slot].fallback_replies.append(fallback)

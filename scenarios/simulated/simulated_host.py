@@ -299,8 +299,8 @@ class SimulatedHost(Host):
             self.dashboard.update(message, now=self._runtime.now())
             self._paths.clear()
         match message:
-            case m.Reply(ticket) if ticket in self._pending:
-                self._pending.pop(ticket)(message)
+            case m.Reply(request_id) if request_id in self._pending:
+                self._pending.pop(request_id)(message)
             case m.FactsChanged(mesh, members=snapshot):
                 view = self.mesh_views.setdefault(mesh, MeshReports())
                 view.members, view.list_tag = snapshot.members, snapshot.with_hidden.ranks.tag

@@ -122,7 +122,7 @@ class Host:
     def on_message(self, message: Message) -> None:
         """Handles a message to the console."""
         if isinstance(message, m.Reply):
-            self.replies[message.ticket] = message
+            self.replies[message.request_id] = message
         else:
             self.dashboard.update(message, now=self._runtime.now())
 
@@ -162,12 +162,12 @@ class Host:
         """Send a command, and run the world until it is answered. Raises `LocalError` if the daemon answers with an
         error."""
         self._ticket += 1
-        ticket = self._ticket
+        request_id = self._ticket
         assert self.console is not None, "the daemon has not started"
-        self.console.tell(m.Request(ticket, command, arguments))
-        if not self.world.run(within, lambda: ticket in self.replies):
+        self.console.tell(m.Request(request_id, command, arguments))
+        if not self.world.run(within, lambda: request_id in self.replies):
             raise AssertionError(f"{self.name} did not answer {command} within {within} s")
-        reply = self.replies.pop(ticket)
+        reply = self.replies.pop(request_id)
         if reply.problem is not None:
             raise LocalError(reply.problem.code, reply.problem.message, reply.problem.hint)
         return reply.result or {}

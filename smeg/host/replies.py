@@ -47,7 +47,7 @@ class PendingCommands:
             problem, timeout = self._result(request, outcome)
             if schedule.is_due(since + timeout):
                 self.waiting.remove((request, since))
-                yield m.Reply(request.ticket, None if problem else request.result, problem)
+                yield m.Reply(request.request_id, None if problem else request.result, problem)
 
     def _result(self, request: m.Request, outcome: Outcome) -> _Result:
         command = find(request.command, request.arguments)

@@ -101,9 +101,9 @@ class Committer:
             if pending.failure is not None:
                 raise LocalError(pending.failure.code, pending.failure.message, pending.failure.hint)
 
-    def commit(self, change: Change[Any], ticket: int | None = None) -> None:
+    def commit(self, change: Change[Any], request_id: int | None = None) -> None:
         """Save, publish and reply. The second argument is the id of the user's request, if there is one."""
-        self._add(change, [m.Reply(ticket, change.response)] if ticket is not None else [])
+        self._add(change, [m.Reply(request_id, change.response)] if request_id is not None else [])
 
     def commit_annexes(self, documents: tuple[bytes, ...], blocks_commands: bool = True) -> None:
         """Commit the next annexes, and reply to the commands that wait for them."""
@@ -185,7 +185,7 @@ class Committer:
         del self._pending[number]
         if pending.change.files is not None:
             self.stored = pending.files_before
-        refusals = [m.Reply(reply.ticket, problem=problem) for reply in pending.replies]
+        refusals = [m.Reply(reply.request_id, problem=problem) for reply in pending.replies]
         return [*pending.change.on_failed(problem, now), *refusals]
 
     def _postpone(self, pending: _PendingChange, problem: Problem) -> list[Message]:
@@ -195,4 +195,4 @@ class Committer:
         pending.replies = []
         pending.failure = problem
         hint = f"{problem.hint}; smeg-node then completes this by itself"
-        return [m.Reply(reply.ticket, problem=replace(problem, hint=hint)) for reply in waiting]
+        return [m.Reply(reply.request_id, problem=replace(problem, hint=hint)) for reply in waiting]

@@ -37,7 +37,7 @@ class CommandQueue:
     def add(self, request: m.Request) -> list[Message]:
         if len(self._waiting) >= MAX_WAITING:
             error = LocalError("busy", "too many commands are waiting for the disk", "try again in a moment")
-            return [m.Reply(request.ticket, problem=error.problem)]
+            return [m.Reply(request.request_id, problem=error.problem)]
         self._waiting.append(request)
         return []
 
@@ -59,7 +59,7 @@ class CommandQueue:
         try:
             return self._run(request, now)
         except LocalError as error:
-            return [m.Reply(request.ticket, problem=error.problem)]
+            return [m.Reply(request.request_id, problem=error.problem)]
 
     def _run(self, request: m.Request, now: float) -> list[Message]:
         lifecycle, committer = self._context.lifecycle, self._context.committer
@@ -77,5 +77,5 @@ class CommandQueue:
             return join_again(behaviours.context, behaviours.role, behaviours.alarms, behaviours.contacts, request)
         dns_commands = DnsRecordCommands(self._context, request.dns_zone, request.mesh_zones)
         handler = handler_for(command, self._context, (*behaviours.with_commands, dns_commands))
-        committer.commit(handler(request.arguments), request.ticket)
+        committer.commit(handler(request.arguments), request.request_id)
         return []

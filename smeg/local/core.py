@@ -111,9 +111,9 @@ class Mesh(Scheduled):
             case State.ACTIVE, m.StoppedForGood():
                 self._committer.commit(self._behaviours.leaving.leave({"mesh": self._context.mesh}))
             case _, m.Saved():
-                return self._committer.saved(message.ticket, now)
+                return self._committer.saved(message.request_id, now)
             case _, m.SaveFailed():
-                return self._committer.failed(message.ticket, message.problem, now)
+                return self._committer.failed(message.request_id, message.problem, now)
             case _, m.Published():
                 self._committer.published(message.number)
             case _, m.FactsChanged():

@@ -244,7 +244,7 @@ def join_again(
         current, offered = merged_tags(member, settings).tags, tags_of_invitation(token.invite.document.hash, settings)
         if current != offered:
             response["other_tags"] = {"node": node_id(member.key), "member": sorted(current), "token": sorted(offered)}
-    return [*out, m.Reply(request.ticket, response)]
+    return [*out, m.Reply(request.request_id, response)]
 
 
 def _check_same_permissions(mesh: str, present: Grant, offered: Grant) -> None:

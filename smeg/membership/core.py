@@ -149,10 +149,10 @@ class Membership(Scheduled):
                 return [m.DocumentsLearned(self._mesh, tuple(self.store.documents()))]
             case m.HistoryAsked():
                 return [m.HistoryKnown(self._mesh, history.listed_ids(history.entries(self.store)))]
-            case m.Request(ticket, ACCEPT_LOSS.name):
-                return [self._recovery.accept_loss(ticket, self._wall())]
-            case m.Request(ticket, _, arguments):
-                return [m.Reply(ticket, history.answer(self.store, arguments.get("documents") is True))]
+            case m.Request(request_id, ACCEPT_LOSS.name):
+                return [self._recovery.accept_loss(request_id, self._wall())]
+            case m.Request(request_id, _, arguments):
+                return [m.Reply(request_id, history.answer(self.store, arguments.get("documents") is True))]
         return []
 
     def act(self, schedule: Schedule) -> list[Message]:

@@ -17,7 +17,7 @@ from smeg.model.settings.dns_records import DnsRecord
 class Request:
     """A command from the control socket. The Node actor validates `arguments` before it forwards them."""
 
-    ticket: int
+    request_id: int
     command: str
     arguments: Mapping[str, Any] = field(repr=False)
     """These may contain a token, so they are never logged."""
@@ -33,7 +33,7 @@ class Request:
 class Reply:
     """The response to a `Request`: a result, or a problem."""
 
-    ticket: int
+    request_id: int
     result: Mapping[str, Any] | None = field(default=None, repr=False)
     problem: Problem | None = None
 

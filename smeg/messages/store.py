@@ -27,7 +27,7 @@ class SaveMesh(Struct, frozen=True):
     """Save the keys, the description and the documents of a mesh. The reply is `Saved` or `SaveFailed`."""
 
     mesh: StoredMesh
-    ticket: int
+    request_id: int
     forget_root: bool = False
     """Whether to delete the root key. It must have been exported already."""
 
@@ -38,7 +38,7 @@ class SaveOwn(Struct, frozen=True):
 
     mesh: str
     documents: tuple[bytes, ...]
-    ticket: int
+    request_id: int
 
 
 class SaveManifest(Struct, frozen=True):
@@ -93,32 +93,32 @@ class DiskFailed(Struct, frozen=True):
 
 class Saved(Struct, frozen=True):
     mesh: str
-    ticket: int
+    request_id: int
 
 
 class SaveFailed(Struct, frozen=True):
     mesh: str
-    ticket: int
+    request_id: int
     problem: Problem
 
 
 class TakeBackup(Struct, frozen=True):
     """Write a backup archive. The `Reply` names the file, and the meshes whose keys were in no backup before."""
 
-    ticket: int
+    request_id: int
 
 
 class NoteBackup(Struct, frozen=True):
     """Record that the keys of these meshes are in a backup. Answered by a `Reply`."""
 
-    ticket: int
+    request_id: int
     meshes: tuple[str, ...]
 
 
 class NoteExport(Struct, frozen=True):
     """Record that the user has exported the root key of this mesh. Answered by a `Reply`."""
 
-    ticket: int
+    request_id: int
     mesh: str
 
 

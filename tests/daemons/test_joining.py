@@ -51,8 +51,8 @@ def test_two_joins_with_one_token_at_once_are_one_join() -> None:
     token = made.hosts[0].ask("invite", mesh="demo", uses=2)["token"]
     host = made.hosts[1]
     assert host.console is not None
-    for ticket in (901, 902):
-        host.console.tell(m.Request(ticket, "join-mesh", {"token": token}))
+    for request_id in (901, 902):
+        host.console.tell(m.Request(request_id, "join-mesh", {"token": token}))
     assert made.run(10.0, lambda: {901, 902} <= host.replies.keys())
     problems = {reply.problem.code if reply.problem else None for reply in host.replies.values()}
     assert problems == {None, "mesh-not-ready"}

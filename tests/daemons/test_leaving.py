@@ -108,8 +108,8 @@ def test_two_leaves_at_once_are_both_answered() -> None:
     made = world(3)
     leaver = made.hosts[1]
     assert leaver.console is not None
-    for ticket in (901, 902):
-        leaver.console.tell(m.Request(ticket, "leave-mesh", {"mesh": "demo"}))
+    for request_id in (901, 902):
+        leaver.console.tell(m.Request(request_id, "leave-mesh", {"mesh": "demo"}))
     assert made.run(10.0, lambda: {901, 902} <= leaver.replies.keys())
     assert leaver.dashboard.list_meshes() == {"meshes": []}
 

@@ -83,7 +83,7 @@ Answer = bool | str
 class _Daemon(Member):
     def on_message(self, message: Message) -> None:
         """As in the Control actor, the first answer counts. Node sends further answers when a mesh stops."""
-        if not (isinstance(message, m.Reply) and message.ticket in self.replies):
+        if not (isinstance(message, m.Reply) and message.request_id in self.replies):
             super().on_message(message)
 
 
@@ -110,14 +110,14 @@ class RequestWorld(AdminsWorld):
     def send(self, names: Sequence[str]) -> list[Answer]:
         """Send requests at the same moment, and let the mesh settle."""
         tickets = [next(self._tickets) for _ in names]
-        for name, ticket in zip(names, tickets, strict=True):
+        for name, request_id in zip(names, tickets, strict=True):
             command, arguments, _ = REQUESTS[name]
             arguments = arguments(self) if callable(arguments) else arguments
             of_mesh = {} if command == "join-mesh" else {"mesh": MESH}
-            self.admin.console.tell(m.Request(ticket, command, {**of_mesh, **arguments}))
+            self.admin.console.tell(m.Request(request_id, command, {**of_mesh, **arguments}))
         assert self.run(30.0, lambda: set(tickets) <= self.admin.replies.keys()), "a request got no answer"
         self.run(SETTLING_SECONDS)
-        replies = [self.admin.replies[ticket] for ticket in tickets]
+        replies = [self.admin.replies[request_id] for request_id in tickets]
         return [each.problem.code if each.problem else each.result["changed"] for each in replies]
 
     def state(self) -> dict[str, object]:

@@ -28,7 +28,7 @@ FULL = Problem("store-failed", "the disk is full")
 
 def test_a_change_that_cannot_be_written_is_undone() -> None:
     committer = Committer(STORED)
-    committer.commit(Change(files=replace(STORED, statics=(PHONE,)), response={}), ticket=7)
+    committer.commit(Change(files=replace(STORED, statics=(PHONE,)), response={}), request_id=7)
     assert committer.is_writing_files
     assert committer.failed(1, FULL, 0.0) == [m.Reply(7, problem=FULL)]
     assert committer.stored == STORED
@@ -60,14 +60,14 @@ def test_a_repeated_change_does_not_overwrite_a_later_one() -> None:
 
 def test_a_command_that_waits_behind_a_failed_change_has_it_repeated_immediately() -> None:
     committer = Committer(STORED)
-    committer.commit(Change(response={}, waits_for_annexes=True), ticket=7)
+    committer.commit(Change(response={}, waits_for_annexes=True), request_id=7)
     committer.commit_annexes((b"annex",))
     (sent,) = committer.act(Schedule(0.0))
     (refused,) = committer.failed(1, FULL, 0.0)
-    assert (refused.ticket, refused.problem.code) == (7, FULL.code)
+    assert (refused.request_id, refused.problem.code) == (7, FULL.code)
     with pytest.raises(LocalError, match="full"):
         committer.check_written()
-    committer.commit(Change(response={}, waits_for_annexes=True), ticket=8)
+    committer.commit(Change(response={}, waits_for_annexes=True), request_id=8)
     assert committer.act(Schedule(1.0)) == [sent]
     assert committer.saved(1, 1.0) == [m.Publish(MESH.id, (b"annex",), number=1)], "the first command has its answer"
     committer.check_written()
@@ -80,8 +80,8 @@ def test_a_command_waits_for_the_change_before_it_and_sees_whether_that_was_undo
         CommandQueue(Behaviours(context, MeshSettings("own", RoleSetting.PEER, ()))),
         context.committer,
     )
-    for ticket in (7, 8):
-        requests.add(m.Request(ticket, "root-forget", {}))
+    for request_id in (7, 8):
+        requests.add(m.Request(request_id, "root-forget", {}))
     requests.run_next(0.0)
     assert [type(message) for message in committer.act(Schedule(0.0))] == [m.SaveMesh]
     assert not requests.is_next_due(Schedule(0.0))
@@ -129,7 +129,7 @@ def test_simultaneous_commands_that_cancel_each_other_are_answered() -> None:
         1001: ("grant", {"node": "host2", "exit": True}),
         1002: ("grant", {"node": "host2", "exit": True, "revoke": True}),
     }
-    for ticket, (command, arguments) in commands.items():
-        admin.console.tell(m.Request(ticket, command, {"mesh": "demo", **arguments}))
+    for request_id, (command, arguments) in commands.items():
+        admin.console.tell(m.Request(request_id, command, {"mesh": "demo", **arguments}))
     assert world.run(10.0, lambda: commands.keys() <= admin.replies.keys())
-    assert [admin.replies[ticket].problem for ticket in commands] == [None] * 3
+    assert [admin.replies[request_id].problem for request_id in commands] == [None] * 3

@@ -111,8 +111,8 @@ def test_commands_that_wait_for_another_machine_hold_up_no_others() -> None:
     }
     world.cut_off(admin)
     for host, requests in waiting.items():
-        for ticket, (command, arguments) in enumerate(requests, 1000):
-            host.console.tell(m.Request(ticket, command, {"mesh": MESH, **arguments}))
+        for request_id, (command, arguments) in enumerate(requests, 1000):
+            host.console.tell(m.Request(request_id, command, {"mesh": MESH, **arguments}))
         assert host.do("put-description", description="in the attic", within=0.5)["changed"]
         assert 1000 not in host.replies, "the test of the ports still waits"
         assert host.replies[1001].problem is None

@@ -140,7 +140,7 @@ class Node:
         self.contacts.act(self.schedule)
         saves = self.committer.act(self.schedule)
         for save in saves:
-            self.committer.saved(save.ticket, now)
+            self.committer.saved(save.request_id, now)
         return [save.mesh.contacts for save in saves]
 
 

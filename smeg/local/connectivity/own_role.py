@@ -164,7 +164,7 @@ class OwnRole(Behaviour):
 
     def test_ports(self, request: m.Request, now: float) -> list[Message]:
         """Start a dial-back round for the command `test-ports`. The reply is sent when the round ends."""
-        return self._reachability.test_for_user(request.ticket, now)
+        return self._reachability.test_for_user(request.request_id, now)
 
     def handle_dial_back(self, message: m.Received | m.DialledBack, now: float) -> list[Message]:
         """Handle a member's request for a test, the local result of that test, or a member's result for this node."""

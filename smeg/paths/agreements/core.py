@@ -130,8 +130,8 @@ class Paths(Scheduled):
         try:
             answer, checks = self._evictions.poll(request.arguments.get("wireguard"), now)
         except LocalError as error:
-            return [m.Reply(request.ticket, problem=error.problem)]
-        return [*checks, m.Reply(request.ticket, answer)]
+            return [m.Reply(request.request_id, problem=error.problem)]
+        return [*checks, m.Reply(request.request_id, answer)]
 
     def _resume(self, now: float) -> list[Message]:
         """Resume the paths that the previous daemon had agreed on, as soon as the members are known."""

@@ -401,7 +401,7 @@ class ConfirmingHost(Actor):
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if isinstance(message, m.HostConfigured):
             self.ipv4_for_all = message.settings.shared.ipv4_for_all
-        return [m.Reply(message.ticket, {"on": self.ipv4_for_all})] if isinstance(message, m.Request) else []
+        return [m.Reply(message.request_id, {"on": self.ipv4_for_all})] if isinstance(message, m.Request) else []
 
 
 def host_with_exit(state_dir: Path, ready: bool = True) -> Host:

@@ -255,7 +255,9 @@ def test_several_threads_may_tell_one_actor_and_nothing_is_lost_or_disordered(st
         thread.join(TIMEOUT)
     assert probe.wait(lambda: probe.count(m.Saved) == 2000)
     for number in range(4):
-        own = [message.ticket for message in probe.got if isinstance(message, m.Saved) and message.mesh == str(number)]
+        own = [
+            message.request_id for message in probe.got if isinstance(message, m.Saved) and message.mesh == str(number)
+        ]
         assert own == list(range(500))
 
 
@@ -382,13 +384,13 @@ def test_gossip_gets_the_messages_of_several_helpers_in_order_and_one_at_a_time(
     gossip.does = does
     for sender in senders:
         sender.does = lambda message, now: address.tell(message) or []
-    for ticket in range(200):
+    for request_id in range(200):
         for sender in senders:
-            sender.address.tell(m.Saved(sender.kind, ticket))
-        assert gossip.wait(lambda ticket=ticket: len(gossip.got) >= 3 * ticket or gossip.closed.is_set())
+            sender.address.tell(m.Saved(sender.kind, request_id))
+        assert gossip.wait(lambda request_id=request_id: len(gossip.got) >= 3 * request_id or gossip.closed.is_set())
     assert gossip.wait(partial(has, gossip, 600))
     for sender in senders:
-        assert [message.ticket for message in gossip.got if message.mesh == sender.kind] == list(range(200))
+        assert [message.request_id for message in gossip.got if message.mesh == sender.kind] == list(range(200))
 
 
 def test_if_gossip_fails_on_the_thread_of_a_helper_only_gossip_ends(start: Start) -> None:

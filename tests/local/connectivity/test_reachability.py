@@ -105,7 +105,7 @@ class Wire:
     def pass_on(self, messages: list[object]) -> None:
         for message in messages:
             if isinstance(message, m.Reply):
-                self.replies.append((message.ticket, message.result))
+                self.replies.append((message.request_id, message.result))
             if isinstance(message, m.DialBacksExpected):
                 self.expected = message.keys
             if not isinstance(message, m.SendMember):
@@ -431,8 +431,8 @@ def test_a_user_gets_the_result_of_each_tester() -> None:
     wire.know(members(*NODES[:3]))
     wire.pass_on(wire.asker.test_for_user(7, wire.now))
     wire.run(1)
-    ((ticket, result),) = wire.replies
-    assert ticket == 7
+    ((request_id, result),) = wire.replies
+    assert request_id == 7
     assert result == {
         "tests": [{"member": name, "tcp": True, "udp": False, "outside": True, "ping": True} for name in ("n1", "n2")],
         "silent": [],

@@ -71,7 +71,7 @@ class Resumed:
             match out:
                 case m.SaveMesh() | m.SaveOwn():
                     self.on_disk = out.mesh if isinstance(out, m.SaveMesh) else self.on_disk
-                    waiting += [*self.core.handle(m.Saved(STORED.id, out.ticket), now), *self.core.settle(now)]
+                    waiting += [*self.core.handle(m.Saved(STORED.id, out.request_id), now), *self.core.settle(now)]
                 case m.Publish():
                     self.published += [each for each in map(VERIFIER.read, out.documents) if isinstance(each, Record)]
                 case m.MeshStopped():
