@@ -69,7 +69,6 @@ class OwnAnnexes:
         """The number of advertisements that did not fit."""
 
     def begin(self, record: OwnRecordWriter, on_disk: Iterable[Annex], now: float) -> None:
-        """Start publishing after this node was admitted."""
         self._writer = AnnexWriter(self._mesh, self._identity, record, on_disk)
         self._writer.merge(self._replicated.values())
         self._resume_evictions(self._writer)
@@ -104,7 +103,6 @@ class OwnAnnexes:
             self.has_changes = True
 
     def fits(self, label: str, body: bytes) -> bool:
-        """Whether a body is small enough to be published."""
         try:
             seal_annex(self._mesh, self._node, label, MAX_COUNTER, body, self._identity)
         except LocalError:
@@ -183,8 +181,7 @@ class AnnexWriter:
         return has_newer
 
     def sign_changes(self, bodies: Mapping[str, bytes]) -> tuple[bytes, ...]:
-        """Sign annexes and tombstones so that exactly `bodies` are in effect. Returns them in the order of
-        publication."""
+        """Sign annexes and tombstones so that exactly `bodies` are in effect. Publish the result in its order."""
         assert len(bodies) <= MAX_WITH_BODY
         wanted = self._filter_valid(bodies)
         tombstones = {label for label, annex in self._newest.items() if label not in wanted and not annex.body}

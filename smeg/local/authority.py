@@ -61,9 +61,8 @@ def create_mesh(
     """Create a mesh with this node as its first member and admin. The mesh's IPv4 network is derived from its id, which
     is chosen to avoid the `routed` networks if possible. Raises `LocalError`: `bad-name`, `clock-wrong`."""
     if not MESH_NAME.match(name):
-        raise LocalError(
-            "bad-name", f"{name!r} cannot be the name of a mesh{did_you_mean(name)}", f"a name is {LABEL_RULE}"
-        )
+        message = f"{name!r} cannot be the name of a mesh{did_you_mean(name)}"
+        raise LocalError("bad-name", message, f"a name is {LABEL_RULE}")
     check_clock(wall)
     root, admin = _new_root(entropy, routed), new_secret(entropy)
     grant = Grant(Role.PEER, EVERYWHERE, True, wall + LIFETIME)
@@ -206,8 +205,7 @@ class Authority:
 
 
 def _bootstrap_addresses(texts: Collection[str], contacts: tuple[Contact, ...]) -> tuple[Endpoint, ...]:
-    """Parse the bootstrap addresses of `invite --via`. The port defaults to that of most contacts. Raises
-    `LocalError`."""
+    """Parse the addresses of `invite --via`. The default port is that of most contacts. Raises `LocalError`."""
     if len(texts) > MAX_BOOTSTRAP_ENDPOINTS:
         raise LocalError("bad-argument", f"a token can name at most {MAX_BOOTSTRAP_ENDPOINTS} places", _SEE_HELP)
     ports = Counter(contact.endpoints[0].port for contact in contacts if contact.endpoints)

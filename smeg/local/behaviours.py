@@ -72,12 +72,5 @@ class Behaviours:
             ReflectorChoice(context),
         )
         """These receive all state updates from other actors, and run in this order while the node is active."""
-        self.with_commands = (
-            self.granting,
-            self.leaving,
-            self.profile,
-            self.key_rotation,
-            self.rules,
-            self.devices,
-        )
+        self.with_commands = (self.granting, self.leaving, self.profile, self.key_rotation, self.rules, self.devices)
         """The objects with methods that are decorated with `@method_handles`."""

@@ -131,11 +131,8 @@ class ContactAttempts:
         # Which of a contact's endpoints has the connection is not known here.
         reasons = {" or ".join(map(str, contact.dial_endpoints)): UNANSWERED for contact in silent}
         silent_endpoints = {endpoint for contact in silent for endpoint in contact.dial_endpoints}
-        reasons |= {
-            str(at): reason
-            for at, reason in {**self._failures, **bootstrap_failures}.items()
-            if at not in silent_endpoints
-        }
+        failures = {**self._failures, **bootstrap_failures}
+        reasons |= {str(at): reason for at, reason in failures.items() if at not in silent_endpoints}
         tried = ", ".join(f"{endpoints} ({reason})" for endpoints, reason in reasons.items())
         hint = f"check that smeg-node is running there and that its gossip port is open{self._ports_to_open()}"
         if self._failures and all(is_private(endpoint.host) for endpoint in self._failures):
@@ -151,8 +148,7 @@ class ContactAttempts:
         return Problem("no-answer", message, hint)
 
     def _ports_to_open(self) -> str:
-        """A clause that lists the ports the first contact has to allow. A short invitation code reveals its WireGuard
-        port."""
+        """A clause with the ports that the first contact must allow. A short code reveals its WireGuard port."""
         if not self._contacts or not (contact := self._contacts[0]).endpoints:
             return ""
         tunnel = contact.found.port if contact.found else DEFAULT_WIREGUARD_PORT

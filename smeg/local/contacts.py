@@ -64,9 +64,7 @@ class StoredContacts(Behaviour):
         return self._save(contacts) if contacts and contacts != self._committer.stored.contacts else []
 
     def _code_endpoints(self) -> dict[bytes, Endpoint]:
-        return {
-            contact.curve: contact.found for contact in self._committer.stored.contacts if contact.found is not None
-        }
+        return {each.curve: each.found for each in self._committer.stored.contacts if each.found is not None}
 
     def _save(self, contacts: tuple[Contact, ...]) -> list[Message]:
         self._committer.commit(Change(files=replace(self._committer.stored, contacts=contacts)))

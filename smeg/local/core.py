@@ -202,7 +202,7 @@ class Mesh(Scheduled):
 
     def _interface_ready(self, ready: m.InterfaceReady, now: float) -> list[Message]:
         stored = replace(self._committer.stored, interface=ready.interface)
-        # While another program occupies the mesh's own port, the fallback port is not saved.
+        # While another process occupies the mesh's own port, the fallback port is not saved.
         if ready.occupied_port != stored.listen_port or not ready.occupied_port:
             stored = replace(stored, listen_port=ready.listen_port)
         self._committer.stored = stored
@@ -254,7 +254,7 @@ class Mesh(Scheduled):
         writer = self._new_writer(result.certified)
         _set_first_expiry(writer, result.certified.admitted_at)
         if result.earlier_counter:
-            # Everything that this node published in its earlier membership is void.
+            # Invalidate everything that this node published in its earlier membership.
             writer.raise_counter(result.earlier_counter)
             writer.raise_floor(result.earlier_counter + 1)
         self._publisher.begin(writer, (), now)
@@ -297,9 +297,8 @@ class Mesh(Scheduled):
         # Members on disk know this node, and anti-entropy brings what it has missed. A full state transfer to each of
         # thousands of nodes that start at once would move gigabytes.
         if self._context.directory.is_alone():
-            self._introduction.begin(
-                now, just_joined=self._origin is Origin.JOINED, join_seconds=now - self._join_began_at
-            )
+            just_joined = self._origin is Origin.JOINED
+            self._introduction.begin(now, just_joined, join_seconds=now - self._join_began_at)
         out: list[Message] = [m.MayAdmit(self._context.mesh, self._publisher.record.credential)]
         if self._behaviours.alarms.removed and self._origin is Origin.RESUMED:
             out += self._stop(self._behaviours.alarms.why_removed())

@@ -26,8 +26,7 @@ LINGER_AFTER_LEAVE = 1.0
 WAIT_FOR_OFFERS = 5.0
 """Seconds that a leaving admin waits for online members to adopt certificates with changed permissions."""
 EXTRA_RECIPIENTS = 4
-"""Peers that get the leave in addition to this node's gossip neighbours, which may stop at the same moment and never
-forward it."""
+"""Peers that get the leave besides the gossip neighbours, which may stop at the same time and never forward it."""
 
 
 class LeaveCommands:
@@ -42,9 +41,8 @@ class LeaveCommands:
         members are withdrawn when the admin leaves."""
         if self._waits_until is None:
             self._waits_until = schedule.now + WAIT_FOR_OFFERS
-        may_adopt = any(
-            self._context.directory.is_up(each.key) for each in self._renewer.members_with_old_permissions()
-        )
+        members = self._renewer.members_with_old_permissions()
+        may_adopt = any(self._context.directory.is_up(member.key) for member in members)
         return may_adopt and not schedule.is_due(self._waits_until)
 
     @method_handles(LEAVE_MESH)

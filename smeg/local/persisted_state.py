@@ -54,8 +54,7 @@ def _has_left(own: Iterable[Record | Remove | Annex], certified: CertifiedNode) 
 
 
 def verify_admission(mesh: str, admission: Iterable[bytes], verifier: Verifier) -> CertifiedNode:
-    """Verify a certificate chain (`admission`, leaf last), and return the node that it certifies. Raises
-    `RemoteError`."""
+    """Verify a certificate chain (`admission`, leaf last), and return its node. Raises `RemoteError`."""
     certificates: dict[bytes, Certificate] = {}
     last = b""
     for raw in admission:

@@ -55,8 +55,7 @@ def contents_of(record: Record) -> OwnRecord:
 
 
 def sign_with_counter_jump(record: Record, identity: Secret, random: Random) -> Document:
-    """Re-sign a record with a counter far above any that its node may have used since. `identity` is the node's secret
-    key."""
+    """Re-sign a record with a counter far above any that its node may have used since."""
     counter = record.counter + COUNTER_JUMP * random.randint(1, 1000)
     return seal_record(record.mesh, contents_of(record), counter, record.credential, identity, record.node)
 
@@ -83,11 +82,9 @@ class OwnRecordWriter:
 
     @property
     def role(self) -> Role:
-        """The role of this node according to its record."""
         return Role.CLIENT if self._wanted.client else self.certified.role
 
     def resume(self, record: Record) -> None:
-        """Continue with a record that is on disk."""
         self.counter = max(self.counter, record.counter)
         self._wanted = replace(
             self._wanted,
@@ -125,7 +122,6 @@ class OwnRecordWriter:
         self.counter = max(self.counter, counter)
 
     def has_changes(self) -> bool:
-        """Whether the contents have changed since the newest record."""
         return self._written != (self._wanted, self.certified.credential)
 
     def supersede(self, record: Record) -> None:
@@ -143,11 +139,9 @@ class OwnRecordWriter:
         """The next record, if the contents have changed."""
         if not self.has_changes():
             return None
-        credential = self.certified.credential
+        credential, node = self.certified.credential, self.certified.node
         self._written = (self._wanted, credential)
-        document = seal_record(
-            self._mesh, self._wanted, self.next_counter(), credential, self._identity, self.certified.node
-        )
+        document = seal_record(self._mesh, self._wanted, self.next_counter(), credential, self._identity, node)
         self.record = read_record(document)
         return document
 
@@ -204,8 +198,7 @@ class OwnRecordWriter:
         self._wanted = replace(self._wanted, earlier_holders=earlier_holders)
 
     def set_expiry_and_tally(self, ends: int, tally: bytes | None = None) -> None:
-        """Set an ephemeral record's expiry, which never decreases, and the signed count of token uses unless it is
-        None."""
+        """Raise an ephemeral record's expiry, and set the signed count of token uses unless it is None."""
         wanted = self._wanted
         self._wanted = replace(wanted, ends=max(wanted.ends, ends), tally=wanted.tally if tally is None else tally)
 
@@ -217,10 +210,8 @@ class OwnRecordWriter:
         wanted = replace(self._wanted, profile=profile)
         certified = self.certified
         document = seal_record(self._mesh, wanted, MAX_COUNTER, certified.credential, self._identity, certified.node)
-        if len(document.raw) > MAX_RECORD_BYTES:
-            message = (
-                f"this would make the node's record {len(document.raw)} bytes long; the limit is {MAX_RECORD_BYTES}"
-            )
+        if (size := len(document.raw)) > MAX_RECORD_BYTES:
+            message = f"this would make the node's record {size} bytes long; the limit is {MAX_RECORD_BYTES}"
             raise LocalError("record-full", message, "shorten the text, or publish fewer endpoints")
         self._wanted = wanted
 

@@ -1,4 +1,4 @@
-"""Decides to which member an alias leads if several members have it."""
+"""Decides to which member an alias resolves if several members claim it."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from smeg.documents.records import CertifiedNode, Member
 
 
 def may_share_alias(one: CertifiedNode, other: CertifiedNode) -> bool:
-    """Ephemeral members of one token may: a service that is deployed anew starts before its former container ends."""
+    """Ephemeral members with the same token may, because a redeployed container starts before the old one stops."""
     is_same_token = one.joined_with is not None and one.joined_with == other.joined_with
     return is_same_token and one.grant.ephemeral and other.grant.ephemeral
 
@@ -17,7 +17,7 @@ def may_share_alias(one: CertifiedNode, other: CertifiedNode) -> bool:
 def alias_holder(
     members: Mapping[NodeKey, Member], claimants: Collection[NodeKey], dead: Container[NodeKey]
 ) -> NodeKey:
-    """The claimant with the lowest key. While it is dead, a living claimant that may share its alias replaces it."""
+    """The claimant with the lowest key. While it is dead, a live claimant that may share its alias replaces it."""
     first = min(claimants)
     sharing = (key for key in claimants if may_share_alias(members[first].certified, members[key].certified))
     return min((key for key in sharing if key not in dead), default=first)

@@ -1,7 +1,6 @@
-"""The names that the daemon answers itself for containers: those of all meshes of this host, and its short names.
+"""Provides the DNS zone for containers: the names in all meshes of this host, and members' single-label names.
 
-A container has neither the host's hosts file nor, for certain, its search domains. So a short name is answered as it is
-asked, by a CNAME.
+A container lacks the host's hosts file, and may lack its search domains. So a single-label query gets a CNAME.
 """
 
 from __future__ import annotations
@@ -15,14 +14,14 @@ from smeg.names.zone_meshes import SHORT, Name
 class ContainerZone(Zone):
     def __init__(self, apex: Name) -> None:
         super().__init__((), apex)
-        self._decided: dict[str, m.ShortNamesDecided] = {}
-        """By source. A host may have both a hosts file and DNS."""
+        self._by_source: dict[str, m.ShortNamesDecided] = {}
+        """The single-label ("short") names in force, by source. A host may use both a hosts file and DNS."""
 
     def update(self, message: Message) -> None:
         super().update(message)
         if isinstance(message, m.ShortNamesDecided):
-            self._decided[message.source] = message
-            decisions = (self._decided[source] for source in sorted(self._decided))
+            self._by_source[message.source] = message
+            decisions = (self._by_source[source] for source in sorted(self._by_source))
             self.set_short_names({label: mesh for each in decisions for label, mesh in each.in_force.items()})
 
     def find(self, name: Name) -> LookupResult | None:
@@ -31,7 +30,7 @@ class ContainerZone(Zone):
         return super().find(name)
 
     def has(self, name: Name) -> bool:
-        """Other names that end like those of the meshes, as in `.internal`, may belong to somebody else."""
+        """Whether to answer from this zone. Unknown names under a shared apex like `.internal` may belong to others."""
         found = self.find(name)
         if found is None:
             return False

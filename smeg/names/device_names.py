@@ -1,11 +1,10 @@
-"""The names that a peer answers itself for its devices: those of their mesh, and of the meshes that are bridged to it.
+"""Provides the DNS zone that a peer serves to its devices: the names in their mesh, and in the meshes bridged to it.
 
-A device has only one search domain, that of its mesh. So a label that means nothing there leads into a bridged mesh, by
-a CNAME. A peer knows only the names of meshes of which it is a member.
+A device has only one search domain, that of its mesh. So a label that is unknown there gets a CNAME into a bridged
+mesh. A peer knows only the names of meshes of which it is a member. A device also gets the records in the external
+domains that its peer accepts from the device's own mesh.
 
-A device gets the outside domains that its peer has accepted from the device's own mesh.
-
-Snapshots are only kept, and are indexed when a device asks. So an exit without devices does no work for them.
+State updates (snapshots) are indexed only when a device sends a query, so a node without devices does no such work.
 """
 
 from __future__ import annotations
@@ -23,8 +22,8 @@ from smeg.names.zone import LookupResult, Zone
 from smeg.names.zone_meshes import Name
 from smeg.replacing import replace
 
-_OF_ZONE = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)
-_OF_BRIDGES = (m.MeshStarted, m.AdvertisementsChanged)
+_ZONE_SNAPSHOTS = (m.FactsChanged, m.LivenessChanged, m.RoutesChanged)
+_BRIDGE_SNAPSHOTS = (m.MeshStarted, m.AdvertisementsChanged)
 M = TypeVar("M", bound=Message)
 
 
@@ -57,11 +56,11 @@ class VisibleNames:
         self.meshes = meshes
         self.zone = _SearchedZone(meshes, apex)
         self.indexed: dict[tuple[str, type[Message]], Message] = {}
-        """The snapshots that the zone has."""
+        """The snapshots that were last applied to the zone."""
         self._responder = Responder(self.zone)
 
     def has(self, query: dns.message.Message) -> bool:
-        """Other names that end like those of the meshes, as in `.internal`, may belong to somebody else."""
+        """Whether to answer from this zone. Unknown names under a shared apex like `.internal` may belong to others."""
         found = self.zone.find(labels_of(query.question[0].name))
         return found is not None and found.apex != self.zone.apex
 
@@ -80,18 +79,18 @@ class NamesForDevices:
         self._up_to_date: set[str] = set()
 
     def update(self, message: Message) -> None:
-        """Other messages than the snapshots of meshes are ignored."""
+        """Store a snapshot of a mesh. Other messages are ignored."""
         if isinstance(message, m.MeshStopped):
             self._snapshots.pop(message.mesh, None)
             self._visible.pop(message.mesh, None)
         elif isinstance(message, m.DomainsAccepted):
             self._accepted = message
-        elif isinstance(message, (*_OF_ZONE, *_OF_BRIDGES)):
+        elif isinstance(message, (*_ZONE_SNAPSHOTS, *_BRIDGE_SNAPSHOTS)):
             self._snapshots.setdefault(message.mesh, {})[type(message)] = message
         self._up_to_date.clear()
 
     def visible_from(self, mesh: str) -> VisibleNames | None:
-        """None until the mesh has started. A resolver would remember that its names do not exist."""
+        """Bring the mesh's names up to date. None until it has started, because a resolver would cache NXDOMAIN."""
         if mesh in self._up_to_date:
             return self._visible[mesh]
         own = self._snapshot(mesh, m.MeshStarted)
@@ -100,7 +99,7 @@ class NamesForDevices:
         meshes, visible = (own, *self._bridged_to(mesh)), self._visible.get(mesh)
         if visible is None or visible.meshes != meshes:
             visible = self._visible[mesh] = VisibleNames(meshes, self._apex)
-        for each, kind in ((each.mesh, kind) for each in meshes for kind in _OF_ZONE):
+        for each, kind in ((each.mesh, kind) for each in meshes for kind in _ZONE_SNAPSHOTS):
             snapshot = self._snapshots[each].get(kind)
             if snapshot is not None and snapshot is not visible.indexed.get((each, kind)):
                 visible.indexed[each, kind] = snapshot
@@ -112,7 +111,7 @@ class NamesForDevices:
         return visible
 
     def _bridged_to(self, mesh: str) -> Iterator[m.MeshStarted]:
-        """The other meshes of this node to which it, or another bridge, leads the members of this one."""
+        """The other meshes of this node that the members of `mesh` reach through this node or another bridge."""
         own, chosen = self._snapshot(mesh, m.AdvertisementsChanged), self._snapshot(mesh, m.RoutesChanged)
         routes = (*chosen.routes, *chosen.own_routes) if chosen else ()
         reached = [*(own.advertisements if own else ()), *(route.prefix for route in routes)]

@@ -1,4 +1,4 @@
-"""Turns the bytes of a DNS query into those of the answer (RFC 1035, 2308, 6891, 8482). No query raises an exception.
+"""Answers a DNS query in wire format from a zone (RFC 1035, 2308, 6891, 8482). No query raises an exception.
 
 dnspython reads and writes the messages, and `Zone.find` has the records. Answers are cached until the zone changes,
 because dnspython alone would reach only a small part of `RATE`.
@@ -39,7 +39,7 @@ from smeg.rate_limits import TokenBucket
 CONTACT: Name = ("nobody", "invalid")
 """The contact address of the zone, in its SOA record."""
 TTL = 5
-"""Seconds for which answers may be cached, also negative ones. Short, because a member may die at any moment."""
+"""Seconds for which answers may be cached, including negative ones. Short, because a member may fail at any moment."""
 MAX_UDP_SIZE = 1232
 """Bytes of an answer over UDP. This size passes every IPv6 link without being fragmented."""
 DEFAULT_UDP_SIZE = 512
@@ -48,11 +48,11 @@ MAX_TCP_SIZE = 65535
 RATE = 40_000.0
 """Queries per second that are answered, if all answers are cached."""
 BURST = 40_000.0
-"""Queries that are answered in a row after a pause."""
+"""The capacity of the token bucket."""
 UNCACHED_COST = 20.0
-"""The number of cached answers that cost as much as making a new one."""
+"""The tokens that building a new answer costs. A cached answer costs one."""
 SERVICE_COST = 2.0
-"""The same for each SRV record in it. A service may have thousands."""
+"""The additional tokens for each SRV record in a new answer. A service may have thousands."""
 MAX_CACHED = 8192
 """Answers in the cache. None is longer than `MAX_UDP_SIZE`."""
 MAX_CACHED_QUERY = 300
@@ -78,7 +78,7 @@ class Responder:
         self._rate_limit = TokenBucket(RATE, BURST)
         self.asked = 0
         self.dropped = 0
-        """Queries that got no answer, because there were too many."""
+        """Queries that the rate limit has dropped."""
 
     def answer(self, query: bytes, tcp: bool, now: float) -> bytes | None:
         """The answer to a query. None if the bytes are not a query, or if queries arrive faster than `RATE`."""
@@ -93,11 +93,11 @@ class Responder:
         answer = self._cache.get(key)
         if answer is None:
             self._rate_limit.spend(now, UNCACHED_COST - 1)
-            made = self._make_answer(query, tcp, now)
-            if made is None:
+            built = self._make_answer(query, tcp, now)
+            if built is None:
                 return None
-            answer = made[2:]
-            if len(query) <= MAX_CACHED_QUERY and len(made) <= MAX_UDP_SIZE:
+            answer = built[2:]
+            if len(query) <= MAX_CACHED_QUERY and len(built) <= MAX_UDP_SIZE:
                 self._cache[key] = answer
         return query[:2] + answer
 
@@ -146,27 +146,27 @@ class Responder:
             name, owner = found.cname, _name(found.cname)
             found = self._zone.find(name) or found
         self._rate_limit.spend(now, SERVICE_COST * len(found.records.get("SRV", ())))
-        too_many = max_size // _MIN_SERVICE_SIZE + 1
-        answers = self._answers(owner, found, kind, name, too_many)
+        max_records = max_size // _MIN_SERVICE_SIZE + 1
+        answers = self._answers(owner, found, kind, name, max_records)
         response.answer += answers
         if not answers:
             response.authority = [self._soa(found.apex)]
         elif any(rrset.rdtype == RdataType.SRV for rrset in answers):
-            addresses = islice(found.additional.items(), too_many)
+            addresses = islice(found.additional.items(), max_records)
             response.additional = [_rrset(_name(each), RdataType.AAAA, [at]) for each, at in addresses]
 
     def _answers(
-        self, owner: dns.name.Name, found: LookupResult, kind: RdataType, name: Name, too_many: int
+        self, owner: dns.name.Name, found: LookupResult, kind: RdataType, name: Name, max_records: int
     ) -> list[dns.rrset.RRset]:
-        """The owner name is spelled as in the question, because some resolvers check that. `too_many` SRV records
-        cannot fit into the answer, so further ones are not made."""
+        """The owner name is spelled as in the question, because some resolvers check that. SRV records beyond
+        `max_records` cannot fit into the answer, and are not built."""
         answers = []
         for text, data in found.records.items():
             if kind not in (RdataType.ANY, type_ := RdataType.from_text(text)):
                 continue
             if type_ == RdataType.SRV:
                 # dnspython leaves out a whole set that does not fit. This way a truncated answer has as many as fit.
-                answers += [_rrset(owner, type_, [each]) for each in data[:too_many]]
+                answers += [_rrset(owner, type_, [each]) for each in data[:max_records]]
             else:
                 answers.append(_rrset(owner, type_, data))
         if name == found.apex and kind in (RdataType.ANY, RdataType.SOA):
@@ -183,8 +183,7 @@ class Responder:
 
 
 def query_flags(raw: bytes) -> dns.flags.Flag | None:
-    """The flags of a query. None if the bytes are too few, or are a response: if that got an answer, two servers could
-    answer each other for ever."""
+    """The flags of a query. None for a short packet, and for a response: answering that could start an endless loop."""
     flags = dns.flags.Flag(int.from_bytes(raw[2:4], "big"))
     return None if len(raw) < _HEADER_SIZE or flags & dns.flags.QR else flags
 
@@ -202,7 +201,7 @@ def ordinary_query(raw: bytes) -> dns.message.Message | None:
 
 
 def asked_name(raw: bytes) -> Name:
-    """The name in a query's question, which is much quicker to read than the whole query. Empty if there is none."""
+    """The name in a query's question, read without parsing the whole query. Empty if there is none."""
     try:
         return labels_of(dns.name.from_wire(raw, _HEADER_SIZE)[0])
     except dns.exception.DNSException:
@@ -218,7 +217,7 @@ def max_answer_size(query: dns.message.Message, tcp: bool) -> int:
 
 
 def empty_response(query: dns.message.Message, rcode: dns.rcode.Rcode) -> dns.message.Message:
-    """The response of a server that also asks other servers."""
+    """A response without records, with the flag RA (recursion available)."""
     response = dns.message.make_response(query, recursion_available=True, our_payload=MAX_UDP_SIZE, pad=0)
     response.set_rcode(rcode)
     return response
@@ -230,7 +229,7 @@ def rcode_of(answer: bytes) -> dns.rcode.Rcode:
 
 
 def with_recursion_available(answer: bytes | None) -> bytes | None:
-    """Some resolvers distrust a server that says that it finds no other names."""
+    """Set the flag RA, because some resolvers distrust a server without it."""
     return answer and answer[:3] + bytes([answer[3] | _RECURSION_AVAILABLE]) + answer[4:]
 
 

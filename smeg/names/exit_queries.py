@@ -1,13 +1,13 @@
-"""Decides how an exit treats a DNS query of one of its users. No query and no answer raises an exception.
+"""Filters the DNS queries that an exit node resolves for its users, and the answers. No input raises an exception.
 
 | Query | Answer |
 |---|---|
-| for `localhost` | The exit gives it itself (RFC 6761, 6.3). `smeg-cli exit use` asks for it. |
-| for a name in another mesh of the exit | NXDOMAIN. The host's resolver may know the name, but the user may not. |
-| for an outside name that the exit has accepted from another mesh | NXDOMAIN, too |
-| an update, a signed query, or one without recursion, to a public server | that of this server |
-| a zone transfer, any other update, a class other than IN | an error |
-| any other | That of the host's resolvers, unchanged. SERVFAIL with `NO_RESOLVER` if none of them answers. |
+| for `localhost` | Local (RFC 6761, 6.3). `smeg-cli exit use` sends this query as a probe. |
+| for a name in another mesh of the exit node | NXDOMAIN, even if the host's resolver knows the name |
+| for an external name that another mesh defines on this host | NXDOMAIN |
+| an update, a signed or a non-recursive query, to a public server | That server's answer |
+| a zone transfer, any other update, a class other than IN | An error |
+| any other | The answer of the host's resolvers. SERVFAIL with `NO_RESOLVER` if none of them responds. |
 """
 
 from __future__ import annotations
@@ -38,18 +38,18 @@ from smeg.names.zone_meshes import SHORT, dotted
 
 LOCALHOST = dns.name.from_text("localhost")
 NO_RESOLVER = dns.edns.EDEOption(dns.edns.EDECode.NETWORK_ERROR, "no DNS server of the exit node answers")
-"""An extended error (RFC 8914). It tells this failure from a SERVFAIL that a resolver has sent."""
+"""An extended error (RFC 8914), which distinguishes this failure from a SERVFAIL that a resolver has sent."""
 _EXIT_ID = b"smeg-exit "
 _LOOPBACK = {RdataType.A: "127.0.0.1", RdataType.AAAA: "::1"}
 
 
 class HiddenMeshes(Struct, frozen=True):
-    """The names and addresses that the users in one mesh may not learn from the exit."""
+    """The names and addresses that the users in one mesh must not learn from the exit node."""
 
     zones: tuple[dns.name.Name, ...] = ()
     networks: tuple[IPv4Network | IPv6Network, ...] = ()
     has_external_name: Callable[[dns.name.Name], bool] | None = None
-    """None if the host accepts no domains from these meshes."""
+    """None if the host accepts no external domains from these meshes."""
 
     def has_name(self, name: dns.name.Name) -> bool:
         if self.has_external_name is not None and self.has_external_name(name):
@@ -58,8 +58,8 @@ class HiddenMeshes(Struct, frozen=True):
 
 
 def hidden_meshes(zone: Zone, *visible: str) -> HiddenMeshes:
-    """The meshes in `zone` that are not `visible`. Short names lead into any mesh. Outside names are visible only from
-    the first mesh, which is that of the user."""
+    """The meshes in `zone` that are not `visible`. Single-label names are hidden, because they may belong to any mesh.
+    Names in external domains are visible only for the first mesh, which is the user's."""
     others = [each for each in zone.started if each not in visible]
     names = {name for other in others for name in zone.mesh_zones(other)}
     networks = tuple(network for network, zones in zone.zones_by_network().items() if names.issuperset(zones))
@@ -76,12 +76,12 @@ def hidden_meshes(zone: Zone, *visible: str) -> HiddenMeshes:
 
 
 def query_for_exit() -> dns.message.Message:
-    """A query that no DNS server has to pass on. It asks who answers it (RFC 5001)."""
+    """A probe that needs no recursion, and asks for the id of the responding server (NSID, RFC 5001)."""
     return dns.message.make_query(LOCALHOST, RdataType.A, options=[dns.edns.NSIDOption(b"")])
 
 
 def answering_exit(answer: dns.message.Message) -> str | None:
-    """The id of the exit that has answered `query_for_exit`. None if another DNS server has."""
+    """The id of the exit node that has answered `query_for_exit`. None if another DNS server has."""
     for option in answer.options:
         if isinstance(option, dns.edns.NSIDOption) and option.nsid.startswith(_EXIT_ID):
             return option.nsid.removeprefix(_EXIT_ID).decode(errors="replace")
@@ -89,7 +89,7 @@ def answering_exit(answer: dns.message.Message) -> str | None:
 
 
 def query_for_original_server(raw: bytes) -> dns.message.Message | None:
-    """The header and the question of a message that only the server can answer to which it was sent."""
+    """The header and question of a message that only its original destination can answer. None for other messages."""
     try:
         query = dns.message.from_wire(raw, question_only=True)
         (question,) = query.question
@@ -111,8 +111,8 @@ def _is_signed(raw: bytes) -> bool:
 def read_query(
     raw: bytes, hidden: HiddenMeshes, node: str | None, is_own: Callable[[dns.message.Message], bool] = lambda _: False
 ) -> dns.message.Message | bytes | None:
-    """The query if the host's resolvers have to answer it, or if it `is_own`. Otherwise the answer, or None if there is
-    to be none. `node` is the id of this exit, if the asker may learn it."""
+    """Return the parsed query if it has to be resolved, the response bytes if it is answered here, or None to drop it.
+    `is_own` exempts queries from `hidden`. `node` is this node's id, if the requester may learn it."""
     flags = query_flags(raw)
     if flags is None:
         return None
@@ -142,7 +142,7 @@ def _localhost(query: dns.message.Message, node: str | None) -> dns.message.Mess
 
 
 def final_answer(query: dns.message.Message, answer: bytes | None, hidden: HiddenMeshes) -> bytes:
-    """The bytes for the user. `answer` is that of a resolver, or None if none has answered."""
+    """The response for the user. `answer` is that of a resolver, or None if none has responded."""
     if answer is None:
         response = empty_response(query, dns.rcode.SERVFAIL)
         if query.edns >= 0:
@@ -154,8 +154,8 @@ def final_answer(query: dns.message.Message, answer: bytes | None, hidden: Hidde
 
 
 def _reveals(query: dns.message.Message, answer: bytes, hidden: HiddenMeshes) -> bool:
-    """Whether an answer tells of another mesh. Resolvers also answer from /etc/hosts, which has the short names of
-    members, and names for their addresses. They also follow any CNAME into an accepted domain."""
+    """Whether an answer leaks a hidden mesh. Resolvers also answer from /etc/hosts, which has the single-label names
+    and the addresses of members, and they follow CNAMEs into the external domains of meshes."""
     question = query.question[0]
     is_short = len(question.name.labels) == 2
     networks = hidden.networks if is_short or question.rdtype == RdataType.PTR else ()

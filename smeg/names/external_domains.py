@@ -1,7 +1,7 @@
-"""Decides which names outside the zones of the meshes belong to a mesh on this host.
+"""Decides which names outside the meshes' own zones are answered from a mesh on this host.
 
-A name belongs to a mesh if the host's owner has accepted its domain for that mesh, and an admin has given the name. The
-host name of a member's endpoint never does, because the tunnel to that member depends on it.
+A name belongs to a mesh if the host's owner has accepted its domain for that mesh, and an admin has added a DNS record
+for it. The host name of a member's endpoint never does, because the tunnel to that member depends on it.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ class ExternalDomains:
         self.accepted: Mapping[str, str] = {}
         """The id of the mesh for each accepted domain."""
         self.given: dict[str, DnsRecords] = {}
-        """All given names, by mesh id. A mesh is missing until its documents are loaded."""
+        """The DNS records, by mesh id. A mesh is missing until its documents are loaded."""
         self._members: dict[str, Members] = {}
         self._endpoints: frozenset[str] | None = None
-        """Computed when it is needed, which on most hosts is never."""
+        """Computed lazily, because most hosts never need it."""
 
     def update(self, message: Message) -> bool:
-        """Take a snapshot. Returns whether the given names or the accepted domains have changed."""
+        """Apply a state update. Returns whether the DNS records or the accepted domains have changed."""
         match message:
             case m.DomainsAccepted(domains):
                 self.accepted = domains
@@ -42,11 +42,11 @@ class ExternalDomains:
         return False
 
     def mesh_of(self, name: str) -> str | None:
-        """The id of the mesh that may give this name on this host."""
+        """The id of the mesh that may define this name on this host."""
         return self.accepted.get(closest(name, self.accepted) or "")
 
     def find(self, name: str) -> DnsRecord | None:
-        """The given name that answers for `name`, in the mesh of `mesh_of`."""
+        """The DNS record that covers `name`, in the mesh of `mesh_of`."""
         given = self.given.get(self.mesh_of(name) or "")
         found = given.covering(f"{name}.") if given is not None else None
         return None if found is None or self.is_endpoint(name) else found
@@ -57,8 +57,8 @@ class ExternalDomains:
         return name in self._endpoints
 
     def domains(self, mesh: str) -> list[str]:
-        """The domains for which a resolver has to ask this node. They are as narrow as their number allows, so that
-        few other names depend on the daemon."""
+        """The domains for which the host's resolver has to query this node. They are as specific as `MAX_DOMAINS`
+        allows, so that few other names depend on the daemon."""
         accepted = [domain for domain, its_mesh in self.accepted.items() if its_mesh == mesh]
         if not accepted or mesh not in self.given:
             return outermost(accepted)

@@ -1,10 +1,10 @@
-"""The servers to which `query_routing.py` passes a query on, and the corrections of their answers. Nothing raises.
+"""Defines the servers to which `query_routing.py` forwards a DNS query, and rewrites their answers.
 
-Each class has `corrected`, which takes the server's answer, or None if there was none, and returns the bytes for the
-asker.
+In each class, `corrected` takes the server's answer, or None after a timeout, and returns the response. It never
+raises.
 
-An office's DNS server answers with the addresses that its machines have there. At home, other machines may have the
-same addresses. So the answers are moved into the range of the site.
+A split DNS server answers with addresses in its own LAN, which may overlap the requester's LAN. So A records are
+translated into the mapped subnet (1:1 NAT) of the server's site. That invalidates DNSSEC records, which are dropped.
 """
 
 # dnspython's records have no type annotations.
@@ -32,27 +32,28 @@ from smeg.names.dns_messages import empty_response, max_answer_size, rcode_of
 from smeg.names.exit_queries import HiddenMeshes, final_answer
 from smeg.names.named_mesh import NamedMesh
 
-_PROOFS = (RdataType.RRSIG, RdataType.NSEC, RdataType.NSEC3)
+_DNSSEC_TYPES = (RdataType.RRSIG, RdataType.NSEC, RdataType.NSEC3)
 _HINTS = (ParamKey.IPV4HINT, ParamKey.IPV6HINT)
 
 
 class ToUpstream(Struct, frozen=True):
-    """The servers behind this host's resolver, which has itself sent the query to the daemon."""
+    """Forwards to the upstream servers of this host's resolver, which has itself sent the query to the daemon."""
 
     query: dns.message.Message
     has_record: bool = False
-    """Whether the zone has addresses for the name."""
+    """Whether the mesh has address records for the name."""
     is_endpoint: bool = False
+    """Whether the name is the host name of a member's endpoint."""
 
     def corrected(self, answer: bytes | None) -> bytes:
         if answer is None:
             return empty_response(self.query, dns.rcode.SERVFAIL).to_wire()
         answer = self.query.id.to_bytes(2) + answer[2:]
-        return _without_denial(self.query, answer) if self.has_record else answer
+        return _nxdomain_to_nodata(self.query, answer) if self.has_record else answer
 
 
 class _FilteredQuery(Struct, frozen=True):
-    """The query of a container, a device or an exit's user. The answer reveals nothing of the `hidden` meshes."""
+    """The query of a container, a device or an exit node's user. The answer must not leak the `hidden` meshes."""
 
     query: dns.message.Message
     hidden: HiddenMeshes = HiddenMeshes()
@@ -60,29 +61,29 @@ class _FilteredQuery(Struct, frozen=True):
 
     def corrected(self, answer: bytes | None) -> bytes:
         final = final_answer(self.query, answer, self.hidden)
-        return _without_denial(self.query, final) if self.has_record else final
+        return _nxdomain_to_nodata(self.query, final) if self.has_record else final
 
 
 class ToResolvers(_FilteredQuery, frozen=True):
-    """The servers that the programs of this host ask."""
+    """Forwards to the resolvers that this host's processes use."""
 
 
 class ToDeviceDns(_FilteredQuery, frozen=True):
-    """The server in the key `deviceDns`."""
+    """Forwards to the server configured as `deviceDns`."""
 
 
 class ToExit(_FilteredQuery, frozen=True, kw_only=True):
     interface: str
-    """The interface behind which this host's exit has to answer."""
+    """The interface through which this host reaches its exit node."""
 
 
 class ToOriginalServer(_FilteredQuery, frozen=True, kw_only=True):
     server: tuple[str, int]
-    """The public server to which the asker has sent the query."""
+    """The public server to which the requester has sent the query."""
 
 
-def _without_denial(query: dns.message.Message, answer: bytes) -> bytes:
-    """A resolver would conclude from NXDOMAIN that a given name has no addresses, either."""
+def _nxdomain_to_nodata(query: dns.message.Message, answer: bytes) -> bytes:
+    """Turn NXDOMAIN into NODATA. A resolver would conclude from NXDOMAIN that the name has no addresses, either."""
     return empty_response(query, dns.rcode.NOERROR).to_wire() if rcode_of(answer) is dns.rcode.NXDOMAIN else answer
 
 
@@ -92,7 +93,7 @@ class ToSplitDns(Struct, frozen=True):
     domain: DnsRecord
 
     def corrected(self, answer: bytes | None, tcp: bool) -> bytes:
-        """SERVFAIL if the server was silent, or if its answer cannot be read."""
+        """SERVFAIL if the server timed out, or if its answer is malformed."""
         query = self.query
         try:
             response = dns.message.from_wire(answer or b"", raise_on_truncation=True)
@@ -117,11 +118,11 @@ class ToSplitDns(Struct, frozen=True):
         if isinstance(record, A):
             return A(record.rdclass, record.rdtype, str(self.mesh.moved(self.domain, IPv4Address(record.address))))
         if isinstance(record, AAAA):
-            is_at_office = self.mesh.is_reached_directly(self.domain.target)
-            return record if is_at_office or self.mesh.routes_to(IPv6Address(record.address)) else None
+            is_same_lan = self.mesh.is_reached_directly(self.domain.target)
+            return record if is_same_lan or self.mesh.routes_to(IPv6Address(record.address)) else None
         if isinstance(record, SVCBBase):
             return _without_hints(record)
-        return None if record.rdtype in _PROOFS else record
+        return None if record.rdtype in _DNSSEC_TYPES else record
 
 
 ForwardedQuery = ToSplitDns | ToUpstream | ToResolvers | ToDeviceDns | ToExit | ToOriginalServer

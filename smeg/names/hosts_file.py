@@ -1,10 +1,10 @@
-"""Lines for `/etc/hosts` with the names of the members. Every program finds them there, whatever resolver the host has.
+"""Merges the names of the members into the contents of `/etc/hosts`, which works with any resolver.
 
     fd51:bb2a:d9a9:429e:a442:f7bf:a0db:ac0c web.home.smeg web # smeg-node
     10.98.17.4 web.home.smeg web # smeg-node
     10.98.17.4 wiki.example.org # smeg-node
 
-Other programs sort the file, remove its comments, and join or split its lines. So each line is recognised on its own:
+Other tools sort the file, remove its comments, and join or split its lines. So each line is recognised on its own:
 by its comment, or by an address in one of this node's meshes together with a name in their zone, or because this daemon
 has written that name with that address. Everything else in the file belongs to others and stays as it is.
 
@@ -29,15 +29,15 @@ _ADDRESS_PREFIXES = (b"fd", b"10.", b"172.", b"192.168.")
 _RESERVED_NAMES = frozenset({"localhost", "ip6-localhost", "ip6-loopback", "broadcasthost"})
 Address = IPv4Address | IPv6Address
 HostEntry = tuple[str, str, tuple[Address, ...]]
-"""A label, the label of its mesh, and the addresses to which it leads."""
+"""A label, the label of its mesh, and its addresses."""
 LongEntry = tuple[str, tuple[Address, ...]]
-"""A full name without a short form, and its addresses."""
+"""An FQDN that has no single-label form, and its addresses."""
 Written = frozenset[tuple[bytes, bytes]]
-"""The address and the full name of each line of smeg-node."""
+"""The address and the FQDN of each line that smeg-node has written."""
 MeshZones = Mapping[IPv4Network | IPv6Network, tuple[str, ...]]
 """The networks of each mesh, and the zones of its names, such as `home.smeg`."""
 _ShortForms = dict[tuple[Address | None, bytes], set[bytes]]
-"""The short forms of the full names that lines with the same address and the same comment have."""
+"""The first labels of the meshes' FQDNs in the file, by the address and the comment of their lines."""
 
 
 def with_names(
@@ -50,30 +50,31 @@ def with_names(
     long_names: Iterable[LongEntry] = (),
     written: Written = frozenset(),
 ) -> bytes:
-    """The hosts file with lines for exactly these names of members. New lines are added at the end.
+    """The hosts file with lines for exactly these names of members. New lines are appended.
 
-    `hostname` is the name of this host. `resolvable` has the short names that lead to no member, because of the
-    host's resolver. Of several meshes with a name, the first gets the short one. `meshes` are the meshes in which this
-    node is or was. `written` is `own_lines` of the last result. A long name that another line has is left out.
+    `hostname` is the name of this host. `resolvable` has the single-label names to omit, because the host's resolver
+    knows them. If several meshes have a name, the first gets the single-label form. `meshes` are the meshes in which
+    this node is or was. `written` is `own_lines` of the last result. Any of the `long_names` that a foreign line has is
+    omitted.
     """
     lines = BytesIO(file).readlines()
-    others = _foreign_parts(lines, meshes or {}, written - own_lines(file))
-    taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *_names(others)}
+    foreign_parts = _foreign_parts(lines, meshes or {}, written - own_lines(file))
+    taken = {*_RESERVED_NAMES, hostname.partition(".")[0].lower(), *_names(foreign_parts)}
     wanted = list(_lines(names, taken, resolvable, zone))
     wanted += [_line(address, name) for name, addresses in long_names if name not in taken for address in addresses]
     missing = {tuple(line.split()): line for line in wanted}
     # A reverse lookup finds the first line with an address. If that line is new, the other lines have to follow it.
     first_lines = {words[0]: words for words in reversed(missing)}
-    present = {tuple(line.split()) for line, foreign_part in zip(lines, others, strict=True) if foreign_part != line}
+    present = {tuple(line.split()) for line, foreign in zip(lines, foreign_parts, strict=True) if foreign != line}
     parts = []
-    for line, foreign_part in zip(lines, others, strict=True):
+    for line, foreign in zip(lines, foreign_parts, strict=True):
         words = tuple(line.split())
-        if foreign_part != line and words in missing and first_lines[words[0]] in present:
+        if foreign != line and words in missing and first_lines[words[0]] in present:
             # This line of smeg-node is still right, so it stays where it is.
             del missing[words]
             parts.append(line)
         else:
-            parts.append(foreign_part)
+            parts.append(foreign)
     kept = b"".join(parts)
     if missing and kept and not kept.endswith(b"\n"):
         kept += b"\n"
@@ -81,7 +82,7 @@ def with_names(
 
 
 def short_names_in(file: bytes) -> frozenset[str]:
-    """The short names in the lines that `with_names` wrote."""
+    """The single-label names in the lines that `with_names` wrote."""
     lines = (line.split() for line in file.splitlines() if OWN_COMMENT in line)
     return frozenset(words[2].decode("latin-1") for words in lines if words[3:] == [b"#", OWN_COMMENT])
 
@@ -98,17 +99,15 @@ def may_be_written(address: Address) -> bool:
 
 
 def usable(addresses: Iterable[Address], clashing: Collection[IPv4Network | IPv6Network]) -> tuple[Address, ...]:
-    """The addresses that may be written, without those in these networks."""
-    return tuple(
-        each for each in addresses if may_be_written(each) and not any(each in network for network in clashing)
-    )
+    """The addresses that may be written, except those in the `clashing` networks."""
+    return tuple(each for each in addresses if may_be_written(each) and not any(each in net for net in clashing))
 
 
 def without_addresses_in(
     networks: Collection[IPv4Network | IPv6Network], names: Iterable[HostEntry]
 ) -> list[HostEntry]:
     """The names that have `usable` addresses, with only those."""
-    return [(label, mesh, left) for label, mesh, addresses in names if (left := usable(addresses, networks))]
+    return [(label, mesh, kept) for label, mesh, addresses in names if (kept := usable(addresses, networks))]
 
 
 def _lines(names: Iterable[HostEntry], taken: set[str], resolvable: Container[str], zone: str) -> Iterator[bytes]:
@@ -123,8 +122,8 @@ def _line(address: Address, names: str) -> bytes:
 
 
 def _foreign_parts(lines: list[bytes], meshes: MeshZones, rewritten: Written) -> list[bytes]:
-    """The part of each line that other programs wrote: the whole line, some of its names, or nothing. `rewritten` are
-    the lines of smeg-node that another program has changed."""
+    """The part of each line that other tools wrote: the whole line, some of its names, or nothing. `rewritten` are the
+    lines of smeg-node that another tool has changed."""
     block = _unmarked_block(lines)
     outside = (line for number, line in enumerate(lines) if number not in block and _may_have_mesh_address(line))
     short = _short_forms(outside, meshes)
@@ -133,7 +132,7 @@ def _foreign_parts(lines: list[bytes], meshes: MeshZones, rewritten: Written) ->
 
 def _unmarked_block(lines: list[bytes]) -> range:
     """The numbers of the lines between `BEGIN` and `END`. Empty if a line there has another format than smeg-node's,
-    because then any of them may belong to another program."""
+    because then any of them may belong to another tool."""
     comments = {b" ".join(line.split()): number for number, line in enumerate(lines) if line.startswith(b"#")}
     first = comments.get(BEGIN, 0)
     last = comments.get(END, 0)
@@ -157,20 +156,20 @@ def _foreign_part(line: bytes, in_block: bool, meshes: MeshZones, short: _ShortF
         return line
     if b" ".join(line.split()) in (BEGIN, END):
         return b""
-    text, sign, comment = line.partition(b"#")
+    text, hash_sign, comment = line.partition(b"#")
     words = text.split()
     marked = in_block or comment.strip().lower() == OWN_COMMENT
     if marked and _is_own_format(words, min_dots=1):
         return b""
     address, full = _full_names(text, meshes)
-    # Another program may have joined lines with the same address, or given each name a line of its own.
+    # Another tool may have joined lines with the same address, or given each name a line of its own.
     own = full | {name.partition(b".")[0] for name in full} | short.get((address, comment.strip()), set())
     foreign = [name for name in words[1:] if name.lower() not in own and (words[0], name) not in rewritten]
     if foreign == words[1:]:
         return line
     kept = [words[0], *foreign] if foreign else []
-    if sign and not marked:
-        kept.append(sign + comment.rstrip())
+    if hash_sign and not marked:
+        kept.append(hash_sign + comment.rstrip())
     return b" ".join(kept) + b"\n" if kept else b""
 
 

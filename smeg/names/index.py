@@ -1,14 +1,14 @@
-"""Finds the members and addresses to which a label leads within one mesh, and the members that offer a service.
+"""Indexes the DNS labels of one mesh: which members and devices a label resolves to, and who offers a service.
 
-Four kinds of labels lead to a member, in this order:
+Four kinds of labels resolve to a member, in this order of precedence:
 
-- Its id. It follows from the node's key, so no other node can have it.
-- A name that an admin has given. If its target is no member, the label leads to no other member or static client.
-- Its alias. If several members claim an alias, it belongs to the one with the lowest key, dead or alive. So the death
-  of a member does not free its alias. `smeg/names/aliases.py` has the exception for ephemeral members.
-- Its name, which can be chosen freely. It leads to the live member that had it first, unless it is also an alias.
+- Its id. It is derived from the node's key, so no other node can have it.
+- A DNS record that an admin has added. If its target is no member, the label resolves to no other member or device.
+- Its alias. If several members claim an alias, the one with the lowest key has it, even while that member is dead.
+  `aliases.py` has the exception for ephemeral members.
+- Its name, which it chooses freely. The name resolves to the live member that had it first.
 
-A label leads to a static client only if it leads to no member.
+A label resolves to a device only if it resolves to no member.
 """
 
 from __future__ import annotations
@@ -35,14 +35,12 @@ ServiceKey = tuple[str, str]
 
 
 class MeshNames:
-    """The labels of the members and static clients of one mesh."""
-
     def __init__(self) -> None:
         self.members = Members()
         self.devices = DeviceIndex()
-        """The static clients for which these members vouch."""
+        """The devices that these members publish."""
         self.given: Mapping[str, DnsRecord] = {}
-        """The labels that admins have given."""
+        """The DNS records that admins have added, by label."""
         self._pruned: frozenset[NodeKey] = frozenset()
         self._ids: dict[str, NodeKey] = {}
         self._aliases: dict[str, set[NodeKey]] = {}
@@ -67,25 +65,25 @@ class MeshNames:
         return pruned != before
 
     def members_named(self, label: str) -> tuple[NodeKey, ...]:
-        """The members to which a label leads, lowest key first."""
+        """The members to which a label resolves, lowest key first."""
         key = self._ids.get(label)
         if key is not None:
             return (key,)
         if label in self.given:
             target = self.given[label].target
             return (target,) if not isinstance(target, Machine) and target in self.members else ()
-        claimed = self._aliases.get(label)
-        if claimed:
-            return (alias_holder(self.members, claimed, self._pruned),)
-        named = self._names.get(label, set())
-        alive = [key for key in named if key not in self._pruned]
-        return tuple(sorted(name_keepers(self.members, alive or named))[:MAX_MEMBERS])
+        claimants = self._aliases.get(label)
+        if claimants:
+            return (alias_holder(self.members, claimants, self._pruned),)
+        holders = self._names.get(label, set())
+        alive = [key for key in holders if key not in self._pruned]
+        return tuple(sorted(name_keepers(self.members, alive or holders))[:MAX_MEMBERS])
 
     def is_dead(self, key: NodeKey) -> bool:
         return key in self._pruned
 
     def offering(self, service: ServiceKey) -> tuple[NodeKey, ...]:
-        """The live members with a service, however many. If all are dead, the dead ones."""
+        """All live members that offer a service. If all are dead, the dead ones."""
         return self._prefer_alive(self._services.get(service, frozenset()))
 
     def protocols(self) -> set[str]:
@@ -93,11 +91,11 @@ class MeshNames:
         return {protocol for _, protocol in self._services}
 
     def canonical(self, key: NodeKey) -> str:
-        """The best label that leads only to this member."""
+        """The best label that resolves only to this member."""
         return self._best_label(key, self._sole_holder)
 
     def canonical_labels(self, keys: Collection[NodeKey]) -> dict[NodeKey, str]:
-        """`canonical` of many members. A name that a whole fleet shares is decided only once."""
+        """`canonical` for many members. A name that a whole fleet shares is resolved only once."""
         sole_holder = cache(self._sole_holder)
         return {key: self._best_label(key, sole_holder) for key in keys}
 
@@ -108,25 +106,25 @@ class MeshNames:
         return record.name if sole_holder(record.name) == key else node_id(key)
 
     def _sole_holder(self, name: str) -> NodeKey | None:
-        """The member that had a name first, if the name leads to it alone."""
+        """The member that had a name first, if the name resolves to it alone."""
         first = name_keepers(self.members, self._names.get(name, ()))
         return first[0] if len(first) == 1 and self.members_named(name) == (first[0],) else None
 
     def devices_named(self, label: str) -> tuple[IPv6Address, ...]:
-        """The static clients to which a label leads, if it leads to no member."""
+        """The devices to which a label resolves, if it resolves to no member."""
         if self.members_named(label) or label in self.given:
             return ()
         found = self.devices.addresses_named(label)
         return tuple(found[peer] for peer in self._prefer_alive(found)[:MAX_MEMBERS])
 
     def devices_of(self, label: str, peers: Collection[NodeKey]) -> tuple[IPv6Address, ...]:
-        """The static clients with this name that belong to these peers."""
+        """The devices with this name that belong to these peers."""
         found = self.devices.addresses_named(label)
         return tuple(found[peer] for peer in peers if peer in found)
 
     def device_labels(self, address: IPv6Address) -> tuple[str, ...]:
-        """The labels that lead only to this static client: its name and, if that is not enough, a label of its peer.
-        Empty if there is no static client at this address."""
+        """The labels that identify the device at this address: its name and, if that is ambiguous, a label of its peer.
+        Empty if there is no such device."""
         found = self.devices.at(address)
         if found is None:
             return ()
@@ -138,14 +136,14 @@ class MeshNames:
         return self.members[key].record.profile.services
 
     def labels(self) -> Iterator[str]:
-        """All labels that lead to a member."""
+        """All ids, aliases and names of members."""
         yield from self._ids
         yield from self._aliases
         yield from (name for name in self._names if name not in self._aliases)
 
     def chosen_labels(self) -> list[str]:
-        """The labels that people have chosen: aliases, names, and given names. They come in that order, because a
-        reverse lookup in the hosts file finds the first label of an address."""
+        """The labels that users have chosen: aliases, names, then DNS records. The order matters, because a reverse
+        lookup in the hosts file finds the first label of an address."""
         labels = {*self._aliases, *self._names, *self.given}
         return sorted(labels, key=lambda label: (label in self.given, label not in self._aliases, label))
 

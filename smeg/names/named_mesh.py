@@ -1,4 +1,8 @@
-"""The names and addresses of one mesh in the DNS zone, and the snapshots that they are made from."""
+"""Looks up the names and addresses of one mesh for the DNS zone, from the latest state of its members and routes.
+
+A DNS record targets a member or a `Machine`: a host in a subnet that a member shares. A *site* labels that subnet, and
+has a mapped subnet (1:1 NAT), through which the host is reachable even if its real address is ambiguous.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +18,12 @@ from smeg.model.settings.dns_records import DnsRecord, DnsRecords, Machine
 from smeg.names.index import MeshNames
 
 _SHARD_BITS = MAX_SHARDS.bit_length() - 1
-"""The longest prefix of a part of the default route."""
+"""Routes up to this prefix length are slices of the default route."""
 
 
 class NamedMesh:
     def __init__(self, mesh_id: str, for_devices: bool = False) -> None:
-        """Devices are not in the networks that their peer shares, so they need the ranges of these, too."""
+        """`for_devices`: answer with mapped addresses even for this node's own subnets, which devices are not in."""
         self.id = mesh_id
         self.name = ""
         self.interface = ""
@@ -30,7 +34,7 @@ class NamedMesh:
         self.index = MeshNames()
 
     def take(self, facts: MeshFacts) -> bool:
-        """Replace the facts. Returns whether members, devices or addresses have changed."""
+        """Replace the mesh's state. Returns whether members, devices or addresses have changed."""
         before, self.facts = self.facts, facts
         self.index.given = self.given.labels
         changed = self.index.set_members(facts.members)
@@ -40,6 +44,7 @@ class NamedMesh:
 
     @property
     def given(self) -> DnsRecords:
+        """The DNS records that admins have added."""
         return self.facts.settings.given_names
 
     @property
@@ -56,12 +61,11 @@ class NamedMesh:
         return (*(self.index.members[key].address for key in keys), *filter(None, map(self.facts.shown_ipv4, keys)))
 
     def with_ipv4(self, devices: tuple[IPv6Address, ...]) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The addresses of these static clients, IPv6 first."""
+        """The addresses of these devices, IPv6 first."""
         return (*devices, *filter(None, map(self.facts.device_ipv4.get, devices)))
 
     def machine_address(self, label: str, site: str) -> IPv4Address | None:
-        """The label `192-168-1-20` is the machine 192.168.1.20 at a site. The result is in the range of that site, so
-        it also works where 192.168.1.20 is another machine."""
+        """The mapped address for a label such as `192-168-1-20`, which is the host 192.168.1.20 at `site`."""
         try:
             address = IPv4Address(label.replace("-", "."))
         except ValueError:
@@ -69,7 +73,7 @@ class NamedMesh:
         return self.facts.sites.in_range(Machine(site, address))
 
     def addresses_named(self, label: str) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The addresses of the members, the machine or the static clients to which a label leads."""
+        """The addresses of the members, the machine or the devices to which a label resolves."""
         if keys := self.index.members_named(label):
             return self.addresses(keys)
         if label in self.given.labels:
@@ -77,7 +81,7 @@ class NamedMesh:
         return self.with_ipv4(self.index.devices_named(label))
 
     def labels_at(self, address: IPv4Address | IPv6Address) -> tuple[str, ...]:
-        """The labels that lead only to the member or static client with this address. Empty if there is none."""
+        """The labels that identify the member or device with this address. Empty if there is none."""
         key = self.index.members.at(address) if isinstance(address, IPv6Address) else self._member_at(address)
         if key is not None:
             return (self.index.canonical(key),)
@@ -89,17 +93,17 @@ class NamedMesh:
         publishers = self.facts.numbers.publishers.get(int(address) - int(self.facts.network.network_address), ())
         return next((key for key in publishers if key in self.facts.shown_numbers), None)
 
-    # The targets of given names.
+    # The targets of DNS records.
 
     def addresses_of(self, target: NodeKey | Machine) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The addresses for an answer. Empty if the member is gone, or the network is not shared."""
+        """The addresses for an answer. Empty if the member is gone, or the subnet is not shared."""
         if not isinstance(target, Machine):
             return self.addresses((target,)) if target in self.index.members else ()
         address = target.address if self.is_reached_directly(target) else self.facts.sites.address_of(target)
         return () if address is None else (address,)
 
     def is_here(self, target: NodeKey | Machine) -> bool:
-        """Whether the target is this node, or in a network that this node shares."""
+        """Whether the target is this node, or in a subnet that this node shares."""
         if isinstance(target, Machine):
             return any(each.site == target.site and target.address in each.network for each in self.routes.shares)
         return target in self.index.members and str(self.index.members[target].address) == self.own_address
@@ -109,12 +113,12 @@ class NamedMesh:
         return any(self.index.members[key].record.name == label for key in here)
 
     def is_reached_directly(self, target: NodeKey | Machine) -> bool:
-        """Whether the programs that get the answers reach the target without the mesh."""
+        """Whether the clients of this zone reach the target without the mesh."""
         return not self._for_devices and self.is_here(target)
 
     def server_addresses(self, server: NodeKey | Machine) -> tuple[IPv4Address | IPv6Address, ...]:
-        """The addresses at which this node asks a DNS server. Empty while the mesh does not lead there: an exit would
-        then get the query, and ask the internet."""
+        """The addresses at which this node queries a DNS server. Empty while the mesh has no route there, because an
+        exit node would then send the query to the internet."""
         if not isinstance(server, Machine):
             return () if self.index.is_dead(server) else self.addresses_of(server)
         if self.is_here(server):
@@ -122,7 +126,7 @@ class NamedMesh:
         return tuple(filter(self.routes_to, self.addresses_of(server)))
 
     def routes_to(self, address: IPv4Address | IPv6Address) -> bool:
-        """Whether the mesh leads to an address by another route than that of an exit."""
+        """Whether the mesh has a route to an address, other than the default route of an exit node."""
         if isinstance(address, IPv4Address):
             shared = (each.prefix for each in self.routes.ipv4 if each.prefix != ALL_IPV4)
             return any(map(mapped(IPv4Network(address)).subnet_of, shared))
@@ -130,10 +134,10 @@ class NamedMesh:
         return any(address in each for each in (overlay_prefix(self.id), *prefixes))
 
     def moved(self, domain: DnsRecord, address: IPv4Address) -> IPv4Address:
-        """An address from an answer for a forwarded domain, in the range of the first site that has a place for it. It
-        does not matter which of the servers has answered."""
-        given = domain.forwarding.site
-        sites = [given] if given else [site for each in domain.servers for site in self.facts.sites_of(each.host)]
+        """Translate an address from a split DNS answer into the mapped subnet of the first site that covers it. It does
+        not matter which of the domain's servers has answered."""
+        server_sites = (site for each in domain.servers for site in self.facts.sites_of(each.host))
+        sites = [domain.forwarding.site] if domain.forwarding.site else server_sites
         for machine in (Machine(site, address) for site in sites):
             if self.is_reached_directly(machine):
                 return address

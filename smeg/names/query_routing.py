@@ -1,28 +1,28 @@
-"""Chooses who answers a DNS query. The DNS actors call `route_query`, and only carry out its result. No query
-raises an exception. The first row that applies decides:
+"""Decides who answers a DNS query. The DNS actors call `route_query`, which never raises, and carry out its result.
 
-| Who asks | The query is | The result is |
+An *accepted* domain is an external domain in which the host's owner lets a mesh define names. A *hidden* mesh is a mesh
+of this host that the requester must not see. The first matching row applies:
+
+| Requester | The query is | Result |
 |---|---|---|
-| an exit's user | an update, signed, or without recursion, and was sent to a public server | `ToOriginalServer` |
-| an exit's user, a container, a device | malformed, for `localhost`, or for a name in a hidden mesh | `Reply` |
-| an exit's user | any other | `ToResolvers` |
-| another member | in an accepted domain, which the owner has accepted only for this host | `Reply`: REFUSED |
-| this host, a container | for a name with which the daemon checks the host's resolver | `FromZone` |
+| an exit node's user | an update, signed or non-recursive, and was sent to a public server | `ToOriginalServer` |
+| an exit node's user, a container, a device | malformed, for `localhost`, or for a hidden mesh | `Reply` |
+| an exit node's user | any other | `ToResolvers` |
+| another member | in an accepted domain, which is accepted only for this host | `Reply`: REFUSED |
+| this host, a container | a test lookup of the daemon (`resolver_checks.py`) | `FromZone` |
 | this host, a container, a device | in an accepted domain: a zone transfer, or the mesh is starting | `Reply` |
-| this host, a container, a device | for the addresses of a given name | `FromZone` |
-| this host, a container, a device | in a forwarded domain | `ToSplitDns` |
+| this host, a container, a device | for the addresses of a DNS record that an admin has added | `FromZone` |
+| this host, a container, a device | in a split DNS domain | `ToSplitDns` |
 | this host, a container, a device | below `.local` in an accepted domain (RFC 6762) | `Reply`: NXDOMAIN |
 | this host; a container if `dnsUpstream` is set | any other in an accepted domain | `ToUpstream` |
 | this host, another member | any other | `FromZone` |
-| a container | for a name in a mesh of this host, or for a short name | `FromZone` |
+| a container | for a name in a mesh of this host, or for a member's single-label name | `FromZone` |
 | a container | any other | `ToResolvers` |
 | a device | for a name in its mesh, or in a bridged mesh | `FromZone` |
 | a device | below `.local` | `Reply`: NXDOMAIN |
-| a device with `--exit` | any other, while this host uses an exit | `ToExit` |
-| a device with `--exit` | any other, while its traffic is blocked | `Reply`: SERVFAIL |
-| a device | any other | `ToDeviceDns` if that key is set, or `ToResolvers` |
-
-`forwarding.py` has the results that name another server, and corrects the answers of these servers.
+| a device with `--exit` | any other, while this host uses an exit node | `ToExit` |
+| a device with `--exit` | any other, while the kill switch blocks its traffic | `Reply`: SERVFAIL |
+| a device | any other | `ToDeviceDns` if `deviceDns` is set, or `ToResolvers` |
 """
 
 from __future__ import annotations
@@ -54,8 +54,8 @@ from smeg.names.forwarding import (
 from smeg.names.zone import Zone
 from smeg.names.zone_meshes import dotted, is_check
 
-_ABOUT_ADDRESSES = (RdataType.A, RdataType.AAAA, RdataType.CNAME, RdataType.HTTPS, RdataType.SVCB, RdataType.ANY)
-"""Public records of these types would lead a program past the target of a given name."""
+_ADDRESS_TYPES = (RdataType.A, RdataType.AAAA, RdataType.CNAME, RdataType.HTTPS, RdataType.SVCB, RdataType.ANY)
+"""Public records of these types would let a client bypass the mesh's own record for a name."""
 
 
 class ThisHost(Struct, frozen=True):
@@ -63,7 +63,7 @@ class ThisHost(Struct, frozen=True):
 
 
 class OtherMember(Struct, frozen=True):
-    """A member that asks at this node's `dnsAddress`."""
+    """A member that queries this node's `dnsAddress`."""
 
     zone: Zone
 
@@ -71,7 +71,7 @@ class OtherMember(Struct, frozen=True):
 class Container(Struct, frozen=True):
     zone: ContainerZone
     has_upstream: bool = False
-    """Whether the key `dnsUpstream` is set. The host's resolver may then be a container that would ask again."""
+    """Whether `dnsUpstream` is configured. The host's resolver may then be a container, which would cause a loop."""
 
 
 class Device(Struct, frozen=True):
@@ -82,14 +82,14 @@ class Device(Struct, frozen=True):
     has_exit: bool
     """Whether the device sends all its traffic to this host."""
     has_device_dns: bool = False
-    """Whether the key `deviceDns` is set."""
+    """Whether `deviceDns` is configured."""
 
 
 class ExitUser(Struct, frozen=True):
     hidden: HiddenMeshes
     exit_id: str
     named_server: Callable[[], tuple[str, int] | None]
-    """Returns the server to which the query was sent, if the user may reach that server through this exit."""
+    """Returns the original destination of the query, if the user may reach that server through this exit node."""
 
 
 class Reply(Struct, frozen=True):
@@ -98,7 +98,7 @@ class Reply(Struct, frozen=True):
 
 
 class FromZone(Struct, frozen=True):
-    """The zone of the asker has the answer."""
+    """The requester's zone has the answer."""
 
 
 Requester = ThisHost | OtherMember | Container | Device | ExitUser
@@ -127,9 +127,9 @@ def route_query(raw: bytes, requester: Requester) -> Choice:
 def _for_exit_user(raw: bytes, user: ExitUser) -> Choice:
     query = read_query(raw, user.hidden, user.exit_id)
     is_ordinary = isinstance(query, dns.message.Message) and query.flags & dns.flags.RD
-    special = None if is_ordinary else query_for_original_server(raw)
-    if special is not None and (server := user.named_server()) is not None:
-        return ToOriginalServer(special, server=server)
+    direct_query = None if is_ordinary else query_for_original_server(raw)
+    if direct_query is not None and (server := user.named_server()) is not None:
+        return ToOriginalServer(direct_query, server=server)
     return ToResolvers(query, user.hidden) if isinstance(query, dns.message.Message) else Reply(query)
 
 
@@ -178,17 +178,17 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
         return None
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return _error(query, dns.rcode.REFUSED)
-    mesh, given = zone.started.get(mesh_id), zone.outside.find(name)
-    if mesh_id not in zone.outside.given or (given is not None and mesh is None):
+    mesh, record = zone.started.get(mesh_id), zone.outside.find(name)
+    if mesh_id not in zone.outside.given or (record is not None and mesh is None):
         # The mesh is still starting, and the name may be private.
         return _error(query, dns.rcode.SERVFAIL)
-    if given is not None and not given.is_forwarded and question.rdtype in _ABOUT_ADDRESSES:
+    if record is not None and not record.is_forwarded and question.rdtype in _ADDRESS_TYPES:
         return None
-    if mesh is not None and given is not None and (forwarded := mesh.given.forwarded(f"{name}.")) is not None:
-        return ToSplitDns(query, mesh, forwarded) if given is forwarded else None
+    if mesh is not None and record is not None and (forwarded := mesh.given.forwarded(f"{name}.")) is not None:
+        return ToSplitDns(query, mesh, forwarded) if record is forwarded else None
     if _is_multicast_name(query):
-        return None if given is not None else _error(query, dns.rcode.NXDOMAIN)
-    return ToUpstream(query, given is not None, zone.outside.is_endpoint(name))
+        return None if record is not None else _error(query, dns.rcode.NXDOMAIN)
+    return ToUpstream(query, record is not None, zone.outside.is_endpoint(name))
 
 
 def _is_multicast_name(query: dns.message.Message) -> bool:

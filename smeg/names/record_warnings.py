@@ -1,4 +1,4 @@
-"""The warnings about a given name that is valid, but may not work as the admin expects."""
+"""Warns about DNS records and split DNS domains that are valid, but may not work as the admin expects."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from smeg.model.settings.setting_kinds import short_list
 
 
 def incomplete_name_warnings(facts: MeshFacts, name: DnsRecord, mesh_name: str, zone: str) -> Iterator[str]:
-    """`git.web` and `wiki.home` are outside domains, but were probably meant to be in the mesh's zone."""
+    """`git.web` and `wiki.home` are external domains, but were probably meant to be in the mesh's zone."""
     if not name.is_outside:
         return
     typed, last = name.key.removesuffix("."), name.base.rpartition(".")[2]
@@ -31,12 +31,12 @@ def access_denied_warning(members: list[str], server: str, port: int) -> str:
 
 
 def old_version_warnings(facts: MeshFacts, names: Iterable[DnsRecord]) -> Iterator[str]:
-    """A warning for each forwarded domain that members of release 5 treat differently."""
-    if not (detailed := [name for name in names if name.forwarding != Forwarding()]):
+    """A warning for each split DNS domain with options that members of release 5 ignore."""
+    if not (with_options := [name for name in names if name.forwarding != Forwarding()]):
         return
     records = (member.record for member in facts.members.values())
     older = [each.name for each in records if Since.DNS_RECORDS <= each.protocol < Since.SPLIT_DNS_SERVERS]
-    for name in detailed if older else ():
+    for name in with_options if older else ():
         if differences := " and ".join(_differences(facts, name)):
             yield f"for {name.base}, the older version of smegmesh on {short_list(older)} {differences}"
 

@@ -1,7 +1,7 @@
-"""Decides when the daemon checks that the host's resolver finds its names, and what a failed lookup means.
+"""Schedules test lookups that check whether the host's resolver finds the mesh's names, and interprets failures.
 
-Each domain is checked once after a change. A failure counts only if it repeats, because a resolver may just be
-starting. A failed lookup may have gone to a server outside, so further lookups become ever rarer.
+Each domain is checked once after a change. A failure is reported only if it repeats, because a resolver may just be
+starting. A failed lookup may leak to an external server, so retries back off exponentially.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ LONGEST_RETRY = 24 * 3600.0
 FAILURE_THRESHOLD = 2
 TIMEOUT_THRESHOLD = 3
 RANDOM_BYTES = 3
-"""The label of a check ends with so many bytes in hexadecimal."""
+"""The length of the random suffix of a test label, which is written in hexadecimal."""
 _LONGEST_DOMAIN = MAX_LENGTH - len(f"{CHECK}.") - 2 * RANDOM_BYTES
 _MOST_STEPS = 20
-"""After this many steps, a growing wait is longer than `LONGEST_RETRY`."""
+"""Caps the exponent. The wait has reached `LONGEST_RETRY` by then."""
 
 
 class _Domain(Struct):
@@ -41,16 +41,16 @@ class ResolverChecks:
     def __init__(self) -> None:
         self._domains: dict[str, _Domain] = {}
         self.results: dict[str, CheckResult] = {}
-        """By domain. A domain is missing until its first result counts, and keeps a result until the next counts."""
+        """By domain. A domain is missing until it has succeeded, or has failed often enough to be reported."""
 
     def set_domains(self, domains: Collection[str], now: float) -> None:
-        """A domain that leaves no room for the label of a check never gets a result."""
-        checked = (domain for domain in domains if len(domain) <= _LONGEST_DOMAIN)
-        self._domains = {domain: self._domains.get(domain) or _Domain(now) for domain in checked}
+        """A domain that is too long for the test label never gets a result."""
+        checkable = (domain for domain in domains if len(domain) <= _LONGEST_DOMAIN)
+        self._domains = {domain: self._domains.get(domain) or _Domain(now) for domain in checkable}
         self.results = {domain: result for domain, result in self.results.items() if domain in domains}
 
     def restart(self, now: float) -> None:
-        """Something has changed, so check all domains again."""
+        """Check all domains again."""
         self._domains = {domain: _Domain(now) for domain in self._domains}
 
     def upcoming(self) -> tuple[float, str] | None:
@@ -70,8 +70,8 @@ class ResolverChecks:
             self.results[domain] = result
 
     def note_query(self, name: str) -> None:
-        """A query for this name has reached the daemon. So a resolver that did not ask before may have been mended, and
-        the next lookup comes earlier. Somebody may also ask the daemon directly all day, so this wait doubles too."""
+        """Bring the next check forward, because a query for this name has reached the daemon, and so the resolver may
+        have been fixed. Clients may also query the daemon directly all day, so this shorter wait doubles too."""
         domain = closest(name, self.results)
         if domain is not None and self.results[domain] in (CheckResult.NOT_ASKED, CheckResult.NO_ANSWER):
             state = self._domains[domain]
@@ -86,8 +86,8 @@ def hosts_file_failure(sources: Collection[str]) -> CheckResult:
 
 
 def dns_failure(sources: Collection[str], is_answered: bool, has_arrived: bool) -> CheckResult:
-    """Why a name of the DNS server was not found. `is_answered`: the resolver gave a clear answer. `has_arrived`: the
-    query has reached the daemon."""
+    """Why a test lookup by DNS failed. `is_answered`: the resolver gave a definite answer. `has_arrived`: the query has
+    reached the daemon."""
     if "dns" not in sources and "resolve" not in sources:
         return CheckResult.WITHOUT_DNS
     if not is_answered:

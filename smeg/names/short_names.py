@@ -1,11 +1,11 @@
-"""Decides which short names lead to members, so that no name changes its meaning on this host.
+"""Decides which single-label ("short") names resolve to members, so that no name changes its meaning on this host.
 
-Members choose their own names, and so does whoever runs the local network. Neither may take a name from the other. So
-the first meaning of a name stays: a member gets its short name only after the host's resolver has said that it does not
-know the name, and a name that the resolver knew does not go to a member later, in another network.
+Members choose their own names, and so does whoever runs the LAN. Neither may hijack a name from the other, so the first
+owner keeps it: a member gets its short name only after the host's resolver has denied knowing it, and a name that the
+resolver knew does not go to a member later, in another network.
 
-A DNS server on this host may pass the hosts file on to machines that are not members, and add their network's domain to
-each short name. So such a host gives no new short names in that file.
+A DNS server on this host, such as dnsmasq, may serve the hosts file to non-members with the LAN's domain appended. So
+such a host adds no new short names to that file.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ from msgspec import Struct
 from smeg.messages import ShortNameClash, ShortNameOwner
 
 FORGET_AFTER = 60.0
-"""Seconds after which the meaning of a name is forgotten if no member has the name. At a start, the meshes need a
-moment to load their members."""
+"""Seconds after which the owner of a name is forgotten if no member has the name. At a start, the meshes need a moment
+to load their members."""
 RESOLVER = ""
-"""The meaning of a name that the host's resolver knew."""
+"""The owner of a name that the host's resolver knew."""
 LOCAL_NETWORK = "local-network"
-"""The meaning of a name that was new while this host served DNS. Every other meaning is the id of a mesh."""
+"""The owner of a name that appeared while this host served DNS. Every other owner is the id of a mesh."""
 _OWNERS = {RESOLVER: ShortNameOwner.RESOLVER, LOCAL_NETWORK: ShortNameOwner.LOCAL_NETWORK}
 
 
@@ -32,7 +32,7 @@ class Lookup(Enum):
 
     FREE = auto()
     KNOWN = auto()
-    """The name leads to an address outside the meshes."""
+    """The name resolves to an address outside the meshes."""
     UNCLEAR = auto()
     """The resolver does not answer, or it answers every name alike, as a captive portal does."""
 
@@ -42,12 +42,12 @@ class MemberName(Struct, frozen=True):
     mesh: str
     """The id of the mesh."""
     long: str
-    """The name that always works, such as `web.home.smeg`."""
+    """The FQDN, such as `web.home.smeg`, which always works."""
 
 
 class Decision(Struct, frozen=True):
     given: Mapping[str, MemberName]
-    """The short names that lead to members."""
+    """The short names that resolve to members."""
     clashes: tuple[ShortNameClash, ...]
 
     def undecided(self, labels: Iterable[str]) -> frozenset[str]:
@@ -57,38 +57,38 @@ class Decision(Struct, frozen=True):
 
 class ShortNameOwners:
     def __init__(self, remembered: Mapping[str, str], overrules_resolver: bool) -> None:
-        """`overrules_resolver`: whether programs find a member's short name before they ask the resolver, as in the
-        hosts file. If not, a name with two meanings would lead to either by chance, so the member gives it up."""
+        """`overrules_resolver`: whether a member's short name takes precedence over the resolver, as in the hosts file.
+        If not, a name with two owners would resolve to either by chance, so the member gives it up."""
         self.remembered = dict(remembered)
-        """The meaning of each short name: the id of a mesh, `RESOLVER`, or `LOCAL_NETWORK`."""
+        """The owner of each short name: the id of a mesh, `RESOLVER`, or `LOCAL_NETWORK`."""
         self._overrules_resolver = overrules_resolver
         self._unused_since: dict[str, float] = {}
 
     @property
     def is_settled(self) -> bool:
-        """Whether the time alone changes nothing, because no meaning waits to be forgotten."""
+        """Whether no unused name is waiting to be forgotten, so that no timer is needed."""
         return not self._unused_since
 
     def decide(
         self, names: Iterable[MemberName], lookups: Mapping[str, Lookup], now: float, serves_dns: bool = False
     ) -> Decision:
-        """A new name that is not in `lookups` yet is neither given nor a clash. If several meshes have a new name, the
-        first one gets it. `serves_dns`: whether other machines may get the short names from this host."""
+        """Assign owners to the names. A new name that is not in `lookups` yet stays undecided. If several meshes have a
+        new name, the first gets it. `serves_dns`: whether this host serves its hosts file to other machines."""
         names = list(names)
         self._forget_unused(names, now)
         given: dict[str, MemberName] = {}
         clashes = []
         for name in names:
             lookup = lookups.get(name.label)
-            meaning = self._meaning(name, lookup, serves_dns)
-            if meaning == name.mesh:
+            owner = self._assign_owner(name, lookup, serves_dns)
+            if owner == name.mesh:
                 given[name.label] = name
-            if (owner := _other_owner(name, meaning, lookup)) is not None:
-                clashes.append(ShortNameClash(name.label, name.long, owner))
+            if (competitor := _competitor(name, owner, lookup)) is not None:
+                clashes.append(ShortNameClash(name.label, name.long, competitor))
         return Decision(given, tuple(clashes))
 
-    def _meaning(self, name: MemberName, lookup: Lookup | None, serves_dns: bool) -> str | None:
-        """The meaning of a short name; None if it has none yet."""
+    def _assign_owner(self, name: MemberName, lookup: Lookup | None, serves_dns: bool) -> str | None:
+        """Record the owner of a short name if it can be decided now. Returns the owner, if there is one."""
         is_new = name.label not in self.remembered
         if lookup is Lookup.KNOWN and (is_new or not self._overrules_resolver):
             self.remembered[name.label] = RESOLVER
@@ -106,9 +106,9 @@ class ShortNameOwners:
                 del self.remembered[label], self._unused_since[label]
 
 
-def _other_owner(name: MemberName, meaning: str | None, lookup: Lookup | None) -> ShortNameOwner | None:
-    if meaning is None:
+def _competitor(name: MemberName, owner: str | None, lookup: Lookup | None) -> ShortNameOwner | None:
+    if owner is None:
         return ShortNameOwner.UNDECIDED if lookup is Lookup.UNCLEAR else None
-    if meaning == name.mesh:
+    if owner == name.mesh:
         return ShortNameOwner.MEMBER if lookup is Lookup.KNOWN else None
-    return _OWNERS.get(meaning, ShortNameOwner.OTHER_MESH)
+    return _OWNERS.get(owner, ShortNameOwner.OTHER_MESH)

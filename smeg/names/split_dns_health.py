@@ -1,7 +1,7 @@
-"""Notices that the DNS server of a forwarded domain stays silent, although the mesh leads to it.
+"""Health-checks the server of a split DNS domain after a query to it has timed out.
 
-A query that got no answer proves little: the server may itself wait for another server. So the server is then tested
-with a query that needs no recursion, and any answer counts. Tests run only while the domain is in use.
+A timeout alone proves little, because the server may itself be waiting for another server. So the server is then probed
+with a non-recursive query, and any answer counts as success. Probes run only while the domain is in use.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ from smeg.problems.names import OFFICE_DNS_SILENT
 from smeg.schedule import Schedule
 
 TEST_SECONDS = 5.0
-"""The time between two tests."""
+"""The time between two probes."""
 FAILED_TESTS = 6
-"""Tests in a row that have to fail. They take long enough for a member that is switched off to count as dead."""
+"""Consecutive failed probes until a problem is reported. By then a member that is switched off counts as dead."""
 WATCH_SECONDS = 300.0
-"""How long a server is tested after the last query that it has left unanswered."""
+"""How long a server is probed after the last query that timed out."""
 
 
 class Suspect(Struct, eq=False):
@@ -38,8 +38,8 @@ class Suspect(Struct, eq=False):
     failures: int = 0
 
     @property
-    def is_asked(self) -> bool:
-        """False if the domain has changed, or if the member that leads to the server is dead."""
+    def is_in_use(self) -> bool:
+        """Whether the server is in use. False if the domain has changed, or if the mesh has no route to the server."""
         is_current = self.mesh.given.by_key.get(self.domain.key) == self.domain
         return is_current and bool(self.mesh.server_addresses(self.server.host))
 
@@ -59,7 +59,7 @@ class SplitDnsHealth:
         self._suspects: dict[tuple[str, DnsRecord, DnsServer], Suspect] = {}
 
     def forget(self) -> None:
-        """The failures so far no longer count."""
+        """Discard all failures."""
         self._suspects.clear()
 
     def query_unanswered(self, to: ToSplitDns, server: DnsServer, now: float) -> None:
@@ -67,11 +67,11 @@ class SplitDnsHealth:
         self._suspects.setdefault((to.mesh.id, to.domain, server), new).until = now + WATCH_SECONDS
 
     def due_tests(self, schedule: Schedule) -> list[Suspect]:
-        """The servers to test now. Each result has to be passed to `tested`."""
+        """Reschedule and return the servers to probe now. Each result has to be passed to `tested`."""
         due = [each for each in self._suspects.values() if schedule.is_due(each.test_at)]
         for each in due:
             each.test_at = schedule.now + TEST_SECONDS
-            if schedule.now >= each.until or not each.is_asked:
+            if schedule.now >= each.until or not each.is_in_use:
                 self._drop(each)
         return [each for each in due if each in self._suspects.values()]
 
@@ -83,7 +83,7 @@ class SplitDnsHealth:
 
     def problems(self) -> Iterator[Problem]:
         for each in self._suspects.values():
-            if each.failures >= FAILED_TESTS and each.is_asked:
+            if each.failures >= FAILED_TESTS and each.is_in_use:
                 yield each.problem()
 
     def _drop(self, suspect: Suspect) -> None:

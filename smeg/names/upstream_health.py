@@ -1,8 +1,8 @@
-"""Notices from the queries of an exit's users, or of devices, that none of this host's DNS servers resolves names.
+"""Detects that none of this host's DNS servers works, from the queries that it forwards as an exit node or for devices.
 
-Failed queries alone may be the fault of their domains. So after a few failures the servers are tested with two queries
-of the users: the last that was resolved, and the last that failed. These tests also show when the servers work again,
-although the users have gone to another exit.
+Failed queries alone may be the fault of their domains. So after a few failures the servers are probed with two earlier
+queries: the last that succeeded, and the last that failed. The probes also detect the recovery, even if the users have
+failed over to another exit node.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from dns.rdatatype import RdataType
 from smeg.schedule import Schedule
 
 SILENT_SECONDS = 10.0
-"""Queries have to fail for so long, without any success in between."""
+"""Queries have to fail for this long, without any success in between."""
 MIN_FAILURES = 3
 MANY_NAMES = 10
-"""Before the first success, the test asks for the root zone. Some servers refuse that although they work, so then so
-many different names have to fail."""
+"""Before the first success, the probe queries the root zone. Some working servers refuse that, so a refusal counts only
+if this many different names have failed, too."""
 TEST_SECONDS = 5.0
-"""The time between two tests."""
+"""The time between two probes."""
 
 
 class UpstreamHealth:
@@ -27,15 +27,16 @@ class UpstreamHealth:
 
     def __init__(self) -> None:
         self.is_lasting = False
+        """Whether the servers count as down."""
         self._failures = 0
         self._failing_since = self._test_at = 0.0
         self._root = dns.message.make_query(".", RdataType.NS)
-        self._resolved: dns.message.Message = self._root
+        self._last_success: dns.message.Message = self._root
         self._failed_names: set[str] = set()
-        self._failed: dns.message.Message = self._resolved
+        self._last_failure: dns.message.Message = self._last_success
 
     def forget(self) -> None:
-        """The failures so far no longer count."""
+        """Discard all failures."""
         self.is_lasting, self._failures, self._failed_names = False, 0, set()
 
     def record(
@@ -43,21 +44,21 @@ class UpstreamHealth:
     ) -> None:
         if is_resolved:
             self.forget()
-            self._resolved = query
+            self._last_success = query
             return
         if not self._failures:
             self._failing_since = asked_at
         self._failures += 1
-        if query is not self._resolved:
-            self._failed = query
+        if query is not self._last_success:
+            self._last_failure = query
             if len(self._failed_names) < MANY_NAMES:
                 self._failed_names.update(str(question.name) for question in query.question)
         elif self._failures > MIN_FAILURES and now - self._failing_since >= SILENT_SECONDS:
             self.is_lasting |= not (is_refused and query is self._root) or len(self._failed_names) >= MANY_NAMES
 
     def due_tests(self, schedule: Schedule) -> list[dns.message.Message]:
-        """The queries to ask now. Their results have to be recorded, too."""
+        """Reschedule and return the probes to send now. Their results have to be passed to `record`, too."""
         if self._failures < MIN_FAILURES or not schedule.is_due(self._test_at):
             return []
         self._test_at = schedule.now + TEST_SECONDS
-        return [self._resolved, self._failed]
+        return [self._last_success, self._last_failure]

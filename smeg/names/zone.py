@@ -1,4 +1,4 @@
-"""The DNS zone `smeg.`: the names and overlay addresses of the members of this node's meshes.
+"""Implements the DNS zone `smeg.`, with the names and overlay addresses of the members of this node's meshes.
 
 The configuration may name another zone instead of `smeg`.
 
@@ -6,19 +6,19 @@ The configuration may name another zone instead of `smeg`.
 |---|---|
 | `LABEL.MESH.smeg` | AAAA; TXT with the description |
 | `LABEL.MESH.smeg`, while the mesh has IPv4 | A |
-| `192-168-1-20.SITE.MESH.smeg` | A of a machine in a shared network |
-| `CLIENT.MESH.smeg`, `CLIENT.LABEL.MESH.smeg` | AAAA and A of a static client; LABEL is its peer |
+| `192-168-1-20.SITE.MESH.smeg` | A of a host in a shared subnet |
+| `DEVICE.MESH.smeg`, `DEVICE.LABEL.MESH.smeg` | AAAA and A of a device; LABEL is its peer |
 | `_SERVICE._PROTOCOL.LABEL.MESH.smeg` | SRV; TXT with the texts of the service |
 | `_SERVICE._PROTOCOL.MESH.smeg` | SRV of all members that offer the service |
-| a name that an admin has given, also in an accepted domain (`outside`) | AAAA and A of its target |
-| the address of a member or static client in `ip6.arpa` or `in-addr.arpa` | PTR |
+| a DNS record added by an admin, also in an external domain (`external_domains.py`) | AAAA and A of its target |
+| the address of a member or device in `ip6.arpa` or `in-addr.arpa` | PTR |
 | `ns.smeg`, `_ns.MESH.smeg` | this server's addresses |
-| `_smeg-check-ANY.MESH.smeg`, also in an accepted domain | AAAA and A of this node (`checks`) |
-| `LABEL._short.smeg` | CNAME to `LABEL.MESH.smeg`, if the short name LABEL means nothing else on this host |
+| `_smeg-check-ANY.MESH.smeg`, also in an external domain | AAAA and A of this node (`resolver_checks.py`) |
+| `LABEL._short.smeg` | CNAME to `LABEL.MESH.smeg`, if the single-label name means nothing else on this host |
 
 Each `MESH.smeg` is a zone of its own, because other names that end in `smeg` or `internal` may belong to somebody else.
-MESH is the id of a mesh, or its name if only one mesh of this node has that name. LABEL is the id, a given name, the
-alias or the name of a member, in this order (`index`). CLIENT is the name of a static client.
+MESH is the id of a mesh, or its name if only one mesh of this node has that name. LABEL is the id, a DNS record, the
+alias or the name of a member, in this order (`index.py`).
 
 `Zone.find` looks a name up in the meshes that `zone_meshes.py` keeps. No other server is ever asked.
 """
@@ -75,7 +75,7 @@ class LookupResult(Struct, frozen=True):
 
     apex: Name
     exists: bool = True
-    """True also for a name without records, if there are names below it."""
+    """True also for an empty non-terminal: a name without records, but with names below it."""
     records: Mapping[str, tuple[Data, ...]] = field(default_factory=dict)
     """By type, such as `AAAA`."""
     additional: Mapping[Name, IPv6Address] = field(default_factory=dict)
@@ -96,7 +96,7 @@ class Zone(ZoneMeshes):
     def find(self, name: Name) -> LookupResult | None:
         """The records of a name; None if the name is in no zone of this server."""
         if (mesh_id := self.accepting_mesh(name)) is not None:
-            return self._find_outside(mesh_id, name)
+            return self._find_external(mesh_id, name)
         if name[-len(self.apex) :] == self.apex:
             return self._find_by_name(name[: -len(self.apex)])
         if name[-2:] == _REVERSE:
@@ -111,7 +111,7 @@ class Zone(ZoneMeshes):
 
     # Forward look-ups.
 
-    def _find_outside(self, mesh_id: str, name: Name) -> LookupResult | None:
+    def _find_external(self, mesh_id: str, name: Name) -> LookupResult | None:
         mesh, given = self.started.get(mesh_id), self.outside.find(dotted(name))
         if mesh is not None and is_check(name):
             return replace(self._with_addresses(mesh.own_addresses), apex=name[1:])
@@ -141,9 +141,9 @@ class Zone(ZoneMeshes):
         return LookupResult(self.apex, exists=False)
 
     def _in_mesh(self, mesh: NamedMesh, name: Name) -> LookupResult:
-        """An exact given name comes before the names that members have by themselves, and a wildcard after them."""
+        """An admin's exact record takes precedence over the names of members, and those over a wildcard record."""
         key = dotted(name)
-        found, given = self._of_members(mesh, name), mesh.given.covering(key) if len(name) > 1 else None
+        found, given = self._automatic_records(mesh, name), mesh.given.covering(key) if len(name) > 1 else None
         if given is not None and (given.is_exact or not found.exists):
             found = self._with_addresses(mesh.addresses_of(given.target))
         if not found.exists and (key in mesh.given.parents or any(key == site for site, _ in mesh.facts.sites.ranges)):
@@ -151,7 +151,7 @@ class Zone(ZoneMeshes):
             return LookupResult(self.apex)
         return found
 
-    def _of_members(self, mesh: NamedMesh, name: Name) -> LookupResult:
+    def _automatic_records(self, mesh: NamedMesh, name: Name) -> LookupResult:
         index = mesh.index
         match name:
             case ():
@@ -167,9 +167,8 @@ class Zone(ZoneMeshes):
                     return self._member_records(mesh, keys)
                 return self._with_addresses(mesh.addresses_named(label))
             case (service, protocol) if protocol in ("_tcp", "_udp"):
-                return self._service_records(
-                    mesh, index.offering((service[1:], protocol[1:])), service, protocol, ("SRV",)
-                )
+                keys = index.offering((service[1:], protocol[1:]))
+                return self._service_records(mesh, keys, service, protocol, ("SRV",))
             case (protocol, label) if protocol in ("_tcp", "_udp"):
                 services = (service for key in index.members_named(label) for service in index.services(key))
                 return LookupResult(self.apex, exists=any(service.protocol == protocol[1:] for service in services))
@@ -229,9 +228,9 @@ class Zone(ZoneMeshes):
         missing_bits = 4 * (_ADDRESS_LABELS - len(name))
         if missing_bits:
             # A part of an address has no records, but exists if any address begins with it.
-            beginning = int(digits, 16)
+            prefix = int(digits, 16)
             addresses = (*(member.address for member in index.members.table.values()), *index.devices)
-            return LookupResult(apex, exists=any(int(each) >> missing_bits == beginning for each in addresses))
+            return LookupResult(apex, exists=any(int(each) >> missing_bits == prefix for each in addresses))
         return self._pointer(mesh, IPv6Address(int(digits, 16)), apex) or LookupResult(apex, exists=False)
 
     def _reverse_ipv4(self, name: Name) -> LookupResult | None:

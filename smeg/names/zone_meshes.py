@@ -1,4 +1,4 @@
-"""Keeps the meshes of the DNS zone up to date, and lists their names. `zone.py` adds the records of each name."""
+"""Tracks the meshes of the DNS zone, and lists their names. The subclass in `zone.py` looks up the records."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ Name = tuple[str, ...]
 APEX: Name = ("smeg",)
 """The default. The configuration may name another zone."""
 SHORT = "_short"
-"""The search domain that completes short names is `_short.smeg`."""
+"""The search domain that completes single-label names is `_short.smeg`."""
 CHECK = "_smeg-check-"
-"""The beginning of the names with which the daemon checks the host's resolver."""
+"""The prefix of the names that the daemon looks up to test the host's resolver."""
 
 
 class ZoneMeshes:
@@ -35,15 +35,14 @@ class ZoneMeshes:
         self._routed_ipv4: Mapping[str, IPv4Network] = {}
         self._snapshots = 0
         self.version = 0
-        """Grows whenever an answer changes."""
+        """Incremented whenever an answer changes."""
 
     @property
     def server(self) -> Name:
-        """The name of this server."""
         return ("ns", *self.apex)
 
     def update(self, message: Message) -> None:
-        """Update the zone from a snapshot. Other messages are ignored."""
+        """Apply a state update from another actor. Other messages are ignored."""
         if self.outside.update(message):
             self.version += 1
         match message:
@@ -86,7 +85,7 @@ class ZoneMeshes:
         return address.is_loopback or any(address in network for network in networks)
 
     def accepting_mesh(self, name: Name) -> str | None:
-        """The id of the mesh for which this host has accepted the name's domain. The zones of meshes come first."""
+        """The id of the mesh for which this host accepts the name's external domain. None within a mesh's own zone."""
         mesh_id = self.outside.mesh_of(dotted(name)) if self.outside.accepted else None
         if mesh_id is None:
             return None
@@ -100,9 +99,8 @@ class ZoneMeshes:
             index, mesh_label = mesh.index, self._mesh_label(mesh)
             for label in index.labels():
                 found.append((label, mesh_label, *self.apex))
-                services = {
-                    service.name_and_protocol for key in index.members_named(label) for service in index.services(key)
-                }
+                keys = index.members_named(label)
+                services = {service.name_and_protocol for key in keys for service in index.services(key)}
                 found += [(f"_{name}", f"_{protocol}", *found[-1]) for name, protocol in sorted(services)]
             for address in index.devices:
                 found += [(*index.device_labels(address), mesh_label, *self.apex), reverse_name(address)]
@@ -110,7 +108,7 @@ class ZoneMeshes:
         return found
 
     def set_short_names(self, labels: Mapping[str, str]) -> None:
-        """Set the labels that can be used alone as short names, each with the id of the mesh into which it leads."""
+        """Set the labels that resolve as single-label names, each with the id of its mesh."""
         if labels != self._short_names:
             self._short_names = labels
             self.version += 1
@@ -120,8 +118,7 @@ class ZoneMeshes:
         return {self._mesh_label(mesh): mesh.id for mesh in self.started.values()}
 
     def mesh_zones(self, mesh: str) -> tuple[str, ...]:
-        """The zones with the names of a mesh: one with the name of the mesh, such as `home.smeg`, and one with its
-        id."""
+        """The two zones of a mesh: one under its name, such as `home.smeg`, and one under its id."""
         return tuple(".".join((label, *self.apex)) for label in (self.started[mesh].name, mesh))
 
     def zones_by_network(self) -> dict[IPv4Network | IPv6Network, tuple[str, ...]]:
@@ -133,7 +130,7 @@ class ZoneMeshes:
         return found
 
     def host_entries(self) -> Iterator[tuple[str, str, tuple[IPv4Address | IPv6Address, ...]]]:
-        """The names that people have chosen, without ids: the label, the label of the mesh, and the addresses."""
+        """For the hosts file, each label that a user has chosen: the label, its mesh's label, and the addresses."""
         for mesh in self.started.values():
             index, mesh_label = mesh.index, self._mesh_label(mesh)
             for label in index.chosen_labels():
@@ -144,7 +141,7 @@ class ZoneMeshes:
                     yield label, mesh_label, mesh.with_ipv4(found)
 
     def long_entries(self) -> Iterator[tuple[str, tuple[IPv4Address | IPv6Address, ...]]]:
-        """The exact given names that have no short form, as full names with their addresses."""
+        """For the hosts file, the non-wildcard DNS records that have no single-label form: FQDN and addresses."""
         for mesh in self.started.values():
             mesh_zone = dotted((self._mesh_label(mesh), *self.apex))
             for key, given in mesh.given.by_key.items():
@@ -158,20 +155,20 @@ class ZoneMeshes:
         return ((mesh, given) for mesh in self.started.values() for given in mesh.given.by_key.values())
 
     def _mesh_named(self, label: str) -> NamedMesh | None:
-        """The mesh with this id or name. A name that two meshes have leads to neither. So a mesh that is joined later
-        cannot silently take over the names of another one."""
+        """The mesh with this id or name. A name that two meshes have resolves to neither, so that a mesh that is joined
+        later cannot silently take over the names of another one."""
         if label in self.started:
             return self.started[label]
-        called = [mesh for mesh in self.started.values() if mesh.name == label]
-        return called[0] if len(called) == 1 else None
+        matches = [mesh for mesh in self.started.values() if mesh.name == label]
+        return matches[0] if len(matches) == 1 else None
 
     def _mesh_label(self, mesh: NamedMesh) -> str:
-        """A label that leads only to this mesh."""
+        """A label that identifies this mesh."""
         return mesh.name if self._mesh_named(mesh.name) is mesh else mesh.id
 
 
 def dotted(name: Name) -> str:
-    """A name as text. A query may have a dot inside a label, which must not make two labels of it."""
+    """A name as text. A dot inside a label, which a query may have, is replaced so that it does not split the label."""
     return ".".join(label.replace(".", "_") for label in name)
 
 

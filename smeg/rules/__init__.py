@@ -1,13 +1,13 @@
-"""Rules that say which members reach what. A rule gets from the file into the kernel in these steps.
+"""Parses and evaluates the access rules (ACL), which say which members may reach what.
 
 On the admin's machine, after `smeg-cli rules apply` has sent the text to the daemon:
 
 1. `signed_rules.check` parses the YAML, looks up the id of each name, and runs the file's tests.
-2. `smeg/local/admin/mesh_rules.py` calls it, and signs the text and these ids as the mesh's setting `rules`.
+2. `smeg/local/admin/mesh_rules.py` signs the text and these ids as the mesh-wide setting `rules`.
 
-Gossip takes the setting to all members, like any signed document. On each of them:
+The setting is gossiped to all members, like any signed document. On each of them:
 
-3. `smeg/host/rules_core.py` parses the text again. `access.targets` computes who may reach which ports here.
-4. `smeg/host/rules_filter.py` writes that for nftables. On the member `db`, the rule
-   `{from: ada, to: db, ports: ssh}` becomes a jump for TCP port 22 to a chain that accepts the addresses of `ada`.
+3. `smeg/host/rules_core.py` parses the text again. `access.targets` computes who may reach which ports on this host.
+4. `smeg/host/rules_filter.py` translates that into nftables. On the member `db`, the rule `{from: ada, to: db, ports:
+   ssh}` becomes a jump for TCP port 22 to a chain that accepts the addresses of `ada`.
 """

@@ -1,9 +1,11 @@
-"""Computes which entities reach which others by the rules of a mesh. Without rules, everybody reaches everything.
+"""Computes which entities (members, devices, subnets, the internet) reach which others under a mesh's access rules.
 
 `Access` answers this for the whole mesh. Its sets of entities are bitmaps: bit number N stands for `entities[N]`.
+Without rules, everything is allowed.
 
-`targets` computes the part that one node enforces: the access to itself, to its phones and networks, and to the
-internet. So a member cannot reach more by changing its own software.
+`targets` computes the part that one node enforces: the access to itself, its devices, its shared subnets and the
+internet. Filtering at the destination means that a member cannot gain access by changing its own software. A
+*translated* device is one whose IPv4 packets its peer masquerades.
 """
 
 from __future__ import annotations
@@ -22,19 +24,19 @@ from smeg.rules.parser import ALL, INTERNET, Rule, Rules
 from smeg.rules.services import EVERYTHING, Service, overlap, read_service
 
 Names = Mapping[str, Sequence[str]]
-"""The ids that each name of a member, phone or mesh stood for when the rules were signed. A node
-can take another name, but not another id."""
+"""The ids that each name of a member, device or mesh stood for when the rules were signed. A node can take another
+name, but not another id."""
 IN_MESH = (Kind.MEMBER, Kind.DEVICE, Kind.NETWORK)
 """The kinds of entities that `all` stands for."""
 DNS = read_service("dns")
-"""Phones may always query the member that serves them."""
+"""Devices may always send DNS queries to their peer."""
 Sources = frozenset[Network]
-_FEW = 16
-"""A rule with more destinations than this is looked at for every destination."""
+_MAX_INDEXED = 16
+"""A rule with more destinations than this is not indexed by destination, but scanned."""
 
 
 class ResolvedRule(Struct, frozen=True):
-    """A rule, with the bitmaps of its sources and destinations."""
+    """`sources` and `destinations` are bitmaps."""
 
     rule: Rule
     sources: int
@@ -63,23 +65,23 @@ class Access:
 
     @cached_property
     def initiators(self) -> int:
-        """The entities that can begin connections."""
+        """The entities that can open connections."""
         return self.where(lambda entity: entity.can_initiate)
 
     def with_entities(self, entities: Iterable[Entity]) -> Access:
-        """The same rules for further entities. The present ones keep their indexes."""
+        """The same rules with additional entities. The existing ones keep their indexes."""
         return Access(self.rules, self._names, (*self.entities, *entities))
 
     def leaves(self, names: Iterable[str]) -> Iterator[str]:
         """These names, each once, with every group replaced by the names in it."""
-        waiting = list(dict.fromkeys(names))
-        seen = set(waiting)
-        for name in waiting:
+        pending = list(dict.fromkeys(names))
+        seen = set(pending)
+        for name in pending:
             if name not in self.groups:
                 yield name
             inner = [each for each in self.groups.get(name, ()) if each not in seen]
             seen.update(inner)
-            waiting += inner
+            pending += inner
 
     def networks_of(self, name: str) -> list[Network]:
         """The networks that a name stands for, such as the prefix of another mesh."""
@@ -87,25 +89,25 @@ class Access:
 
     def bitmap(self, *names: str) -> int:
         """The entities that these names in the rules stand for."""
-        found = 0
+        result = 0
         for name in names:
             if name not in self._bitmaps:
                 self._resolve(name)
-            found |= self._bitmaps[name]
-        return found
+            result |= self._bitmaps[name]
+        return result
 
     def _resolve(self, name: str) -> None:
-        """Without recursion, because release 3 has signed groups that are hundreds deep."""
-        waiting = [(name, False)]
-        while waiting:
-            name, is_ready = waiting.pop()
+        """Cache the bitmap of a name. Iterative, because release 3 has signed groups nested hundreds deep."""
+        pending = [(name, False)]
+        while pending:
+            name, is_ready = pending.pop()
             if is_ready:
                 self._bitmaps[name] = self.bitmap(*self.groups[name])
             elif name not in self._bitmaps:
                 # A group that contains itself adds nothing.
                 self._bitmaps[name] = 0 if name in self.groups else self._matching(name)
                 if name in self.groups:
-                    waiting += [(name, True), *((each, False) for each in self.groups[name])]
+                    pending += [(name, True), *((each, False) for each in self.groups[name])]
 
     def _matching(self, name: str) -> int:
         if name == ALL:
@@ -114,30 +116,30 @@ class Access:
             return self.where(lambda entity: entity.kind is Kind.INTERNET)
         if name.startswith(("tag:", "site:")):
             return self._by_label.get(name, 0)
-        found = {at for each in self._names.get(name, (name,)) for at in self._by_id.get(each, ())}
+        result = {at for each in self._names.get(name, (name,)) for at in self._by_id.get(each, ())}
         for network in self.networks_of(name):
-            # A wide network stands for the networks in it, but not for members that have an address there.
-            found.update(self._by_address.at(network), self._networks.inside(network))
-        return sum(1 << at for at in found)
+            # A supernet stands for the networks in it, but not for members that have an address there.
+            result.update(self._by_address.at(network), self._networks.inside(network))
+        return sum(1 << at for at in result)
 
     @cached_property
     def _by_id(self) -> Mapping[str, Sequence[int]]:
         """The indexes of the entities with each id. Two sites can share the same network."""
-        found: dict[str, list[int]] = {}
+        result: dict[str, list[int]] = {}
         for at, entity in enumerate(self.entities):
-            found.setdefault(entity.id, []).append(at)
-        return found
+            result.setdefault(entity.id, []).append(at)
+        return result
 
     @cached_property
     def _by_label(self) -> Mapping[str, int]:
         """The bitmap of each `tag:NAME` and `site:NAME`."""
-        found: defaultdict[str, int] = defaultdict(int)
+        result: defaultdict[str, int] = defaultdict(int)
         for at, entity in enumerate(self.entities):
             for tag in entity.tags:
-                found[f"tag:{tag}"] |= 1 << at
+                result[f"tag:{tag}"] |= 1 << at
             if entity.site:
-                found[f"site:{entity.site}"] |= 1 << at
-        return found
+                result[f"site:{entity.site}"] |= 1 << at
+        return result
 
     @cached_property
     def _by_address(self) -> NetworkIndex[int]:
@@ -145,13 +147,12 @@ class Access:
 
     @cached_property
     def _networks(self) -> NetworkIndex[int]:
-        """The entities that are networks, by their plain addresses."""
-        found = ((at, each) for at, each in enumerate(self.entities) if each.kind in (Kind.NETWORK, Kind.OUTSIDE))
-        return NetworkIndex((plain, at) for at, entity in found for plain in entity.networks[:1])
+        """The entities that are networks, by their real (not mapped) prefixes."""
+        result = ((at, each) for at, each in enumerate(self.entities) if each.kind in (Kind.NETWORK, Kind.OUTSIDE))
+        return NetworkIndex((plain, at) for at, entity in result for plain in entity.networks[:1])
 
-    def where(self, holds: Callable[[Entity], bool]) -> int:
-        """The entities for which `holds` is true."""
-        return sum(1 << at for at, entity in enumerate(self.entities) if holds(entity))
+    def where(self, predicate: Callable[[Entity], bool]) -> int:
+        return sum(1 << at for at, entity in enumerate(self.entities) if predicate(entity))
 
     def rules_to(self, destination: int) -> Iterator[ResolvedRule]:
         """The rules that let anybody reach the entity with this index, in the order of the file."""
@@ -165,7 +166,7 @@ class Access:
         narrow: defaultdict[int, list[int]] = defaultdict(list)
         wide = []
         for number, each in enumerate(self.resolved):
-            if each.destinations.bit_count() > _FEW:
+            if each.destinations.bit_count() > _MAX_INDEXED:
                 wide.append(number)
             else:
                 for at in indexes(each.destinations):
@@ -182,7 +183,7 @@ def indexes(bitmap: int) -> Iterator[int]:
 
 
 class Target(Struct, frozen=True):
-    """A destination that this node protects, and the sources that may reach it."""
+    """A destination for which this node filters, and the sources that may reach it."""
 
     networks: tuple[Network, ...]
     """Empty for the internet."""
@@ -192,7 +193,7 @@ class Target(Struct, frozen=True):
     services: Mapping[Service, Sources] = field(default_factory=dict)
     """Further sources for each service. The services are sorted, and may overlap."""
     is_subnet: bool = False
-    """Whether this is a network behind the node. It may contain addresses that are reached through the mesh."""
+    """Whether this is a subnet that the node shares. It may contain addresses that are routed through the mesh."""
 
     def allows(self, source: Network, service: Service) -> bool:
         allowed = (self.everything, *(sources for own, sources in self.services.items() if overlap(own, service)))
@@ -203,78 +204,79 @@ Targets = tuple[Target, ...]
 
 
 def targets(access: Access, own: NodeKey, mesh_networks: Iterable[Network]) -> Targets:
-    """The destinations that the node `own` protects: the narrowest first, the internet last. `mesh_networks` contain
-    the addresses of all members and phones."""
+    """The destinations for which the node `own` filters: the most specific first, the internet last. `mesh_networks`
+    contain the addresses of all members and devices."""
     hosts = access.where(lambda entity: entity.kind in (Kind.MEMBER, Kind.DEVICE))
-    phones = access.where(lambda entity: entity.kind is Kind.DEVICE and entity.is_protected_by(own))
+    devices = access.where(lambda entity: entity.kind is Kind.DEVICE and entity.is_protected_by(own))
     shared = [each for each in access.entities if each.kind is Kind.NETWORK and not each.is_part]
-    # The addresses of translated phones may lie outside the mesh's network, among those of a shared one.
+    # The addresses of translated devices may lie outside the mesh's network, in a shared subnet.
     parts = (part for network in mesh_networks for part in without_mapped_subnets(network))
-    of_all_hosts = frozenset(part for part in parts if not any(access.ownership.owns(one, part, ()) for one in shared))
+    host_networks = frozenset(part for part in parts if not any(access.ownership.owns(one, part, ()) for one in shared))
 
-    def is_apart(entity: Entity) -> bool:
-        return not all(any(contains(part, each) for part in of_all_hosts) for each in entity.networks)
+    def is_outlier(entity: Entity) -> bool:
+        return not all(any(contains(part, each) for part in host_networks) for each in entity.networks)
 
-    apart = access.where(lambda entity: entity.kind is Kind.DEVICE and is_apart(entity))
-    others_phones = access.where(lambda entity: entity.is_translated) & ~phones
-    members = (entity for entity in access.entities if entity.kind is Kind.MEMBER) if others_phones else ()
-    ipv4_of = {
+    outliers = access.where(lambda entity: entity.kind is Kind.DEVICE and is_outlier(entity))
+    foreign_translated = access.where(lambda entity: entity.is_translated) & ~devices
+    members = (entity for entity in access.entities if entity.kind is Kind.MEMBER) if foreign_translated else ()
+    ipv4_by_member = {
         node: [each for each in member.networks if each.version == 4] for member in members for node in member.via
     }
 
     @cache
-    def of_entity(index: int) -> Sequence[Network]:
+    def entity_addresses(index: int) -> Sequence[Network]:
         return access.ownership.addresses(access.entities[index], (own,))
 
     @cache
     def addresses(bitmap: int, with_peers: bool) -> Sources:
-        """If all members and phones are among the entities, the networks of the mesh replace their addresses.
-        `with_peers`: a translated phone also has the IPv4 address of its peer, as `senders.py` explains."""
+        """The source addresses of these entities. If all hosts are among them, the mesh's networks replace theirs.
+        `with_peers`: a translated device also has the IPv4 address of its peer, as `senders.py` explains."""
         peers = (
-            node for at in indexes(bitmap & others_phones if with_peers else 0) for node in access.entities[at].via
+            node for at in indexes(bitmap & foreign_translated if with_peers else 0) for node in access.entities[at].via
         )
-        networks: Sources = frozenset(address for node in peers for address in ipv4_of.get(node, ()))
+        networks: Sources = frozenset(address for node in peers for address in ipv4_by_member.get(node, ()))
         if bitmap & hosts == hosts:
-            networks = of_all_hosts
-            bitmap &= ~hosts | apart
-        return networks.union(*map(of_entity, indexes(bitmap)))
+            networks = host_networks
+            bitmap &= ~hosts | outliers
+        return networks.union(*map(entity_addresses, indexes(bitmap)))
 
     protected = [(index, entity) for index, entity in enumerate(access.entities) if entity.is_protected_by(own)]
     protected.sort(key=lambda each: (-_longest_prefix(each[1]), each[1].id))
-    found = tuple(_target(access, index, phones, addresses) for index, _ in protected)
-    if not any(target.is_self for target in found):
-        # A node that has left or was evicted keeps its interface for a moment, and lets nobody in.
-        found = (Target((), is_self=True), *found)
+    result = tuple(_target(access, index, devices, addresses) for index, _ in protected)
+    if not any(target.is_self for target in result):
+        # A node that has left or was evicted keeps its interface for a moment, and allows nothing.
+        result = (Target((), is_self=True), *result)
     if any(entity.kind is Kind.INTERNET for _, entity in protected):
-        return found
-    # An exit may see these phones with the address of this node, so their way to the internet is judged here, too.
-    leaving = phones & access.where(lambda entity: entity.has_default_route)
-    if not leaving:
-        return (*found, Target(()))
+        return result
+    # An exit node may see these devices with this node's address, so their internet traffic is filtered here, too.
+    exit_users = devices & access.where(lambda entity: entity.has_default_route)
+    if not exit_users:
+        return (*result, Target(()))
     internet = access.bitmap(INTERNET).bit_length() - 1
-    return (*found, _target(access, internet, phones, lambda bitmap, _: addresses(bitmap & leaving, False)))
+    egress = _target(access, internet, devices, lambda bitmap, _: addresses(bitmap & exit_users, with_peers=False))
+    return (*result, egress)
 
 
 def _longest_prefix(entity: Entity) -> int:
-    """The length of an entity's narrowest network, as if IPv4 were mapped into IPv6. -1 for the internet."""
+    """The length of an entity's longest prefix, as if IPv4 were mapped into IPv6. -1 for the internet."""
     return max((128 - network.max_prefixlen + network.prefixlen for network in entity.networks), default=-1)
 
 
-def _target(access: Access, index: int, phones: int, addresses: Callable[[int, bool], Sources]) -> Target:
-    """`phones` is the bitmap of the phones that this node serves."""
+def _target(access: Access, index: int, devices: int, addresses: Callable[[int, bool], Sources]) -> Target:
+    """`devices` is the bitmap of the devices that this node serves."""
     entity = access.entities[index]
     is_self = entity.kind is Kind.MEMBER
     everything = 0
     sources: defaultdict[Service, int] = defaultdict(int)
     if is_self:
-        sources.update(dict.fromkeys(DNS, phones))
+        sources.update(dict.fromkeys(DNS, devices))
     for each in access.rules_to(index):
         if each.rule.services == EVERYTHING:
             everything |= each.sources
         else:
             for service in each.rule.services:
                 sources[service] |= each.sources
-    # Translated phones have no route to the internet.
+    # Translated devices have no route to the internet.
     with_peers = entity.kind is not Kind.INTERNET
     services = {
         service: addresses(bitmap, with_peers) for service, bitmap in sorted(sources.items()) if bitmap & ~everything

@@ -1,4 +1,7 @@
-"""Describes in words which access is gained and lost when the rules change."""
+"""Describes in words which access is gained and lost when the access rules change.
+
+An entity is a member, a device or a network. Sets of entities are bitmaps, as in `access.py`.
+"""
 
 from __future__ import annotations
 
@@ -16,11 +19,11 @@ from smeg.rules.services import EVERYTHING, Services, listed, union, without
 from smeg.rules.signed_rules import NO_RULES, SignedRules, with_parts_of_mapped_subnets
 
 MAX_STEPS = 500_000
-"""How often groups of entities are compared with rules. Beyond that, the changes are listed rule by rule."""
+"""The budget of comparisons between entity groups and rules. Beyond it, the changes are listed rule by rule."""
 
 
 class Change(Struct, frozen=True):
-    """Services at some entities that other entities gain or lose."""
+    """Access to `services` on `destinations` that `sources` gain or lose."""
 
     gains: bool
     sources: str
@@ -65,21 +68,21 @@ def _changes(before: Access, after: Access) -> Iterator[Change]:
 
 
 def _changed_access(before: Access, after: Access) -> Mapping[tuple[Services, Services], Mapping[int, int]]:
-    """For each pair of old and new services, the sources that it applies to, by destinations. Both are bitmaps."""
+    """Maps each pair of old and new services to the affected `{destinations: sources}`."""
     found: defaultdict[tuple[Services, Services], defaultdict[int, int]] = defaultdict(lambda: defaultdict(int))
-    # No member enforces rules for another mesh, or for the internet if there is no exit.
+    # No member enforces rules for another mesh, or for the internet if there is no exit node.
     protected = after.where(lambda entity: bool(entity.via))
-    changed, steps = _keys(before) ^ _keys(after), _Steps()
-    # Only the ends of added and removed rules can gain or lose.
+    changed, budget = _rule_keys(before) ^ _rule_keys(after), _Budget()
+    # Only the sources and destinations of added and removed rules can be affected.
     protected &= reduce(or_, (destinations for _, destinations, _ in changed), 0)
     rules = (*before.resolved, *after.resolved)
-    for destinations in _partition(protected, (rule.destinations for rule in rules), steps):
+    for destinations in _partition(protected, (rule.destinations for rule in rules), budget):
         old_rules = [rule for rule in before.resolved if rule.destinations & destinations]
         new_rules = [rule for rule in after.resolved if rule.destinations & destinations]
-        concerned = reduce(or_, (sources for sources, to, _ in changed if to & destinations), 0)
-        steps.take(len(rules))
-        for sources in _partition(concerned, (rule.sources for rule in (*old_rules, *new_rules)), steps):
-            steps.take(len(old_rules) + len(new_rules))
+        affected = reduce(or_, (sources for sources, to, _ in changed if to & destinations), 0)
+        budget.take(len(rules))
+        for sources in _partition(affected, (rule.sources for rule in (*old_rules, *new_rules)), budget):
+            budget.take(len(old_rules) + len(new_rules))
             old, new = _services(old_rules, sources), _services(new_rules, sources)
             is_loopback = sources == destinations and sources.bit_count() == 1
             if old != new and not is_loopback:
@@ -89,14 +92,14 @@ def _changed_access(before: Access, after: Access) -> Mapping[tuple[Services, Se
 
 def _changed_rules(before: Access, after: Access, describe: Callable[[int, int], str]) -> Iterator[Change]:
     """The added and the removed rules. Other rules may allow the same."""
-    old, new = _keys(before), _keys(after)
+    old, new = _rule_keys(before), _rule_keys(after)
     for gains, rules in ((True, new - old), (False, old - new)):
         for sources, destinations, services in rules:
             if sources and destinations:
                 yield Change(gains, describe(sources, destinations), describe(destinations, sources), listed(services))
 
 
-def _keys(access: Access) -> set[tuple[int, int, Services]]:
+def _rule_keys(access: Access) -> set[tuple[int, int, Services]]:
     """The sources, the destinations and the services of each rule."""
     return {(each.sources, each.destinations, each.rule.services) for each in access.resolved}
 
@@ -105,7 +108,7 @@ class _TooManyStepsError(Exception):
     pass
 
 
-class _Steps:
+class _Budget:
     def __init__(self) -> None:
         self._left = MAX_STEPS
 
@@ -115,11 +118,11 @@ class _Steps:
             raise _TooManyStepsError
 
 
-def _partition(entities: int, bitmaps: Iterable[int], steps: _Steps) -> list[int]:
+def _partition(entities: int, bitmaps: Iterable[int], budget: _Budget) -> list[int]:
     """Split entities into groups, so that each of the bitmaps contains a group either completely or not at all."""
     groups = [entities] if entities else []
     for bitmap in dict.fromkeys(each & entities for each in bitmaps):
-        steps.take(len(groups))
+        budget.take(len(groups))
         groups = [part for group in groups for part in (group & bitmap, group & ~bitmap) if part]
     return groups
 
@@ -130,17 +133,17 @@ def _services(rules: Iterable[ResolvedRule], sources: int) -> Services:
 
 
 def _describer(access: Access) -> Callable[[int, int], str]:
-    """Makes a function that puts one end of a change into words: as `all`, as a group, or by names. If the other end is
-    a single entity, the names leave it out, because no rule applies between a machine and itself."""
+    """Returns a function that names one side of a change: as `all`, as a group, or by names. If the other side is a
+    single entity, it is omitted from the names, because no rule applies between a machine and itself."""
     names: dict[int, str] = {}
     for name in (ALL, *access.groups):
         names.setdefault(access.bitmap(name), name)
         names.setdefault(access.bitmap(name) & access.initiators, name)
 
     @cache
-    def describe(bitmap: int, other_end: int) -> str:
-        if bitmap not in names and other_end.bit_count() == 1:
-            bitmap = bitmap & ~other_end or bitmap
+    def describe(bitmap: int, other_side: int) -> str:
+        if bitmap not in names and other_side.bit_count() == 1:
+            bitmap = bitmap & ~other_side or bitmap
         return names.get(bitmap) or in_words((access.entities[index] for index in indexes(bitmap)), "and")
 
     return describe

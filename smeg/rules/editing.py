@@ -1,4 +1,4 @@
-"""Adds a rule to the text of a rules file. Everything else in the text stays as it is, including its comments."""
+"""Appends a rule to the text of an access rules file, preserving the rest of the text and its comments."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from smeg.errors import LocalError
 from smeg.rules.parser import MAX_TEXT, Rule, read
 
 _PLAIN = re.compile(r"(?!null$)\w[\w./-]*(:\w[\w-]*)?", re.IGNORECASE)
-"""Values that need no quotes. The reader of rules takes `yes` and `010` as text."""
+"""Values that need no quotes. The parser reads `yes` and `010` as text."""
 _HEADER = "allow:\n"
 
 
@@ -21,20 +21,20 @@ def with_rule(text: str, source: str, destination: str, ports: Sequence[str]) ->
     """The text with one more rule at the end of `allow`, and the line of that rule. Without ports, the rule allows all
     traffic. Raises `LocalError`."""
     entry = _entry(source, destination, ports)
-    alone = read(f"{_HEADER}- {entry}")
-    if alone.mistakes:
-        raise LocalError("bad-argument", "; ".join(message for _, message in alone.mistakes))
+    parsed_entry = read(f"{_HEADER}- {entry}")
+    if parsed_entry.mistakes:
+        raise LocalError("bad-argument", "; ".join(message for _, message in parsed_entry.mistakes))
     text += "\n" if text and not text.endswith("\n") else ""
-    changed = _inserted(text, entry)
-    # YAML has more layouts than `_inserted` knows, so the result is read again.
+    changed = _insert_entry(text, entry)
+    # YAML has more layouts than `_insert_entry` knows, so the result is read again.
     before, after = read(text).rules, read(changed).rules
-    if [*map(_meaning, after.allow)] != [*map(_meaning, (*before.allow, *alone.rules.allow))]:
+    if [*map(_without_position, after.allow)] != [*map(_without_position, (*before.allow, *parsed_entry.rules.allow))]:
         hint = f"add `- {entry}` under `allow:` yourself"
         raise LocalError("bad-rules", "cannot insert a rule: the text has errors or an unusual layout", hint)
     return changed, after.allow[-1].line
 
 
-def _meaning(rule: Rule) -> object:
+def _without_position(rule: Rule) -> object:
     return rule.sources, rule.destinations, rule.services
 
 
@@ -50,7 +50,7 @@ def _scalar(value: str) -> str:
     return value if _PLAIN.fullmatch(value) else json.dumps(value, ensure_ascii=False)
 
 
-def _inserted(text: str, entry: str) -> str:
+def _insert_entry(text: str, entry: str) -> str:
     root = compose(text, MAX_TEXT, lambda *mistake: None)
     pairs: list[tuple[Node, Node]] = root.value if isinstance(root, MappingNode) else []
     key, rules = next((pair for pair in pairs if pair[0].value == "allow"), (None, None))
@@ -75,7 +75,7 @@ def _inserted(text: str, entry: str) -> str:
 
 
 def _after_last_value(text: str, end: int) -> int:
-    """A list without brackets ends where the next key begins. The comments above that key belong to the key."""
+    """The offset after a block sequence, before any comments that belong to the next key."""
     lines = text[:end].splitlines(keepends=True)
     while lines[-1].strip()[:1] in ("", "#"):
         lines.pop()

@@ -1,4 +1,7 @@
-"""The entities that rules are about: members, phones, networks behind members, other meshes, and the internet."""
+"""Lists the entities that access rules refer to: members, devices, shared subnets, other meshes and the internet.
+
+A shared IPv4 subnet has a *site* label, and a mapped subnet (1:1 NAT) in case two sites use the same addresses.
+"""
 
 from __future__ import annotations
 
@@ -28,15 +31,14 @@ Network = IPv4Network | IPv6Network
 ID_LENGTH = 13
 """Characters of a node's id by which signed rules name it: 65 bits."""
 MAX_SHOWN = 4
-"""Names in a list for people."""
+"""Names in a list for users."""
 
 
 class Kind(Enum):
     MEMBER = "member"
     DEVICE = "phone"
-    """A static client."""
     NETWORK = "network"
-    """A network behind a member, or a part of one."""
+    """A subnet that a member shares, or a part of one."""
     OUTSIDE = "outside"
     """A network that rules name, but that no member shares: another mesh, for example."""
     INTERNET = "internet"
@@ -48,7 +50,7 @@ class Entity(Struct, frozen=True):
     """Never changes, whatever name the owner gives it. For a network it is its prefix."""
     name: str
     networks: tuple[Network, ...] = ()
-    """Its addresses."""
+    """Its addresses. For a shared subnet: the real prefix, then the mapped one."""
     via: frozenset[NodeKey] = frozenset()
     """The member itself, or the members through which others reach it."""
     alias: str = ""
@@ -57,15 +59,15 @@ class Entity(Struct, frozen=True):
     both_ways: bool = False
     """Whether a member shares this IPv4 network with `--both-ways`."""
     is_shadowed: bool = False
-    """Whether the plain addresses of this IPv4 network stand for another site, where they come through the mesh."""
+    """Whether the mesh routes the real addresses of this IPv4 subnet to another site."""
     is_part: bool = False
-    """Whether this is a part of a shared network, and only an entity because rules name it."""
+    """Whether this is a part of a shared subnet, and only an entity because rules name it."""
     is_translated: bool = False
-    """Whether other members see this phone with the IPv4 address of its peer."""
+    """Whether the peer of this device masquerades its IPv4 packets."""
     has_default_route: bool = False
-    """Whether the file of this phone sends its internet traffic into the mesh."""
+    """Whether the WireGuard config of this device sends its internet traffic into the mesh."""
     standby: NodeKey | None = None
-    """The other peer of a phone with a spare. It has the rules for the phone in place before the phone switches."""
+    """The inactive one of a device's two peers. It installs the device's rules before a failover."""
     mesh_networks: tuple[Network, ...] = ()
     """The networks of the mesh from which a member has its addresses."""
 
@@ -74,7 +76,7 @@ class Entity(Struct, frozen=True):
 
     @property
     def can_initiate(self) -> bool:
-        """Whether it can begin connections to others. Machines in shared IPv4 networks need `both_ways`."""
+        """Whether it can open connections. Hosts in shared IPv4 subnets need `both_ways`."""
         return self.both_ways or any(isinstance(network, IPv6Network) for network in self.networks)
 
 
@@ -82,7 +84,7 @@ INTERNET_ENTITY = Entity(Kind.INTERNET, "internet", "internet")
 
 
 def naming_of_hosts(entities: Iterable[Entity], absent: Iterable[str] = ()) -> NameResolver[Entity | None]:
-    """The members and phones by name and id. `absent` are ids of other nodes, for which the meaning is None."""
+    """Indexes the members and devices by name and id. `absent` are ids of other nodes, which resolve to None."""
     hosts: list[Candidate[Entity | None]] = [
         Candidate(each, each.id if each.kind is Kind.MEMBER else "", (each.name, each.alias))
         for each in entities
@@ -100,21 +102,20 @@ def known_entities(facts: MeshFacts) -> tuple[Entity, ...]:
 
 
 class KnownEntities:
-    """Follows the `known_entities` of one snapshot after another. It keeps those of unchanged members."""
+    """Maintains the `known_entities` incrementally, reusing the entities of unchanged members."""
 
     def __init__(self, mesh: str) -> None:
         self._facts = MeshFacts.without_documents(mesh)
         self.of_members: TrackedMap[NodeKey, Entity] = TrackedMap()
         self.others: tuple[Entity, ...] = ()
-        """The phones, the networks and the internet."""
+        """The devices, the subnets and the internet."""
 
     def update(self, facts: MeshFacts) -> None:
         before, self._facts = self._facts, facts
         members, annexes, network, numbers = facts.members, facts.annexes, facts.network, facts.numbers.kept
-        # A former address ends with time.
-        changed = members.changed_since(before.members).union(
-            changed_keys(before.numbers.kept, numbers), members.rekeyed
-        )
+        # The old address of a member that has rotated its key expires with time.
+        renumbered = changed_keys(before.numbers.kept, numbers)
+        changed = members.changed_since(before.members).union(renumbered, members.rekeyed)
         if (network, facts.settings.tag_documents) != (before.network, before.settings.tag_documents):
             changed.update(members.table)
         present = {key: members[key] for key in changed if key in members}
@@ -134,7 +135,7 @@ class KnownEntities:
         self.of_members = self.of_members.change(entities)
         advertisers = {key: annexes[key] for key in authors(annexes, is_for_routes) if key in members}
         self.others = (
-            *_phones(facts),
+            *_devices(facts),
             *_networks(facts, advertisers),
             replace(
                 INTERNET_ENTITY, via=frozenset(key for key, own in advertisers.items() if DEFAULT in advertised(own))
@@ -142,12 +143,13 @@ class KnownEntities:
         )
 
 
-def _phones(facts: MeshFacts) -> Iterable[Entity]:
-    mesh, members, numbered = facts.mesh, facts.members, facts.device_ipv4
-    taken = set(numbered.values())
+def _devices(facts: MeshFacts) -> Iterable[Entity]:
+    mesh, members, ipv4_by_device = facts.mesh, facts.members, facts.device_ipv4
+    taken = set(ipv4_by_device.values())
     for address, (peer, client) in facts.devices.items():
-        own, first = numbered.get(address), client.first_peer or peer
-        # Only the phone's peer sees a hashed address. Other members see the address of the peer instead.
+        own, first = ipv4_by_device.get(address), client.first_peer or peer
+        # Only the device's peer sees the IPv4 address derived from its key. Other members see the address of the peer
+        # instead.
         if client.details is None and (hashed := ipv4.static_client_address(mesh, client.wireguard)) not in taken:
             own = hashed
         yield Entity(
@@ -176,19 +178,19 @@ def _ipv4(mesh: IPv4Network, number: int) -> tuple[IPv4Network, ...]:
 
 
 def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
-    """The networks behind members. Members that share one network at the same site replace each other."""
+    """The shared subnets. Members that share the same subnet at the same site are redundant routers of one entity."""
     shared, first_site = facts.shares, facts.sites.first_sites
     both_ways = {share.location for found in shared.values() for share in found if share.both_ways}
-    through: dict[tuple[str, tuple[Network, ...]], set[NodeKey]] = {}
+    routers: dict[tuple[str, tuple[Network, ...]], set[NodeKey]] = {}
     for node, found in shared.items():
         for share in found:
             part = facts.ranges.get(share)
             networks: tuple[Network, ...] = (share.network, part) if part is not None else (share.network,)
-            through.setdefault((share.site, networks), set()).add(node)
+            routers.setdefault((share.site, networks), set()).add(node)
     for node, annexes in advertisers.items():
         for network in originated_networks(node, annexes):
-            through.setdefault(("", (network,)), set()).add(node)
-    for (site, networks), nodes in sorted(through.items(), key=str):
+            routers.setdefault(("", (network,)), set()).add(node)
+    for (site, networks), nodes in sorted(routers.items(), key=str):
         name = str(networks[0])
         entity = Entity(Kind.NETWORK, name, name, networks, frozenset(nodes), site=site)
         if isinstance(plain := networks[0], IPv4Network):
@@ -197,8 +199,8 @@ def _networks(facts: MeshFacts, advertisers: Annexes) -> Iterable[Entity]:
 
 
 def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]) -> tuple[Entity, ...]:
-    """Add entities for the networks that rules name: for parts of shared networks, and for networks outside the mesh.
-    `named` has the name by which to show each of the latter. Nothing is added twice."""
+    """Add entities for the networks that rules name: parts of shared subnets, and networks outside the mesh. `named`
+    has the display name of each of the latter. Nothing is added twice."""
     known = list(entities)
     shared = [entity for entity in known if entity.kind is Kind.NETWORK]
     taken = {network for entity in known if entity.kind is not Kind.NETWORK for network in entity.networks}
@@ -223,10 +225,12 @@ def with_named_networks(entities: Iterable[Entity], named: Mapping[Network, str]
 def _parts(
     network: Network, around: Sequence[tuple[Entity, Network]], reserved: NetworkIndex[Network]
 ) -> Iterator[Entity]:
-    """The parts of shared networks that a network names. `around` has each of these with its network that contains it.
+    """The parts of shared subnets that a network names. `around` has each subnet with its prefix that contains
+    `network`.
 
-    Addresses of the mesh and mapped addresses are no part of a wider network. Those of a narrower shared network are,
-    because routes fall back to the wider one while the router of the narrower one is down."""
+    Addresses of the mesh and mapped addresses are not part of a wider subnet. Those of a narrower shared subnet are,
+    because routes fall back to the wider one while the router of the narrower one is down.
+    """
     for entity, whole in around:
         narrower = [(other, each) for other, each in around if each.prefixlen > whole.prefixlen]
         if any(contains(each, network) for each in taken_by_mesh(whole, reserved)):
@@ -248,22 +252,20 @@ def reserved_networks(entities: Iterable[Entity]) -> NetworkIndex[Network]:
 
 
 def taken_by_mesh(shared: Network, reserved: NetworkIndex[Network]) -> list[Network]:
-    """The reserved networks that take addresses from a shared one. A mapped subnet has its place in the mesh's."""
-    return [
-        *reserved.inside(shared),
-        *(part for each in reserved.around(shared) for part in without_mapped_subnets(each)),
-    ]
+    """The reserved networks that overlap a shared subnet, without the mesh's space for mapped subnets."""
+    around = (part for each in reserved.around(shared) for part in without_mapped_subnets(each))
+    return [*reserved.inside(shared), *around]
 
 
 def without_mapped_subnets(network: Network) -> tuple[Network, ...]:
-    """A network of the mesh without the ranges of sites: a rule for all members does not let their machines in."""
+    """A mesh's network without its mapped subnets, whose hosts a rule for all members must not allow."""
     if isinstance(network, IPv4Network) and network.prefixlen == ipv4.MESH_LENGTH:
         return without_ranges(network)
     return (network,)
 
 
 def _part(entity: Entity, part: Network) -> tuple[Network, ...]:
-    """A part of a network, under all addresses that the network has."""
+    """A part of a subnet, under both its real and its mapped prefix."""
     around = next(each for each in entity.networks if contains(each, part))
     offset = int(part.network_address) - int(around.network_address)
     return tuple(type(each)((int(each.network_address) + offset, part.prefixlen)) for each in entity.networks)

@@ -1,5 +1,5 @@
-"""Advice for names and files that are not understood. People follow a hint without much thought, so none may allow
-more than its writer meant. `services` has the hints for ports."""
+"""Suggests corrections for invalid names and characters in an access rules file. Users follow a hint without much
+thought, so none may allow more than the author meant. `services.py` has the hints for ports."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _SIGN_OF_NEGATION = r"^[!^~-]|[\s,;][!^~]"
 _WORD_OF_NEGATION = r"(?<![\w-])(not|no|except|but|without)[\s:]"
 _ALL_MINUS = r"^(all|any|\*)\s*[!^~-]\W"
 NEGATION = re.compile(f"{_SIGN_OF_NEGATION}|{_WORD_OF_NEGATION}|{_ALL_MINUS}", re.IGNORECASE)
-"""The ways in which people leave something out."""
+"""The ways in which users try to write an exception."""
 _MAX_NAME_CHARACTERS = 200
 """A longer text gets no advice, because some of the patterns would take long."""
 _IPV4_RANGE = r"[0-9]+\.[0-9]+\.[0-9.]*[^a-z0-9./:].*"
@@ -34,7 +34,7 @@ _FOREIGN_NAMES = (
     (_DNS_NAME, r"did you mean \1?"),
     (_SEVERAL_WORDS, "a list is written [one, other]"),
 )
-"""Names as other programs write them, and the advice for each."""
+"""Names in the syntax of other tools, and the advice for each."""
 _MISLEADING = re.compile("[\u202a-\u202e\u2066-\u2069\x85\u2028\u2029]")
 """Characters that reorder the text around them, and line breaks that YAML sees and editors do not."""
 
@@ -50,7 +50,7 @@ def advice_for_name(name: str) -> str:
 
 
 def misleading_characters(text: str) -> Iterator[tuple[int, str]]:
-    """A mistake for each line that people read differently than the program does."""
+    """The line number and an error for each line that a user would read differently than the parser."""
     for number, line in enumerate(re.split(r"\r\n|[\r\n]", text), 1):
         if found := _MISLEADING.search(line):
             effect = (

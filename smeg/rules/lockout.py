@@ -1,4 +1,4 @@
-"""Says whether new rules would end an open TCP connection to this node, such as the ssh login that applies them."""
+"""Checks whether new access rules would block an open TCP connection to this node, such as the admin's ssh session."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ class Incoming(Struct, frozen=True):
 
     @staticmethod
     def between(client: str, server: str, port: int) -> Incoming:
-        """Takes the addresses as sockets report them. Raises `ValueError`."""
+        """Parse the addresses as sockets report them. Raises `ValueError`."""
         return Incoming(_host(client), _host(server), port)
 
 
 def would_block(
     connection: Incoming, own: NodeKey, before: SignedRules, after: SignedRules, entities: Sequence[Entity]
 ) -> bool:
-    """A connection that is open although the present rules refuse it does not pass the filter, so it stays."""
+    """An open connection that the current rules already refuse evidently bypasses the filter, so it is not at risk."""
     return not _refuses(before, connection, own, entities) and _refuses(after, connection, own, entities)
 
 
@@ -40,11 +40,12 @@ def _refuses(signed: SignedRules, connection: Incoming, own: NodeKey, entities: 
     destination = next(iter(evaluator.at(connection.server, is_source=False)), None)
     if source is None or destination is None:
         return False
-    one, other = source.entity, destination.entity
-    if own not in other.via or other.kind not in (Kind.MEMBER, Kind.NETWORK):
+    client, server = source.entity, destination.entity
+    if own not in server.via or server.kind not in (Kind.MEMBER, Kind.NETWORK):
         return False
     # This host's address in a shared subnet is also reached from the LAN and the internet, without the mesh.
-    if other.kind is Kind.NETWORK and (one.kind is Kind.OUTSIDE or (one.kind is Kind.NETWORK and own in one.via)):
+    is_local_client = client.kind is Kind.NETWORK and own in client.via
+    if server.kind is Kind.NETWORK and (client.kind is Kind.OUTSIDE or is_local_client):
         return False
     return not evaluator.verdict(source, destination, (Service("tcp", connection.port, connection.port),)).allowed
 

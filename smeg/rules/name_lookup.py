@@ -1,8 +1,7 @@
-"""Finds the ids that belong to the names in new rules. `smeg/model/membership/name_resolution.py` says what a name
-means.
+"""Resolves the names in new access rules to the ids of members, devices and meshes.
 
-No member can make a file invalid by the names that it takes: a group goes before a member of the same name, and a name
-that has become ambiguous stays with the node for which the present rules were signed.
+No member can invalidate a rules file by the names that it takes: a group takes precedence over a member of the same
+name, and a name that has become ambiguous stays with the node for which the current rules were signed.
 """
 
 from __future__ import annotations
@@ -16,13 +15,13 @@ from smeg.rules.entities import ID_LENGTH, Entity, Kind, as_network, naming_of_h
 from smeg.rules.parser import ALL, INTERNET, PREFIXES, Rules
 
 MAX_GUESSES = 20
-"""Names for which a similar one is searched. Each search compares a name with those of all members."""
+"""Unknown names that get a "did you mean". Each is compared with the names of all members."""
 Diagnostics = list[tuple[int, str]]
-"""Messages, each with its line."""
+"""Line numbers and messages."""
 
 
 class NameLookup:
-    """`present` has the ids in the present rules. `former` are ids of nodes that may no longer be members."""
+    """The result for one file. `present` has the ids in the current rules, `former` those of past members."""
 
     def __init__(
         self, rules: Rules, entities: Sequence[Entity], meshes: Mapping[str, str], present: Names, former: Iterable[str]
@@ -31,6 +30,7 @@ class NameLookup:
         self.mistakes: Diagnostics = []
         self.warnings: Diagnostics = []
         self.moved: list[str] = []
+        """The names that now resolve to another node than in the current rules."""
         self._rules = rules
         self._hosts = [entity for entity in entities if entity.kind in (Kind.MEMBER, Kind.DEVICE)]
         signed_by_id = (each for name, ids in present.items() for each in ids if each.startswith(name[:ID_LENGTH]))
@@ -56,16 +56,16 @@ class NameLookup:
             self.mistakes.append((line, message))
 
     def _look_up_host(self, name: str, line: int, before: Sequence[str]) -> None:
-        """Find the member or phone with this name or id."""
+        """Find the member or device with this name or id."""
         found = [entity for entity in self._naming.meanings(name) if entity is not None]
         if len(found) > 1:
-            could = " or ".join(map(_exact_name, found))
+            candidates = " or ".join(map(_exact_name, found))
             if len(signed := [entity for entity in found if entity.id in before]) == 1:
                 found = signed
-                message = f"{name}: could be {could}; it stays {_exact_name(signed[0])}, as in the current rules"
+                message = f"{name}: could be {candidates}; it stays {_exact_name(signed[0])}, as in the current rules"
                 self.warnings.append((line, message))
             else:
-                self.mistakes.append((line, f"{name}: could be {could}; expected one of these"))
+                self.mistakes.append((line, f"{name}: could be {candidates}; expected one of these"))
         elif not found:
             self.mistakes.append((line, self._unknown_name(name)))
         elif before and found[0].id not in before:
@@ -73,7 +73,7 @@ class NameLookup:
         self.ids[name] = tuple(entity.id for entity in found)
 
     def _unknown_name(self, name: str) -> str:
-        """`all` and `internet` are no guesses for a name that only looks like them: they would allow much more."""
+        """The error message. Similar names never suggest `all`, and rarely `internet`: these would allow much more."""
         near: list[str] = []
         if len(self.mistakes) < MAX_GUESSES:
             near += [f"tag:{name}" for host in self._hosts if name in host.tags]
@@ -81,8 +81,8 @@ class NameLookup:
             near += get_close_matches(name, set(self._naming.names()) - {name}, 1)
             near += [f"the group {each}" for each in get_close_matches(name, self._rules.groups, 1)]
             near += get_close_matches(name, [INTERNET], 1, cutoff=0.9)
-        meant = f"did you mean {near[0]}?" if near else "expected a member that has joined, or a tag for later ones"
-        return f"{name}: is no member, phone or group; {meant}"
+        hint = f"did you mean {near[0]}?" if near else "expected a member that has joined, or a tag for later ones"
+        return f"{name}: is no member, phone or group; {hint}"
 
 
 def _exact_name(host: Entity) -> str:

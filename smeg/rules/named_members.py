@@ -1,8 +1,7 @@
-"""Leaves out the members that make no difference to what one node enforces.
+"""Reduces the members to those that affect the access rules which one node enforces.
 
-Rules treat all members alike that they name neither by id, tag nor address. Such members are let in only by `all`,
-which stands for the networks of the mesh and not for single addresses. So one of them can stand for all, and the next
-one that joins changes nothing.
+Members that the rules name neither by id, tag nor address are equivalent: only `all` matches them, and it stands for
+the mesh's networks rather than single addresses. So one of them can represent the rest, and a new one changes nothing.
 """
 
 from __future__ import annotations
@@ -16,35 +15,35 @@ from smeg.rules.signed_rules import SignedRules
 
 
 class NamedMembers:
-    """Follows the members that one version of the rules names. `own` is the node that enforces them."""
+    """Tracks the members that one version of the rules names. `own` is the node that enforces the rules."""
 
     def __init__(self, signed: SignedRules, own: NodeKey) -> None:
         self.signed = signed
         self._own = own
-        self._is_named = _naming(signed)
+        self._is_named = _is_named_by(signed)
         self._members: Mapping[NodeKey, Entity] = {}
         self._named: set[NodeKey] = set()
-        self._unnamed: NodeKey | None = None
-        """The member that stands for all others."""
+        self._representative: NodeKey | None = None
+        """Stands for all members that the rules do not name."""
 
     def relevant(self, members: Mapping[NodeKey, Entity], others: Sequence[Entity]) -> tuple[Entity, ...]:
-        """The entities that give the same `targets` and `senders` as all `members` and `others` together."""
+        """Update the index. Returns entities that yield the same packet filter as all `members` and `others`."""
         changed, self._members = changed_keys(self._members, members), members
         self._named -= changed
         self._named.update(key for key in changed if key in members and self._is_named(members[key]))
         kept = self._named.union((self._own,), *(entity.via for entity in others))
         if any(entity.kind is Kind.DEVICE and entity.is_protected_by(self._own) for entity in others):
-            # `senders` lists each member that a phone may reach.
+            # `senders` lists each member that a device may reach.
             kept = set(members)
-        if self._unnamed in kept or self._unnamed not in members:
-            self._unnamed = next((key for key in members if key not in kept), None)
-        if self._unnamed is not None:
-            kept.add(self._unnamed)
+        if self._representative in kept or self._representative not in members:
+            self._representative = next((key for key in members if key not in kept), None)
+        if self._representative is not None:
+            kept.add(self._representative)
         return (*(members[key] for key in sorted(kept) if key in members), *others)
 
 
-def _naming(signed: SignedRules) -> Callable[[Entity], bool]:
-    """A function that says whether these rules name a member."""
+def _is_named_by(signed: SignedRules) -> Callable[[Entity], bool]:
+    """Returns a predicate: whether these rules name a member."""
     names = signed.rules.lines if signed.rules is not None else ()
     ids = {each for name in names for each in signed.names.get(name, (name,))}
     tags = {name.removeprefix("tag:") for name in names if name.startswith("tag:")}

@@ -1,4 +1,4 @@
-"""Finds values by their networks, without looking at all of them. Rules may name thousands of addresses."""
+"""Indexes values by IP prefix, for exact, supernet and subnet lookups. Access rules may name thousands of addresses."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ class NetworkIndex(Generic[_Value]):
         return self._values.get(_key(network), [])
 
     def around(self, network: IPv4Network | IPv6Network) -> list[_Value]:
-        """The values of this network and of those that contain it, the narrowest first."""
-        version, first, own = _key(network)
+        """The values of this network and of its supernets, the longest prefix first."""
+        version, first, length = _key(network)
         bits = network.max_prefixlen
-        keys = ((version, first >> (bits - each) << (bits - each), each) for each in self._lengths if each <= own)
+        keys = ((version, first >> (bits - each) << (bits - each), each) for each in self._lengths if each <= length)
         return [value for key in keys for value in self._values.get(key, ())]
 
     def inside(self, network: IPv4Network | IPv6Network) -> list[_Value]:
-        """The values of this network and of those in it."""
+        """The values of this network and of its subnets."""
         version, first, _ = key = _key(network)
         end = version, first + (1 << (network.max_prefixlen - network.prefixlen)), 0
         keys = self._keys[bisect_left(self._keys, key) : bisect_left(self._keys, end)]

@@ -1,6 +1,7 @@
-"""Finds the older members that allow more than the rules do, for `rules status`.
+"""Finds the members with an old version that allow more than the access rules do, for `rules status`.
 
-Before `FIXED_IN`, a member took a network for all addresses in it, also for those of members, devices and other sites.
+Before `FIXED_IN`, a network in a rule matched every address in it, including those that belong to members, devices and
+other sites. Sets of entities (members, devices, networks) are bitmaps, as in `access.py`.
 """
 
 from __future__ import annotations
@@ -22,34 +23,34 @@ _Grant = tuple[int, Services]
 
 
 def wrongly_allowed(access: Access, older: Set[NodeKey]) -> dict[NodeKey, Sequence[Entity]]:
-    """For each of the `older` members that has this fault: the entities that it takes for part of a wide network, where
-    that allows a connection which no rule does."""
+    """For each affected one of the `older` members: the entities that it wrongly matches as part of a wide network,
+    where that allows a connection which no rule does."""
     inside, inside_ipv4 = _entities_inside(access, (4, 6)), _entities_inside(access, (4,))
     found: defaultdict[NodeKey, int] = defaultdict(int)
     for at, entity in enumerate(access.entities):
         if not (nodes := entity.via & older):
             continue
-        wrong = _beyond([(each.sources, each.rule.services) for each in access.rules_to(at)], inside)
+        wrong = _overmatched([(each.sources, each.rule.services) for each in access.rules_to(at)], inside)
         wrong &= access.initiators & ~(1 << at)
         for node in nodes:
             found[node] |= wrong
     members = {min(each.via): at for at, each in enumerate(access.entities) if each.kind is Kind.MEMBER}
-    for at, phone in enumerate(access.entities):
-        if phone.is_translated and (peer := min(phone.via)) in older:
-            # Only the peer tells its own packets from those of such a device, so it judges their destinations.
+    for at, device in enumerate(access.entities):
+        if device.is_translated and (peer := min(device.via)) in older:
+            # The peer masquerades such a device, so only it can filter their packets by destination.
             for sender, other in ((at, members[peer]), (members[peer], at)):
                 own, others = _granted_to(access, sender), _granted_to(access, other)
-                found[peer] |= _beyond(own, inside_ipv4) & reduce(or_, (to for to, _ in others), 0) & ~(1 << at)
-    wrongly = {node: bitmap & ~(1 << members[node]) for node, bitmap in found.items() if bitmap}
-    return {node: [access.entities[at] for at in indexes(bitmap)] for node, bitmap in wrongly.items() if bitmap}
+                found[peer] |= _overmatched(own, inside_ipv4) & reduce(or_, (to for to, _ in others), 0) & ~(1 << at)
+    without_self = {node: bitmap & ~(1 << members[node]) for node, bitmap in found.items() if bitmap}
+    return {node: [access.entities[at] for at in indexes(bitmap)] for node, bitmap in without_self.items() if bitmap}
 
 
 def _granted_to(access: Access, source: int) -> list[_Grant]:
     return [(each.destinations, each.rule.services) for each in access.resolved if each.sources >> source & 1]
 
 
-def _beyond(grants: Sequence[_Grant], inside: Callable[[int], int]) -> int:
-    """The entities that get a service by lying inside a network, and by no grant of their own."""
+def _overmatched(grants: Sequence[_Grant], inside: Callable[[int], int]) -> int:
+    """The entities that get a service only by lying inside a network, and by no grant of their own."""
     found = 0
     for entities, services in grants:
         groups: dict[Services, int] = {services: left} if (left := inside(entities) & ~entities & ~found) else {}
@@ -64,7 +65,7 @@ def _beyond(grants: Sequence[_Grant], inside: Callable[[int], int]) -> int:
 
 
 def _entities_inside(access: Access, versions: Container[int]) -> Callable[[int], int]:
-    """Makes a function that gives the entities with addresses in the networks of a bitmap, which these do not own."""
+    """Returns a function that maps a bitmap of networks to the other entities that own addresses inside them."""
     entities, ownership = access.entities, access.ownership
     networks = access.where(lambda entity: entity.kind in (Kind.NETWORK, Kind.OUTSIDE))
     index = NetworkIndex(

@@ -1,8 +1,8 @@
-"""Decides which addresses stand for an entity where networks overlap, as 10.0.0.0/8 overlaps most meshes.
+"""Decides which entity of the access rules owns an address where networks overlap, as 10.0.0.0/8 overlaps most meshes.
 
-The networks of the mesh belong to its members and devices. Any other address belongs to the narrowest shared or mapped
-subnet that contains it, because WireGuard accepts it only from that subnet's router. The filter, `why` and the tests in
-a rules file all ask here.
+The mesh's networks belong to its members and devices. Any other address belongs to the shared or mapped (1:1 NAT)
+subnet with the longest matching prefix, because WireGuard accepts it only from that subnet's router. The packet filter,
+`smeg-cli why` and the tests in a rules file all use this module.
 """
 
 from __future__ import annotations
@@ -16,34 +16,35 @@ from smeg.rules.network_index import NetworkIndex
 
 
 class Ownership:
-    """The methods answer for the members `at`. They differ only where two sites have the same subnet."""
+    """`viewers` are the members whose view counts. It matters only where two sites have the same subnet."""
 
     def __init__(self, entities: Sequence[Entity]) -> None:
         self._entities = entities
 
-    def addresses(self, entity: Entity, at: Collection[NodeKey]) -> list[Network]:
+    def addresses(self, entity: Entity, viewers: Collection[NodeKey]) -> list[Network]:
         """The networks of an entity, without the addresses that belong to others."""
-        return [rest for each in entity.networks for rest in _without(each, list(self._foreign(entity, each, at)))]
+        return [rest for each in entity.networks for rest in _without(each, list(self._foreign(entity, each, viewers)))]
 
-    def owns(self, entity: Entity, network: Network, at: Collection[NodeKey]) -> bool:
-        """Whether a network is in one of the entity, and does not belong to another entity as a whole."""
+    def owns(self, entity: Entity, network: Network, viewers: Collection[NodeKey]) -> bool:
+        """Whether `network` is within a network of the entity, and not wholly owned by another entity."""
         own = (each for each in entity.networks if contains(each, network))
-        return any(not any(contains(other, network) for other in self._foreign(entity, each, at)) for each in own)
+        return any(not any(contains(other, network) for other in self._foreign(entity, each, viewers)) for each in own)
 
-    def _foreign(self, entity: Entity, network: Network, at: Collection[NodeKey]) -> Iterator[Network]:
-        """The networks of others that take addresses from one network of an entity."""
+    def _foreign(self, entity: Entity, network: Network, viewers: Collection[NodeKey]) -> Iterator[Network]:
+        """The networks of other entities that take addresses away from this network of `entity`."""
         if entity.kind not in (Kind.NETWORK, Kind.OUTSIDE):
             return
-        is_plain, is_here = network == entity.networks[0], not entity.via.isdisjoint(at)
-        if is_plain and entity.is_shadowed and not is_here:
+        is_unmapped, is_local = network == entity.networks[0], not entity.via.isdisjoint(viewers)
+        if is_unmapped and entity.is_shadowed and not is_local:
             yield network
-        around = self._shares.around(network)
-        # A part has only what the whole subnet has.
-        whole = next((each for each, share in around if (share.site, share.via) == (entity.site, entity.via)), network)
+        around = self._subnets.around(network)
+        # A part of a subnet owns only addresses that the whole subnet owns.
+        location = entity.site, entity.via
+        whole = next((each for each, subnet in around if (subnet.site, subnet.via) == location), network)
         yield from taken_by_mesh(whole, self._reserved)
-        for other, share in (*around, *self._shares.inside(network)):
-            wins_tie = other != share.networks[0] or (not is_here and not share.via.isdisjoint(at))
-            if other.prefixlen > whole.prefixlen or (other == whole and is_plain and wins_tie):
+        for other, subnet in (*around, *self._subnets.inside(network)):
+            wins_tie = other != subnet.networks[0] or (not is_local and not subnet.via.isdisjoint(viewers))
+            if other.prefixlen > whole.prefixlen or (other == whole and is_unmapped and wins_tie):
                 yield other
 
     @cached_property
@@ -51,9 +52,9 @@ class Ownership:
         return reserved_networks(self._entities)
 
     @cached_property
-    def _shares(self) -> NetworkIndex[tuple[Network, Entity]]:
-        shares = (each for each in self._entities if each.kind is Kind.NETWORK and not each.is_part)
-        return NetworkIndex((network, (network, each)) for each in shares for network in each.networks)
+    def _subnets(self) -> NetworkIndex[tuple[Network, Entity]]:
+        subnets = (each for each in self._entities if each.kind is Kind.NETWORK and not each.is_part)
+        return NetworkIndex((network, (network, each)) for each in subnets for network in each.networks)
 
 
 def _without(network: Network, holes: Iterable[Network]) -> Iterator[Network]:

@@ -1,4 +1,4 @@
-"""Reads the file with the rules of a mesh, and collects every mistake with its line.
+"""Parses the YAML file with a mesh's access rules, and collects every error with its line number.
 
     groups:
       servers: tag:server
@@ -7,10 +7,10 @@
     tests:
       - {from: ada, to: web-1, port: 22, reach: no}
 
-Whether the members that it names exist is checked in `signed_rules`.
+`signed_rules.py` checks whether the named members exist.
 
-Members read the signed text with this code, too. So a text that any release has signed must go on meaning the same,
-and whatever is refused since then is an objection, which only keeps a text from being signed.
+Members parse the signed text with this code, too, so a text that any release has signed must keep its meaning. Checks
+that were added later go into `signing_errors`, which only prevent signing.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ MAX_TEXT = 256 * 1024
 MAX_RULES = 2000
 MAX_GROUPS = 1000
 MAX_DEPTH = 16
-"""Groups inside each other."""
+"""The nesting depth of groups."""
 ALL = "all"
 INTERNET = "internet"
 PREFIXES = "tag:", "site:", "mesh:"
-"""Names with these prefixes are no members, phones or groups."""
+"""Names with these prefixes are not members, devices or groups."""
 VERSION = re.compile(r"# version: ([0-9]{1,15})[ \t]*")
 """The comment with the version that a text belongs to."""
 _SYNTAX = 'YAML; text that contains [ ] { } * & # or ends in : needs "quotes"'
@@ -67,7 +67,7 @@ class Test(Struct, frozen=True):
     source: str
     destination: str
     services: Services
-    """It is enough if one of them is reached. All protocols if the test names no port."""
+    """Reaching one of them is enough. All protocols if the test names no port."""
     reach: bool
 
 
@@ -84,7 +84,7 @@ class Rules(Struct, frozen=True):
 
 
 class RulesParser(YamlReader):
-    """Reads one text. `rules` has everything that could be read."""
+    """Parses one text. `rules` has everything that was valid."""
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
@@ -125,9 +125,8 @@ class RulesParser(YamlReader):
                 self.add_mistake(line, f"groups.{group}", "has a meaning of its own", "another name")
             if group in self._group_lines:
                 twice = f"is set twice; the first is on line {self._group_lines[group]}"
-                self.signing_errors.append(
-                    (line, f"groups.{group}: {twice}; expected names that differ in more than case")
-                )
+                message = f"groups.{group}: {twice}; expected names that differ in more than case"
+                self.signing_errors.append((line, message))
             self._group_lines[group] = line
             yield group, self._names(node, f"groups.{group}")
         if len(found) > MAX_GROUPS:
@@ -139,9 +138,8 @@ class RulesParser(YamlReader):
         entries = self._mapping(node, "allow", _RULE_KEYS)
         line = line_of(node)
         if not entries:
-            self.add_mistake(
-                line, "allow", "has a rule without a field", "from, to or ports; `from: all` allows everything"
-            )
+            expected = "from, to or ports; `from: all` allows everything"
+            self.add_mistake(line, "allow", "has a rule without a field", expected)
         sources = self._names(entries["from"][1], "from") if "from" in entries else (ALL,)
         destinations = self._names(entries["to"][1], "to") if "to" in entries else (ALL, INTERNET)
         if any(name.startswith("mesh:") for name in destinations):
@@ -161,10 +159,9 @@ class RulesParser(YamlReader):
         line = line_of(node)
         missing = [name for name in ("from", "to", "reach") if name not in entries]
         if missing and entries:
-            self.add_mistake(
-                line, "tests", f"has a test without {missing[0]}", "{from: ada, to: web-1, port: 22, reach: yes}"
-            )
-        ends = [
+            example = "{from: ada, to: web-1, port: 22, reach: yes}"
+            self.add_mistake(line, "tests", f"has a test without {missing[0]}", example)
+        sides = [
             name
             for key in ("from", "to")
             if key in entries
@@ -172,18 +169,18 @@ class RulesParser(YamlReader):
         ]
         ports = list(self._optional_value(entries, "port", _PORTS, read_service))
         reach = list(self._optional_value(entries, "reach", "yes or no", read_boolean))
-        if len(ends) == 2 and reach:
+        if len(sides) == 2 and reach:
             services = ports[0] if ports else EVERYTHING
             assert isinstance(services, tuple)
-            yield Test(line, str(ends[0]), str(ends[1]), services, reach[0] is True)
+            yield Test(line, str(sides[0]), str(sides[1]), services, reach[0] is True)
 
     def _check_nesting(self, groups: dict[str, tuple[str, ...]]) -> None:
-        """Report groups that contain themselves, and leave these out. Object to those that are nested too deeply."""
+        """Report and empty the groups that contain themselves. Nesting that is too deep is a signing error."""
         depths: dict[str, int] = {}
         """0 while a group is being visited."""
-        waiting = [(name, False) for name in reversed(groups)]
-        while waiting:
-            name, is_ready = waiting.pop()
+        stack = [(name, False) for name in reversed(groups)]
+        while stack:
+            name, is_ready = stack.pop()
             line = self._group_lines[name]
             if is_ready:
                 depths[name] = 1 + max((depths.get(each, 0) for each in groups[name]), default=0)
@@ -192,7 +189,7 @@ class RulesParser(YamlReader):
                     self.signing_errors.append((line, f"groups.{name}: {too_deep}; expected fewer levels"))
             elif name not in depths:
                 depths[name] = 0
-                waiting += [(name, True), *((each, False) for each in groups[name] if each in groups)]
+                stack += [(name, True), *((each, False) for each in groups[name] if each in groups)]
             elif not depths[name] and groups[name]:
                 self.add_mistake(line, f"groups.{name}", "contains itself", "groups that end in members")
                 groups[name] = ()
@@ -200,7 +197,7 @@ class RulesParser(YamlReader):
     # Values.
 
     def _value(self, node: Node, path: str, expected: str, check: Callable[[str | None], object]) -> Iterator[object]:
-        """YAML reads `!db` as a type. People mean "not db", and quotes would not help."""
+        """YAML reads `!db` as a type. Users mean "not db", and quotes would not help."""
         if node.tag.startswith("!"):
             self.add_mistake(line_of(node), path, f"is {short_repr(node.tag)} ({NO_EXCEPTIONS})", expected)
             return iter(())
@@ -257,7 +254,7 @@ class RulesParser(YamlReader):
             yield from self._value(entries[name][1], name, expected, lambda text: check(text or ""))
 
     def _name_reader(self, line: int) -> Callable[[str | None], str]:
-        """Makes a function that reads a name, and notes its first line."""
+        """Returns a function that parses a name, and records the first line that uses it."""
 
         def check(text: str | None) -> str:
             name = canonical_name(text or "")
@@ -268,7 +265,7 @@ class RulesParser(YamlReader):
 
 
 def _last_line(node: Node) -> int:
-    """A list or mapping without brackets ends only where the next entry begins, so its last value counts."""
+    """YAML ends a block collection only where the next entry begins, so use the end of its last value."""
     while isinstance(node, MappingNode | SequenceNode) and not node.flow_style:
         node = node.value[-1][1] if isinstance(node, MappingNode) else node.value[-1]
     return node.end_mark.line + (node.end_mark.column > 0)
@@ -276,7 +273,7 @@ def _last_line(node: Node) -> int:
 
 @lru_cache(maxsize=4096)
 def canonical_name(text: str) -> str:
-    """The one form of a name that signed rules use. Raises `ValueError`."""
+    """The normal form of a name, which signed rules use. Raises `ValueError`."""
     name = text.strip()
     if not name:
         raise ValueError("is empty")
@@ -302,7 +299,7 @@ def _valid_name(name: str) -> str:
     for prefix in PREFIXES:
         if name.lower().startswith(prefix):
             return prefix + label(name[len(prefix) :])
-    # The name of a phone may be followed by the name of its peer.
+    # The name of a device may be followed by the name of its peer.
     return ".".join(map(label, name.split(".", 1)))
 
 

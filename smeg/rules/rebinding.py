@@ -1,4 +1,4 @@
-"""Names in rules are bound to keys when an admin signs them. So a rebuilt machine needs the rules signed again."""
+"""Finds the names in signed access rules that are bound to a key which is gone, as after a machine was rebuilt."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from smeg.rules.signed_rules import SignedRules
 
 
 def stale_names(signed: SignedRules, entities: Iterable[Entity]) -> list[str]:
-    """The names of members and devices that were signed for none of these entities."""
+    """The names of members and devices that are bound to none of these entities."""
     known = {entity.id for entity in entities}
-    of_hosts = (name for name in signed.names if not name.startswith("mesh:") and as_network(name) is None)
-    return sorted(name for name in of_hosts if known.isdisjoint(signed.names[name]))
+    host_names = (name for name in signed.names if not name.startswith("mesh:") and as_network(name) is None)
+    return sorted(name for name in host_names if known.isdisjoint(signed.names[name]))
 
 
 def command_to_rebind(mesh: str) -> str:
-    """The command that binds the names in the present rules to the machines that have these names now."""
+    """The command that binds the names in the current rules to the machines that have these names now."""
     return f"smeg-cli rules show {mesh} | smeg-cli rules apply {mesh} - --yes"

@@ -1,4 +1,4 @@
-"""Runs the tests in a rules file."""
+"""Runs the `tests:` of an access rules file, which assert that certain connections are allowed or blocked."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class Finding(Struct, frozen=True):
     line: int
     message: str
     fails: bool = True
-    """Otherwise it is a warning."""
+    """False for a warning."""
 
 
 def run_tests(access: Access, rules: Rules) -> Iterator[Finding]:
@@ -32,24 +32,23 @@ def run_tests(access: Access, rules: Rules) -> Iterator[Finding]:
 
 
 def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Finding]:
-    what = "anything" if test.services == EVERYTHING else listed(test.services)
-    wanted = f"expected `reach: {'yes' if test.reach else 'no'}`, but"
+    services_text = "anything" if test.services == EVERYTHING else listed(test.services)
+    expectation = f"expected `reach: {'yes' if test.reach else 'no'}`, but"
     sources = [each for each in evaluator.ends(test.source, is_source=True) if each.entity.can_initiate]
     destinations = evaluator.ends(test.destination, is_source=False)
     if test.reach and not (sources and destinations):
-        yield Finding(test.line, f"tests: {wanted} {test.destination if sources else test.source} is nobody")
+        yield Finding(test.line, f"tests: {expectation} {test.destination if sources else test.source} is nobody")
         return
     is_one_pair = len(sources) == 1 and all(each.entity.via & sources[0].entity.via for each in destinations)
-    names_a_set = any(
-        name in (ALL, *rules.groups) or name.startswith(PREFIXES) for name in (test.source, test.destination)
-    )
+    names = test.source, test.destination
+    names_a_set = any(name in (ALL, *rules.groups) or name.startswith(PREFIXES) for name in names)
     warned = False
     for source, destination, verdict in evaluator.pairs(sources, destinations, test.services, allowed=not test.reach):
-        one, other = source.entity, destination.entity
-        if names_a_set and is_same_place(one, other):
+        source_entity, target = source.entity, destination.entity
+        if names_a_set and is_same_place(source_entity, target):
             continue
-        shown = destination.address if other.kind is Kind.INTERNET and destination.address else other.name
-        pair = f"tests: {one.name} to {shown}, {what}"
+        shown = destination.address if target.kind is Kind.INTERNET and destination.address else target.name
+        pair = f"tests: {source_entity.name} to {shown}, {services_text}"
         if verdict.allowed and verdict.rule is None and not is_one_pair:
             # No rule could fix this, and the test still says something about the other pairs.
             if not warned:
@@ -57,5 +56,5 @@ def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Findin
             warned = True
             continue
         by_rules = "no rule allows it" if verdict.rule is None else f"the rule on line {verdict.rule.line} allows it"
-        yield Finding(test.line, f"{pair}: {wanted} {verdict.reason or by_rules}")
+        yield Finding(test.line, f"{pair}: {expectation} {verdict.reason or by_rules}")
         return

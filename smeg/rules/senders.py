@@ -1,8 +1,8 @@
-"""The IPv4 destinations that the phones of this node may reach, and those that the node itself may.
+"""Computes the egress filter of a peer with devices: the IPv4 destinations that each device, and the peer, may reach.
 
-Other members do not know the IPv4 address of a phone from `export --static`. Its peer translates it, so they let in the
-peer's address wherever the peer or one of these phones is allowed. Towards release 3, the peer translates every phone.
-Only the peer can tell these packets apart. So it judges them before it translates them, and its own ones, too.
+A peer masquerades the IPv4 packets of devices from `export --static`, and of all devices towards members of release 3.
+So other members accept the peer's address wherever the peer or one of these devices is allowed. Only the peer can tell
+these packets apart, so it filters them, and its own, before the NAT.
 """
 
 from __future__ import annotations
@@ -22,25 +22,26 @@ class Senders(Struct, frozen=True):
     """In these targets the roles are swapped: `networks` has the sender, and the other fields have destinations."""
 
     phones: tuple[Target, ...] = ()
+    """One target for each device of this node."""
     own: Target | None = None
-    """None if this node serves no phone."""
+    """None if this node serves no device."""
     judged: Sources = frozenset()
-    """The destinations that could take this node for one of its phones."""
+    """The destinations to filter: those that could mistake this node for one of its devices."""
 
 
 def senders(access: Access, own: NodeKey, mesh_networks: Collection[Network]) -> Senders:
-    here = [(index, entity) for index, entity in enumerate(access.entities) if entity.is_protected_by(own)]
-    phones = tuple(_sender(access, own, index, 0) for index, entity in here if entity.kind is Kind.DEVICE)
-    member = next((index for index, entity in here if entity.kind is Kind.MEMBER), None)
-    if not phones or member is None:
+    local = [(index, entity) for index, entity in enumerate(access.entities) if entity.is_protected_by(own)]
+    devices = tuple(_sender(access, own, index, everything=0) for index, entity in local if entity.kind is Kind.DEVICE)
+    member = next((index for index, entity in local if entity.kind is Kind.MEMBER), None)
+    if not devices or member is None:
         return Senders()
     shared = (network for entity in access.entities if entity.kind is Kind.NETWORK for network in entity.networks)
-    always = sum(1 << index for index, _ in here)
-    return Senders(phones, _sender(access, own, member, always), _ipv4((*mesh_networks, *shared)))
+    always_allowed = sum(1 << index for index, _ in local)
+    return Senders(devices, _sender(access, own, member, always_allowed), _ipv4((*mesh_networks, *shared)))
 
 
 def _sender(access: Access, own: NodeKey, index: int, everything: int) -> Target:
-    """`everything` is the bitmap of the entities that it reaches whatever the rules say."""
+    """`everything` is the bitmap of the entities that the sender reaches regardless of the rules."""
 
     def addresses(bitmap: int) -> Sources:
         entities = (access.entities[each] for each in indexes(bitmap))
@@ -56,7 +57,7 @@ def _sender(access: Access, own: NodeKey, index: int, everything: int) -> Target
                 destinations[service] |= each.destinations
     services = {service: addresses(bitmap & ~everything) for service, bitmap in sorted(destinations.items())}
     allowed = {service: found for service, found in services.items() if found}
-    return Target(tuple(_ipv4(access.entities[index].networks)), False, addresses(everything), allowed)
+    return Target(tuple(_ipv4(access.entities[index].networks)), everything=addresses(everything), services=allowed)
 
 
 def _ipv4(networks: Iterable[Network]) -> Sources:

@@ -1,4 +1,4 @@
-"""Protocols and ports, as rules name them: `https`, `5432`, `8000-8100`, `53/udp` or `icmp`."""
+"""Parses, formats and combines the protocols and ports of access rules: `https`, `8000-8100`, `53/udp` or `icmp`."""
 
 from __future__ import annotations
 
@@ -80,14 +80,14 @@ def _suggestion(word: str) -> str:
     # iptables writes a range with a colon, but `80:8080` is two ports to Docker.
     if (found := re.fullmatch(r"([0-9]{4,5}):([0-9]{4,5})", word)) and 0 < int(found[2]) - int(found[1]) <= 1000:
         return f" (did you mean {found[1]}-{found[2]}?)"
-    if meant := _meant_services([each for each in _SEPARATOR.split(_RANGE_SIGN.sub("-", word)) if each]):
-        return f" (did you mean {meant[0] if len(meant) == 1 else '[' + ', '.join(meant) + ']'}?)"
+    if guesses := _guess_services([each for each in _SEPARATOR.split(_RANGE_SIGN.sub("-", word)) if each]):
+        return f" (did you mean {guesses[0] if len(guesses) == 1 else '[' + ', '.join(guesses) + ']'}?)"
     near = get_close_matches(word[:40], (*_PORTS, "icmp"), 1, cutoff=0.75) if word.isalpha() else []
     return f" (did you mean {near[0]}?)" if near else ""
 
 
-def _meant_services(words: list[str]) -> list[str]:
-    """The services for words such as `tcp 22 80`. A protocol beside ports is about these. Empty if it is not clear."""
+def _guess_services(words: list[str]) -> list[str]:
+    """Guess the services for words such as `tcp 22 80`, where a protocol applies to the ports. Empty if ambiguous."""
     protocols = [each for each in words if each in _PROTOCOLS]
     ports = [each for each in words if each not in _PROTOCOLS]
     if not ports:
@@ -111,7 +111,7 @@ def overlap(one: Service, other: Service) -> bool:
 
 
 def union(services: Iterable[Service]) -> Services:
-    """The same services, without overlaps."""
+    """The same services, sorted and merged so that none overlap."""
     found: list[Service] = []
     for service in sorted(services):
         before = found[-1] if found else None
@@ -123,7 +123,6 @@ def union(services: Iterable[Service]) -> Services:
 
 
 def intersection(services: Services, others: Services) -> Services:
-    """The services that are also among the others."""
     return tuple(
         Service(one.protocol, max(one.first, other.first), min(one.last, other.last))
         for one in services
@@ -134,10 +133,10 @@ def intersection(services: Services, others: Services) -> Services:
 
 def without(services: Services, others: Services) -> Services:
     """The services that are not among the others."""
-    left = list(services)
+    remaining = list(services)
     for other in others:
-        left = [piece for service in left for piece in _subtract(service, other)]
-    return tuple(left)
+        remaining = [piece for service in remaining for piece in _subtract(service, other)]
+    return tuple(remaining)
 
 
 def _subtract(service: Service, other: Service) -> Iterable[Service]:

@@ -1,10 +1,9 @@
-"""The rules of a mesh as admins sign them: the text that somebody wrote, and the ids of the nodes that it names.
+"""Validates and encodes a mesh's access rules as admins sign them: the YAML text, and the ids of the nodes it names.
 
-`check` makes them from a text, once, on the node where they are signed. Later, a member that takes the name of another
-one gains nothing. `pack` makes the value of the signed setting, and `rules_of` reads it on every member.
+`check` binds names to ids once, on the signing node, so a member gains nothing by taking another's name later. `pack`
+encodes the value of the signed setting, and `rules_of` decodes it on every member.
 
-A node that runs an older version ignores each rule that it does not understand. That never allows more, because rules
-only allow.
+An older version ignores each rule that it does not understand. That fails closed, because rules only allow.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ from smeg.untrusted_json import parse_json
 
 _MAX_UNPACKED_BYTES = 8 * MAX_TEXT
 _RESERVE = 256
-"""Characters of a text, and bytes of a value, that stay free for the version and the end of a trial."""
+"""Characters of a text, and bytes of a value, that stay free for the version comment and for `until`."""
 
 
 class SignedRules(Struct, frozen=True, dict=True):
@@ -44,15 +43,15 @@ class SignedRules(Struct, frozen=True, dict=True):
     """None if the mesh has no rules."""
     names: Names = field(default_factory=dict)
     until: int = 0
-    """When the previous version comes back unless an admin confirms this one, in seconds since 1970; 0 for never."""
+    """When the rules are rolled back unless an admin confirms them, in Unix seconds; 0 for never."""
 
     @cached_property
     def rules(self) -> Rules | None:
         return read(self.text).rules if self.text is not None else None
 
     def numbered(self, version: int) -> SignedRules:
-        """The same rules, with the version in a comment. `rules apply` reads it to notice a text that would overwrite
-        another admin's changes. A comment that is there keeps its place, so that all lines keep their numbers."""
+        """The same rules, with the version in a comment, by which `rules apply` detects a lost update. An existing
+        comment keeps its place, so that all lines keep their numbers."""
         if self.text is None:
             return self
         comment, lines = f"# version: {version}", LINE_BREAK.split(self.text)
@@ -123,15 +122,14 @@ class CheckedRules(Struct, frozen=True):
     """The rules with the ids that belong to their names."""
     mistakes: Diagnostics
     warnings: Diagnostics = field(default_factory=list)
-    """Names that stand for nobody now."""
     moved: tuple[str, ...] = ()
-    """Names that stand for other nodes than in the present rules."""
+    """Names that now resolve to other nodes than in the current rules."""
 
 
 def check_proposal(
     text: str, entities: Sequence[Entity], meshes: Mapping[str, str], present: SignedRules, former: Iterable[str] = ()
 ) -> CheckedRules:
-    """`check` a text that a user has sent, and whether it can be signed. Raises `LocalError`."""
+    """Run `check` on a user's text, and enforce the size limits. Raises `LocalError`."""
     if len(text) > (longest := MAX_TEXT - _RESERVE):
         raise LocalError("rules-too-long", f"the rules have {len(text)} characters", f"at most {longest} are read")
     checked = check(text, entities, meshes, present, former)
@@ -151,39 +149,39 @@ def check(
     nodes that may no longer be among the entities."""
     if misleading := list(misleading_characters(text)):
         return CheckedRules(SignedRules(text), misleading)
-    reading = read(text)
-    if reading.mistakes and detect_foreign_file(text):
-        return CheckedRules(SignedRules(text), reading.mistakes)
-    names = NameLookup(reading.rules, entities, meshes, present.names, former)
+    parsed = read(text)
+    if parsed.mistakes and detect_foreign_file(text):
+        return CheckedRules(SignedRules(text), parsed.mistakes)
+    names = NameLookup(parsed.rules, entities, meshes, present.names, former)
     signed = SignedRules(text, names.ids)
-    if mistakes := sorted({*reading.mistakes, *reading.signing_errors, *names.mistakes}):
+    if mistakes := sorted({*parsed.mistakes, *parsed.signing_errors, *names.mistakes}):
         return CheckedRules(signed, mistakes)
     signed = with_parts_of_mapped_subnets(signed, entities)
     access = signed.access(entities)
-    # Only a text without other mistakes can be tested.
-    findings = list(run_tests(access, reading.rules))
+    # Only a text without other errors can be tested.
+    findings = list(run_tests(access, parsed.rules))
     failed = [(each.line, each.message) for each in findings if each.fails]
-    failed += _networks_with_members(access, reading.rules)
-    warnings = [*reading.warnings, *names.warnings, *_warnings(access, reading.rules)]
+    failed += _networks_with_members(access, parsed.rules)
+    warnings = [*parsed.warnings, *names.warnings, *_warnings(access, parsed.rules)]
     warnings += [(each.line, each.message) for each in findings if not each.fails]
     return CheckedRules(signed, sorted(failed), sorted(warnings), tuple(names.moved))
 
 
 def with_parts_of_mapped_subnets(signed: SignedRules, entities: Sequence[Entity]) -> SignedRules:
-    """A network that is named by the range of its site also stands for its parts that other lines name. Members only
-    see that for plain addresses, so these parts are signed like the ids of a name."""
+    """A mapped subnet (1:1 NAT) in the rules also covers its parts that other lines name. Members infer that only for
+    unmapped addresses, so these parts are signed like the ids of a name."""
     names = signed.rules.lines if signed.rules is not None else ()
     named = {name: network for name in names if (network := as_network(name)) is not None}
     with_parts = with_named_networks(entities, {network: name for name, network in named.items()})
-    ranges = NetworkIndex((each, each) for one in with_parts if one.kind is Kind.NETWORK for each in one.networks[1:])
-    found = {name: tuple(map(str, ranges.inside(network))) for name, network in named.items() if ranges.at(network)}
+    mapped = NetworkIndex((each, each) for one in with_parts if one.kind is Kind.NETWORK for each in one.networks[1:])
+    found = {name: tuple(map(str, mapped.inside(network))) for name, network in named.items() if mapped.at(network)}
     wider = {name: parts for name, parts in found.items() if len(parts) > 1}
     return replace(signed, names={**signed.names, **wider}) if wider else signed
 
 
 def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
-    """Sources that are networks with the addresses of members. Such a rule does not let these members in, which its
-    writer may expect. Members before version 1.6.0 would let them in."""
+    """Errors for source networks that contain members' addresses. Such a rule does not allow these members, although
+    its author may expect that, and although versions before 1.6.0 would allow them."""
     members = NetworkIndex((entity.networks[0], entity) for entity in access.entities if entity.kind is Kind.MEMBER)
     around_members = access.where(
         lambda entity: entity.kind is Kind.OUTSIDE and entity.can_initiate and bool(members.inside(entity.networks[0]))
@@ -196,7 +194,7 @@ def _networks_with_members(access: Access, rules: Rules) -> Diagnostics:
 
 
 def _warnings(access: Access, rules: Rules) -> Diagnostics:
-    """The names that stand for nobody now, which may be spelt wrong."""
+    """Warnings for names that match nothing now, and may be misspelt."""
     known = {f"tag:{tag}" for entity in access.entities for tag in entity.tags}
     known |= {f"site:{entity.site}" for entity in access.entities if entity.site}
     in_mesh = access.where(lambda entity: entity.kind is not Kind.OUTSIDE)
@@ -215,20 +213,18 @@ def _warnings(access: Access, rules: Rules) -> Diagnostics:
             if not has_public(network):
                 found.append((line, f"{name}: no member shares this subnet now"))
             elif name in in_rules:
-                found.append(
-                    (line, f"{name}: no member shares this subnet now; a rule cannot open a part of the internet")
-                )
+                message = f"{name}: no member shares this subnet now; a rule cannot open a part of the internet"
+                found.append((line, message))
     return found + _tags_in_other_spellings(access, rules)
 
 
 def _tags_in_other_spellings(access: Access, rules: Rules) -> Diagnostics:
-    """Release 3 signed tags beyond ASCII as they were typed. Such a tag counts once an admin gives it again."""
+    """Release 3 signed non-ASCII tags without normalising them. Such a tag matches only after it is granted again."""
     found: Diagnostics = []
     for entity in access.entities:
         for tag in {label_or_text(each) for each in entity.tags} - entity.tags:
             if (name := f"tag:{tag}") in rules.lines:
-                mend = f"run `smeg-cli grant {entity.name} --tag {readable(tag)}`"
-                found.append(
-                    (rules.lines[name], f"{name}: {entity.name} has it in a spelling that no rule matches; {mend}")
-                )
+                fix = f"run `smeg-cli grant {entity.name} --tag {readable(tag)}`"
+                message = f"{name}: {entity.name} has it in a spelling that no rule matches; {fix}"
+                found.append((rules.lines[name], message))
     return found

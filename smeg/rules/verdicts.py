@@ -1,12 +1,12 @@
-"""Says whether one connection gets through. `why` and the tests in a rules file both ask here.
+"""Evaluates whether the access rules allow one connection, for `smeg-cli why` and the tests in a rules file.
 
-The kernel knows addresses, and no names. `Evaluator` adds to `Access` what follows from that:
+The packet filter sees addresses, not names. `Evaluator` adds the consequences to the name-based `Access`:
 
-- An address belongs to one member, device or shared network (`ownership.py`). Other public addresses are the internet.
-- A source has the rights of its owner, and of every named part of the owner that contains its address.
-- A host always reaches itself, its phones and the networks that it shares. A phone always reaches its peer's DNS.
+- An address belongs to one member, device or shared subnet (`ownership.py`). Other public addresses are the internet.
+- A source has the access of its owner, and of every named part of the owner that contains its address.
+- A host always reaches itself, its devices and the subnets that it shares. A device always reaches its peer's DNS.
 
-A tag, a site or a private network that nobody has yet gets a stand-in: an entity that has nothing else.
+A tag, a site or a private network that nobody has yet is evaluated as a *placeholder* entity with only that attribute.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class Side(Struct, frozen=True):
 
     entity: Entity
     index: int | None
-    """Among the entities. None for a source outside the mesh."""
+    """Into the entities. None for a source outside the mesh."""
     address: Network | None = None
     """The address that was asked about. None stands for any address of the entity."""
 
@@ -44,30 +44,30 @@ class Verdict(Struct, frozen=True):
     rule: Rule | None = None
     """The first rule that allows the connection."""
     reason: str = ""
-    """Empty if the rules for the source decide."""
+    """Why the verdict does not depend on the rules. Empty if it does."""
     note: str = ""
 
 
 class Evaluator:
-    """`asked` are the names that questions will use, in their canonical form."""
+    """`asked` are the canonical names that will be evaluated."""
 
     def __init__(self, access: Access, asked: Iterable[str]) -> None:
-        self._known = access
-        stand_ins = [each for name in dict.fromkeys(access.leaves(asked)) for each in self._stand_in(name)]
-        self._access = access.with_entities(stand_ins) if stand_ins else access
+        self._real_access = access
+        placeholders = [each for name in dict.fromkeys(access.leaves(asked)) for each in self._placeholder(name)]
+        self._access = access.with_entities(placeholders) if placeholders else access
         self._entities = self._access.entities
-        self._real = (1 << len(access.entities)) - 1
+        self._real_mask = (1 << len(access.entities)) - 1
 
-    def _stand_in(self, name: str) -> Iterator[Entity]:
+    def _placeholder(self, name: str) -> Iterator[Entity]:
         kind, _, value = name.partition(":")
-        if kind == "tag" and not self._known.bitmap(name):
+        if kind == "tag" and not self._real_access.bitmap(name):
             yield Entity(Kind.MEMBER, name, f"a member with {name}", tags=frozenset([value]), both_ways=True)
-        elif kind == "site" and not self._known.bitmap(name):
+        elif kind == "site" and not self._real_access.bitmap(name):
             yield Entity(Kind.NETWORK, name, f"a network at {name}", site=value, both_ways=True)
-        elif (network := as_network(name)) is not None and not has_public(network) and not self._in(network):
+        elif (network := as_network(name)) is not None and not has_public(network) and not self._sides_in(network):
             yield Entity(Kind.NETWORK, name, name, (network,), both_ways=True)
 
-    # From names to ends.
+    # From names to sides.
 
     def ends(self, name: str, is_source: bool) -> list[Side]:
         """The sources or the destinations that a name stands for."""
@@ -79,18 +79,18 @@ class Evaluator:
                 meshes = (each for each in self._access.networks_of(leaf) if is_source)
                 found += (Side(Entity(Kind.OUTSIDE, str(each), leaf, (each,)), None) for each in meshes)
             else:
-                found += map(self.end, indexes(self._access.bitmap(leaf) & (self._real if leaf == ALL else -1)))
+                found += map(self.end, indexes(self._access.bitmap(leaf) & (self._real_mask if leaf == ALL else -1)))
         return list(dict.fromkeys(found))
 
     def end(self, index: int) -> Side:
         return Side(self._entities[index], index)
 
     def is_stand_in(self, end: Side) -> bool:
-        return end.index is not None and not self._real >> end.index & 1
+        return end.index is not None and not self._real_mask >> end.index & 1
 
     def at(self, network: Network, is_source: bool) -> list[Side]:
-        """The ends with addresses in a network. If one of them contains all of it, that is the first."""
-        found = self._in(network)
+        """The sides with addresses in a network. If one of them contains all of it, that is the first."""
+        found = self._sides_in(network)
         if found and found[0].address == network:
             return found
         if is_source and isinstance(network, IPv6Network):
@@ -98,27 +98,27 @@ class Evaluator:
         if has_public(network):
             internet = replace(self.end(self._access.bitmap(INTERNET).bit_length() - 1), address=network)
             return found if is_source else [internet, *found]
-        stand_ins = (self.end(at) for at in indexes(self._access.bitmap(str(network)) & ~self._real))
-        return found or [each for each in stand_ins if each.entity.networks == (network,)]
+        placeholders = (self.end(at) for at in indexes(self._access.bitmap(str(network)) & ~self._real_mask))
+        return found or [each for each in placeholders if each.entity.networks == (network,)]
 
-    def _in(self, network: Network) -> list[Side]:
-        """The known entity that contains a network, and the shared networks in it."""
-        entities = self._known.entities
+    def _sides_in(self, network: Network) -> list[Side]:
+        """The entity that contains a network, and the shared subnets in it."""
+        entities = self._real_access.entities
         around = [Side(entities[at], at, network) for at in self._owner(network)]
         inner = ((at, each) for at, each in self._routed.inside(network) if each != network)
         found = [Side(entities[at], at, each) for at, each in inner if entities[at].kind is Kind.NETWORK]
         if around:
-            # A shared network does not stand for other sites because their mapped subnets lie in it.
+            # A shared subnet does not stand for other sites because their mapped subnets lie in it.
             site = around[0].entity.site
             found = [each for each in found if each.entity.site == site or each.address == each.entity.networks[0]]
         return around + found
 
     def _owner(self, network: Network) -> list[int]:
-        """The entity by which packets to a network are judged, if there is one. Routes lead to the member with the
-        narrowest share, and that takes the narrowest of its own entities."""
-        entities = self._known.entities
+        """The entity whose rules apply to packets for a network, if any. Longest-prefix routing selects a member, and
+        that member applies the most specific of its own entities."""
+        entities = self._real_access.entities
         routed = [at for at, _ in self._routed.around(network) if not entities[at].is_part]
-        if not routed or not self._known.ownership.owns(entities[routed[0]], network, ()):
+        if not routed or not self._real_access.ownership.owns(entities[routed[0]], network, ()):
             return []
         via = entities[routed[0]].via
         own = [(at, each) for at, each in self._addresses.around(network) if entities[at].via & via]
@@ -127,7 +127,7 @@ class Evaluator:
 
     @cached_property
     def _addresses(self) -> NetworkIndex[tuple[int, Network]]:
-        entities = enumerate(self._known.entities)
+        entities = enumerate(self._real_access.entities)
         return NetworkIndex((each, (at, each)) for at, entity in entities for each in entity.networks)
 
     @cached_property
@@ -135,18 +135,18 @@ class Evaluator:
         """The addresses by which members reach entities."""
         return NetworkIndex(
             (each, (at, each))
-            for at, entity in enumerate(self._known.entities)
+            for at, entity in enumerate(self._real_access.entities)
             if entity.kind is not Kind.OUTSIDE
             for each in entity.networks[entity.is_shadowed :]
         )
 
-    # From ends to verdicts.
+    # From sides to verdicts.
 
     def verdict(self, source: Side, destination: Side, services: Services) -> Verdict:
         """Whether the source reaches any of these services."""
         destination = self._seen_from(source.entity, destination)
         one, other = source.entity, destination.entity
-        if reason := _reason_to_pass(one, other):
+        if reason := _exemption(one, other):
             return Verdict(True, EVERYTHING, reason=reason)
         if not one.can_initiate:
             return Verdict(False, (), reason="machines there cannot open connections to members")
@@ -160,16 +160,13 @@ class Evaluator:
         return found
 
     def _seen_from(self, source: Entity, destination: Side) -> Side:
-        """If two sites have the same addresses, these lead to its own site for the member there, and for its phones."""
-        address, entities = destination.address, self._known.entities
+        """If two sites have the same addresses, the member at a site and its devices reach their own site."""
+        address, entities = destination.address, self._real_access.entities
         if address is None or destination.entity.kind is not Kind.NETWORK or source.via & destination.entity.via:
             return destination
         around = self._addresses.around(address)
-        shares = [
-            (entities[at], each)
-            for at, each in around
-            if entities[at].kind is Kind.NETWORK and not entities[at].is_part
-        ]
+        candidates = ((entities[at], each) for at, each in around)
+        shares = [(entity, each) for entity, each in candidates if entity.kind is Kind.NETWORK and not entity.is_part]
         if not any(share.via & source.via and each == shares[0][1] for share, each in shares):
             return destination
         own = next(at for at, _ in around if entities[at].via & source.via)
@@ -177,16 +174,16 @@ class Evaluator:
 
     def _by_rules(self, source: Side, destination: Side, services: Services) -> Verdict:
         assert destination.index is not None
-        sources = self._taken_for(source, destination.entity)
+        sources = self._matched_as(source, destination.entity)
         rules = [each.rule for each in self._access.rules_to(destination.index) if each.sources & sources]
         if self._access.rules is None:
             return Verdict(True, EVERYTHING, self._access.resolved[0].rule)
         first = next((rule for rule in rules if intersection(rule.services, services)), None)
         return Verdict(first is not None, union(service for rule in rules for service in rule.services), first)
 
-    def _taken_for(self, source: Side, destination: Entity) -> int:
-        """The entities for which the member in front of the destination takes a source, by its addresses."""
-        ownership, at = self._known.ownership, destination.via
+    def _matched_as(self, source: Side, destination: Entity) -> int:
+        """The bitmap of the entities that a source's addresses match in the filter of the destination's member."""
+        ownership, at = self._real_access.ownership, destination.via
         if source.address is not None and not self.is_stand_in(source):
             found, addresses = 0, [source.address]
         else:
@@ -207,44 +204,44 @@ class Evaluator:
     def pairs(
         self, sources: Iterable[Side], destinations: Iterable[Side], services: Services, allowed: bool
     ) -> Iterator[tuple[Side, Side, Verdict]]:
-        """The pairs that are allowed, or those that are refused. Most members are judged together, as a bitmap."""
-        plain, others = 0, []
+        """The pairs that are allowed, or those that are refused. Most members are evaluated together, as a bitmap."""
+        ordinary, others = 0, []
         for source in sources:
-            if source.index is not None and self._is_plain(source.entity):
-                plain |= 1 << source.index
+            if source.index is not None and self._is_ordinary_member(source.entity):
+                ordinary |= 1 << source.index
             else:
                 others.append(source)
         for destination in destinations:
             assert destination.index is not None
-            let_in = 0
+            permitted = 0
             for each in self._access.rules_to(destination.index):
-                let_in |= each.sources if intersection(each.rule.services, services) else 0
+                permitted |= each.sources if intersection(each.rule.services, services) else 0
             for key in destination.entity.via:
-                let_in |= self._members.get(key, 0) if allowed else 0
-            for source in (*map(self.end, indexes(plain & (let_in if allowed else ~let_in))), *others):
+                permitted |= self._members.get(key, 0) if allowed else 0
+            for source in (*map(self.end, indexes(ordinary & (permitted if allowed else ~permitted))), *others):
                 verdict = self.verdict(source, destination, services)
                 if verdict.allowed == allowed:
                     yield source, destination, verdict
 
-    def _is_plain(self, entity: Entity) -> bool:
-        """Whether this is a member that has the usual routes."""
-        return entity.kind is Kind.MEMBER and not entity.via & self._at_hidden_sites
+    def _is_ordinary_member(self, entity: Entity) -> bool:
+        """Whether this is a member whose routes are not changed by a shadowed subnet of its own."""
+        return entity.kind is Kind.MEMBER and not entity.via & self._at_shadowed_sites
 
     @cached_property
-    def _at_hidden_sites(self) -> set[NodeKey]:
+    def _at_shadowed_sites(self) -> set[NodeKey]:
         return {key for entity in self._entities if entity.is_shadowed for key in entity.via}
 
 
 def is_same_place(one: Entity, other: Entity) -> bool:
-    """Whether packets between two entities never get to a tunnel, because one is the other or a part of it."""
+    """Whether packets between two entities never enter a tunnel, because one is the other or a part of it."""
     if not one.via or (one.kind, one.via, one.site) != (other.kind, other.via, other.site):
         return False
     pairs = zip(one.networks[:1], other.networks[:1], strict=False)
     return any(contains(first, second) or contains(second, first) for first, second in pairs)
 
 
-def _reason_to_pass(source: Entity, destination: Entity) -> str:
-    """Empty unless the packets pass whatever the rules say."""
+def _exemption(source: Entity, destination: Entity) -> str:
+    """Why the packets are allowed regardless of the rules. Empty if they are not."""
     if is_same_place(source, destination):
         return "it is the same network" if source.kind is Kind.NETWORK else "a machine always reaches itself"
     if source.kind is Kind.MEMBER and source.via & destination.via:

@@ -1,4 +1,5 @@
-"""Whether new rules may replace the present ones, by the version that their text says it is based on."""
+"""Detects lost updates of the access rules by optimistic concurrency control: a rules file names the version that it is
+based on. A *trial* is a commit-confirmed version, which lapses unless an admin confirms it."""
 
 from __future__ import annotations
 
@@ -15,18 +16,18 @@ def objection_to_base(state: MergedState, version: int | None) -> str | None:
     """Why no admin can apply rules that are based on this version. None if some admin can."""
     if version is None:
         return None
-    present = state.setting.version if state.setting is not None else 0
-    has = f"version {present}" if present else "no rules"
+    current = state.setting.version if state.setting is not None else 0
+    in_force = f"version {current}" if current else "no rules"
     if version > state.highest_number:
-        return f"the text names `# version: {version}`, but the mesh has no such version: it has {has}"
+        return f"the text names `# version: {version}`, but the mesh has no such version: it has {in_force}"
     if 0 < version <= state.disputed:
-        return f"another admin has changed the rules at the time of version {version} or since: the mesh has {has}"
+        return f"another admin has changed the rules at the time of version {version} or since: the mesh has {in_force}"
     return None
 
 
 def check_base(state: MergedState, version: int | None, own: Collection[bytes]) -> None:
-    """Raise `LocalError` if the rules would overwrite a change that their writer may not know. `own` are the hashes of
-    this admin's certificates. A text without a version may replace only this admin's own rules."""
+    """Raise `LocalError` if the rules would overwrite a change that their author may not have seen. `own` are the
+    hashes of this admin's certificates. A text without a version may replace only this admin's own rules."""
     if (objection := objection_to_base(state, version)) is not None:
         raise LocalError("rules-changed", objection, HINT)
     winner = state.winner
@@ -35,15 +36,15 @@ def check_base(state: MergedState, version: int | None, own: Collection[bytes]) 
     if version is None:
         is_outdated = winner.change.by not in own
     else:
-        of_others = (each for each in state.changes.values() if each.change.by not in own)
-        is_outdated = any(_outdates(each, version, winner) for each in of_others)
+        foreign_changes = (each for each in state.changes.values() if each.change.by not in own)
+        is_outdated = any(_outdates(each, version, winner) for each in foreign_changes)
     if is_outdated:
         message = f"another admin has changed the rules since: the mesh has version {winner.setting.version}"
         raise LocalError("rules-changed", message, HINT)
 
 
 def _outdates(other: ChangeVersion, version: int, winner: ChangeVersion) -> bool:
-    """Whether another admin's change makes a text outdated that is based on this version."""
+    """Whether another admin's change invalidates a text that is based on this version."""
     if not summary(other.setting).until:
         return other.change.number > version
     # A trial that has lapsed counts as never signed: it has changed nothing, and nothing is based on it.
@@ -51,7 +52,7 @@ def _outdates(other: ChangeVersion, version: int, winner: ChangeVersion) -> bool
 
 
 def later_version(state: MergedState, version: int | None) -> int | None:
-    """The version in force, if its rules were written after `version`. Whoever wrote them does not matter."""
+    """The version in force, if any admin has changed the rules after `version`."""
     winner = state.winner
     if version is None or winner is None or winner.change.number <= version:
         return None

@@ -173,9 +173,8 @@ def _sign_removal(context: MeshContext, admin: AdminCertificate, undo: int) -> t
 def use_root_key(context: MeshContext, arguments: UseRootRequest) -> Change[RootKeyMoved]:
     root, stored = _parse_key(arguments["root"]), context.committer.stored
     if node_key(root) != stored.root:
-        raise LocalError(
-            "wrong-root", f"this is not the root key of {stored.name}", "give the root key file of that mesh"
-        )
+        hint = "give the root key file of that mesh"
+        raise LocalError("wrong-root", f"this is not the root key of {stored.name}", hint)
     return set_root_key(context, root)
 
 
@@ -194,9 +193,8 @@ def set_root_key(context: MeshContext, root: Secret | None) -> Change[RootKeyMov
         context.authority.set_root_key(root)
         return []
 
-    return Change(
-        files=replace(stored, root_seed=root), response={"mesh": stored.name, "changed": True}, on_saved=saved
-    )
+    files = replace(stored, root_seed=root)
+    return Change(files=files, response={"mesh": stored.name, "changed": True}, on_saved=saved)
 
 
 def _parse_key(text: str) -> Secret:

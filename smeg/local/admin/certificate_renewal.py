@@ -31,7 +31,6 @@ from smeg.schedule import Schedule
 from smeg.wire import PayloadKind, pack, unpack
 
 LABEL = "renewed"
-"""The label of the annex."""
 ANNEX_BYTES = 5600
 """Bytes of certificates in the annex, enough for six or seven."""
 MIN_INTERVAL, MAX_INTERVAL = 1.0, 600.0
@@ -88,9 +87,7 @@ class CertificateRenewer(Behaviour):
     def resume(self, annexes: Iterable[Annex]) -> None:
         """Continue to offer the certificates that this node offered before this start."""
         # After a crash, the annex before the newest one may still be on disk, too.
-        newest = max(
-            (annex for annex in annexes if annex.label == LABEL), key=lambda annex: annex.counter, default=None
-        )
+        newest = max((each for each in annexes if each.label == LABEL), key=lambda each: each.counter, default=None)
         if newest is not None:
             for raw in offered_certificates(newest.body):
                 certificate = self._context.verifier.read(raw)
@@ -261,8 +258,7 @@ class CertificateRenewer(Behaviour):
                 self._pending[node] = certificate
 
     def _renew_expiring(self, admin: AdminCertificate) -> None:
-        """Renew certificates with less than half their lifetime left, the most urgent first, while they fit the
-        annex."""
+        """Renew certificates past half their lifetime, the most urgent first, while they fit into the annex."""
         wall = self._context.wall()
         until = min(wall + TERM, admin.grant.expires)
         is_responsible_for = self._responsibility_test()

@@ -35,8 +35,6 @@ from smeg.model.settings.name_merging import SETTING, Decision, pack
 from smeg.names.external_domains import endpoint_names
 from smeg.names.record_warnings import access_denied_warning, incomplete_name_warnings, old_version_warnings
 
-_MAKE_ROOM = "remove some with `smeg-cli name remove`; a wildcard can replace many names"
-
 
 class DnsRecordCommands:
     """Handles one request. `zone` is this host's `dnsZone`, and `mesh_zones` are the zones of all its meshes."""
@@ -158,9 +156,7 @@ class DnsRecordCommands:
             if len(packed) > MAX_VALUE_BYTES:
                 packed = pack({its_key: each for its_key, each in decisions.items() if each.name is not None})
             if len(packed) > MAX_VALUE_BYTES:
-                raise LocalError(
-                    "too-many-names", f"the DNS records would take more than {MAX_VALUE_BYTES} bytes", _MAKE_ROOM
-                )
+                raise _too_many(f"the DNS records would take more than {MAX_VALUE_BYTES} bytes")
             return packed
 
         signed = signer.sign_change(self._directory.setting(SETTING), value)
@@ -176,14 +172,17 @@ class DnsRecordCommands:
         others = forwardings.still_needed(directory.setting(SETTING), merged, state.concurrent)
         packed = forwardings.pack({**others, (name.key, change): name.forwarding})
         if len(packed) > MAX_VALUE_BYTES:
-            raise LocalError(
-                "too-many-names", f"the DNS servers would take more than {MAX_VALUE_BYTES} bytes", _MAKE_ROOM
-            )
+            raise _too_many(f"the DNS servers would take more than {MAX_VALUE_BYTES} bytes")
         return self._context.setting_signer.sign_change(state, lambda _: packed).documents
+
+
+def _too_many(message: str) -> LocalError:
+    hint = "remove some with `smeg-cli name remove`; a wildcard can replace many names"
+    return LocalError("too-many-names", message, hint)
 
 
 def _check_limits(names: DnsRecords) -> None:
     if len(names.by_key) > MAX_NAMES:
-        raise LocalError("too-many-names", f"a mesh can have at most {MAX_NAMES} DNS records", _MAKE_ROOM)
+        raise _too_many(f"a mesh can have at most {MAX_NAMES} DNS records")
     if len(names.outside_domains()) > MAX_DOMAINS:
-        raise LocalError("too-many-names", f"a mesh can use at most {MAX_DOMAINS} custom domains", _MAKE_ROOM)
+        raise _too_many(f"a mesh can use at most {MAX_DOMAINS} custom domains")

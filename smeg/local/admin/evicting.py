@@ -132,8 +132,7 @@ def _sign(context: MeshContext, effects: EvictionEffects, reason: str) -> list[b
 
 
 def _replaced_eviction(directory: MemberDirectory, node: NodeKey) -> NodeEviction | None:
-    """An earlier eviction of this node that the new one would overwrite, because it has only the format of release
-    1."""
+    """An earlier eviction of this node in the format of release 1 only, which the new one would overwrite."""
     earlier = directory.facts.settings.documents.get(node)
     lasting = {each.invite for each in directory.documents(LastingEviction) if each.subject == node}
     return earlier if isinstance(earlier, NodeEviction) and earlier.invite not in lasting else None

@@ -47,7 +47,6 @@ from smeg.model.settings import tags
 from smeg.schedule import Schedule
 
 ID_LENGTH = 12
-"""Characters of a token's id."""
 EXPIRY_GRACE = 10
 """Seconds to wait after a token expires, so that nodes which joined at the last moment become known."""
 STARTUP_GRACE = 600.0
@@ -60,12 +59,11 @@ def invite(context: MeshContext, arguments: InviteRequest) -> Change[NewToken]:
     token, documents = context.authority.invite(arguments, (own, *context.directory.live_contacts(MAX_CONTACTS - 1)))
     invitation = context.verifier.read(documents[-1])
     assert isinstance(invitation, InviteCertificate)
-    facts = TokenSummary.of(invitation)
-    documents += exempt_new_token(context, facts)
-    if named := tags.checked(arguments.get("tags") or ()):
-        documents += context.setting_signer.sign_for_token(
-            tags.of_invitation(invitation.document.hash), tags.value(named), facts
-        )
+    summary = TokenSummary.of(invitation)
+    documents += exempt_new_token(context, summary)
+    if token_tags := tags.checked(arguments.get("tags") or ()):
+        setting = tags.of_invitation(invitation.document.hash)
+        documents += context.setting_signer.sign_for_token(setting, tags.value(token_tags), summary)
     response = NewToken(token=token.reveal().decode(), id=_token_id(invitation.document.hash), changed=True)
     return Change(documents=documents, response=response)
 
@@ -114,11 +112,7 @@ def cancel_token(context: MeshContext, arguments: CancelTokenRequest) -> Change[
     directory = context.directory
     key = _find(directory, arguments["token"])
     users = _current_users(directory).get(key, [])
-    response: CancelledToken = {
-        "id": _token_id(key),
-        "used_by": sorted(each.record.name for each in users),
-        "changed": True,
-    }
+    response = CancelledToken(id=_token_id(key), used_by=sorted(each.record.name for each in users), changed=True)
     if key in _cancelled(directory) or TokenSummary.of(_invites(directory)[key]) in directory.retired_tokens():
         context.authority.require_admin()
         return Change(response={**response, "changed": False})

@@ -90,14 +90,12 @@ class TargetFinder:
 
 def members_denied_access(context: MeshContext, server: DnsServer) -> list[str]:
     """The names of the members that the access rules block from a DNS server by UDP or by TCP."""
-    directory, host = context.directory, server.host
-    rules = rules_of(context.facts.settings.rules.setting)
-    address = (
-        context.facts.sites.address_of(host) if isinstance(host, Machine) else directory.all_members()[host].address
-    )
+    directory, facts, host = context.directory, context.facts, server.host
+    rules = rules_of(facts.settings.rules.setting)
+    address = facts.sites.address_of(host) if isinstance(host, Machine) else directory.all_members()[host].address
     if rules.text is None or address is None:
         return []
-    access = rules.access(known_entities(context.facts))
+    access = rules.access(known_entities(facts))
     evaluator, ports = Evaluator(access, ()), (read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp"))
     return [
         entity.name

@@ -68,20 +68,18 @@ class SettingCopies(Behaviour):
         all_states = directory.facts.settings.merged_states
         self._signer.forget_replicated(all_states)
         # A setting with one change and nothing else needs no attention. Most are like that.
-        merged_states = {
-            name: each for name, each in all_states.items() if name in LAST_WRITER_WINS or not _is_simple(each)
-        }
-        if not merged_states or not self._context.authority.is_admin():
-            merged_states = {}
-        self._due_signatures = [*self._copies(merged_states), *self._merges(merged_states)]
+        states = {name: each for name, each in all_states.items() if name in LAST_WRITER_WINS or not _is_simple(each)}
+        if not states or not self._context.authority.is_admin():
+            states = {}
+        self._due_signatures = [*self._copies(states), *self._merges(states)]
         if not self._due_signatures:
             self._due_at = None
         elif self._due_at is None:
-            self._due_at = max(self._paused_until, now + self._delay(merged_states))
-        self._conflicts = conflicts(directory, merged_states)
+            self._due_at = max(self._paused_until, now + self._delay(states))
+        self._conflicts = conflicts(directory, states)
 
-    def _copies(self, merged_states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
-        for state in (merged_states[name] for name in LAST_WRITER_WINS if name in merged_states):
+    def _copies(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
+        for state in (states[name] for name in LAST_WRITER_WINS if name in states):
             checked = self._checked_times(state)
             # Decide only by what will be signed, or admins with different clocks would override each other for ever.
             decided = state.with_checked_times(checked)
@@ -96,15 +94,15 @@ class SettingCopies(Behaviour):
                 checked[id_] = checked.get(id_, False) or (state.name, id_) in clock.in_future
         return checked
 
-    def _merges(self, merged_states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
+    def _merges(self, states: Mapping[str, MergedState]) -> Iterator[Callable[[], SignedVersion]]:
         for merge in filter(None, (kind.merged_for_release_3 for kind in KINDS)):
-            for state, value in merge(merged_states, mesh_and_signers(self._directory)):
+            for state, value in merge(states, mesh_and_signers(self._directory)):
                 yield partial(self._signer.sign_merge, state, value)
 
-    def _delay(self, merged_states: Mapping[str, MergedState]) -> float:
+    def _delay(self, states: Mapping[str, MergedState]) -> float:
         """Seconds to wait before signing. The admin that began a trial rolls it back at once."""
         own = self._context.authority.admin()[0].document.hash
-        if any(each.settings[0].by == own and summary(each.settings[0]).until for each in merged_states.inputs()):
+        if any(each.settings[0].by == own and summary(each.settings[0]).until for each in states.inputs()):
             return 0.0
         up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]
         return PAUSE + TURN * (up.index(self._directory.own) if self._directory.own in up else len(up))

@@ -1,8 +1,8 @@
 """Exchanges a short code for an invitation token by SPAKE2, a password-authenticated key exchange (RFC 9382).
 
 Both sides prove that they know the words without sending them. An eavesdropper learns nothing. An attacker who guesses
-the words, or sits in the middle, has one guess per exchange. The joiner proves its knowledge first, so a stranger who
-breaks off learns nothing. The token is encrypted and authenticated with the key from this exchange.
+the words, or sits in the middle, has one guess per exchange. The joiner proves its knowledge first, so an attacker who
+aborts learns nothing. The token is encrypted and authenticated with the key from this exchange.
 
 | | joiner | inviter |
 |---|---|---|
@@ -34,8 +34,6 @@ _JOINER, _INVITER = b"joiner", b"inviter"
 
 
 class _Keys:
-    """The keys that both sides derive from the exchange."""
-
     def __init__(self, shared: bytes) -> None:
         self._shared = shared
 

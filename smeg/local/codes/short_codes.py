@@ -117,9 +117,8 @@ class ActiveCodes:
     def add(self, token: bytes, expires_at: float) -> tuple[int, str]:
         """Create a code for a token. Returns its number and its words. Raises `LocalError` (`too-many-codes`)."""
         if len(self._codes) >= MAX_CODES:
-            raise LocalError(
-                "too-many-codes", f"there are already {MAX_CODES} valid codes", "wait until some have expired"
-            )
+            message = f"there are already {MAX_CODES} valid codes"
+            raise LocalError("too-many-codes", message, "wait until some have expired")
         taken = {*self._codes, *self._recent_numbers}
         start = int(self._wall())
         candidates = ((start + step) % MAX_NUMBER + 1 for step in range(MAX_NUMBER))

@@ -61,8 +61,7 @@ MAX_REQUESTERS = 256
 
 
 class Outcome(Enum):
-    """Whether this node accepts inbound connections. The value is published in its record as the reason for being a
-    client."""
+    """Whether this node accepts inbound connections. Its record gives the value as the reason for being a client."""
 
     DIALLABLE = ""
     NO_TCP = "tcp"

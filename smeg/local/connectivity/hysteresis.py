@@ -55,12 +55,10 @@ class Hysteresis:
         self._retries_left = RETRIES
 
     def count_round(self, outcome: Outcome | None, now: float, from_outside: bool = True) -> float:
-        """Apply the outcome of a round, which is None if it was inconclusive. Returns the seconds until the next
-        round."""
+        """Apply the outcome of a round (None if inconclusive). Returns the seconds until the next round."""
         wait = self._apply_outcome(outcome, now)
-        self.is_proven = self.accepted is Outcome.DIALLABLE and (
-            self.is_proven or (from_outside and outcome is Outcome.DIALLABLE)
-        )
+        is_proof = from_outside and outcome is Outcome.DIALLABLE
+        self.is_proven = self.accepted is Outcome.DIALLABLE and (self.is_proven or is_proof)
         return wait
 
     def _apply_outcome(self, outcome: Outcome | None, now: float) -> float:

@@ -87,9 +87,8 @@ class OwnRole(Behaviour):
 
     def record_contents(self, allowed: Role) -> OwnRecord:
         """The name, role and endpoints for the record, if the certificate allows the role `allowed`."""
-        contents = replace(
-            self._settings.own_record(allowed, self._interface.listen_port), relays=self._interface.relays
-        )
+        configured = self._settings.own_record(allowed, self._interface.listen_port)
+        contents = replace(configured, relays=self._interface.relays)
         if allowed is Role.CLIENT or self._settings.role.is_client:
             return contents
         if (forwarded := self._forwarded_endpoints()) is not None:
@@ -107,7 +106,6 @@ class OwnRole(Behaviour):
         return replace(contents, diallable=False) if stays_peer else replace(contents, client=outcome.value)
 
     def update_record(self) -> None:
-        """Put the current name, role and endpoints into the next record."""
         writer = self._context.publisher.writer
         contents, before = self.record_contents(writer.certified.role), writer.wanted
         are_endpoints_provisional = self._settings.provisional and self._port_mapping is None
@@ -149,8 +147,7 @@ class OwnRole(Behaviour):
         return self._context.publisher.certified.role is Role.PEER and (role is RoleSetting.AUTO or has_learned_address)
 
     def _why_peer(self) -> str:
-        """For `status`: why a node with the role `auto` is a peer. Empty in all other cases, which its record
-        explains."""
+        """For `status`: why a node with the role `auto` is a peer. Otherwise empty, because the record says why."""
         if self._context.publisher.certified.role is Role.CLIENT or self._settings.role is not RoleSetting.AUTO:
             return ""
         is_diallable = self._reachability.outcome is Outcome.DIALLABLE

@@ -1,5 +1,4 @@
-"""Tests whether this node accepts inbound connections, like libp2p's AutoNAT. `own_role.py` then makes it a peer or a
-client.
+"""Tests whether this node accepts inbound connections, like libp2p's AutoNAT. `own_role.py` acts on the result.
 
 In each round, up to three peers (*testers*) dial back: each connects to the gossip port, and tries a WireGuard
 handshake (`dial_backs.py`). The majority of the results is the round's `Outcome`. A tester is *outside* if it is on
@@ -97,9 +96,8 @@ class Testers:
         return self._sample(self._eligible(self.members.rings.clients), ())
 
     def port_forwarded_among(self, neighbours: Iterable[NodeKey]) -> list[NodeKey]:
-        """The testers on this node's LAN that also have a public address, unless this node has one, too. Members
-        connect to them through the router, and would fail to reach this node. So they count as outside testers that
-        failed."""
+        """The testers on this node's LAN that also have a public address, unless this node has one, too. Members that
+        reach them through the router would not reach this node, so they count as failed outside testers."""
         if self._own not in self.members or _has_public_ipv4(self.members[self._own].record):
             return []
         records = {key: self.members[key].record for key in neighbours if key in self.members}

@@ -29,8 +29,7 @@ class Interruptions:
         self._suspended_seconds = suspended_seconds
         self._ran_at = -inf
         self._seen_at: dict[tuple[bytes, int], Address] = {}
-        """The source address that each member reported last, by the member's gossip key (`curve`) and the IP
-        version."""
+        """The source address that each member reported last, by its gossip key (`curve`) and the IP version."""
         self._move_reported_at = -inf
 
     def daemon_runs(self, now: float, deadline: float | None, suspended_seconds: float) -> m.SleptOrMoved | None:

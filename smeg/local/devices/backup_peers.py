@@ -52,9 +52,8 @@ def find_backup_peer(context: MeshContext, name: str, renewed: StaticClient | No
     """The peer of this name, if it can back up one more device, not counting `renewed`. Raises `LocalError`."""
     directory = context.directory
     spare = member_at(context, name) or find_member(directory, name)
-    devices = [
-        each for each in context.facts.devices.values() if renewed is None or each[1].wireguard != renewed.wireguard
-    ]
+    renewed_key = renewed.wireguard if renewed is not None else None
+    devices = [(peer, client) for peer, client in context.facts.devices.values() if client.wireguard != renewed_key]
     if spare.key == directory.own:
         reason = "it is the device's first peer"
     elif spare.key not in directory.members:

@@ -11,9 +11,7 @@ from smeg.model.membership.role_reasons import CHOSEN, METERED
 
 def better_peer(directory: MemberDirectory, own: Record, can_serve: bool = True) -> str:
     """The name of an online peer that devices can reach more easily than this node. Empty if there is none."""
-    peers = [
-        each for each in directory.members.values() if each.key != directory.own and _can_serve_devices(directory, each)
-    ]
+    peers = [each for each in directory.members.values() if each.key != directory.own and _is_suitable(directory, each)]
     is_reachable = own.diallable and own.client in ("", CHOSEN, METERED)  # A client only by choice, if at all.
     if can_serve and is_reachable:
         if not all(is_private(endpoint.host) for endpoint in own.wireguard):
@@ -23,8 +21,8 @@ def better_peer(directory: MemberDirectory, own: Record, can_serve: bool = True)
     return best.record.name if best is not None else ""
 
 
-def _can_serve_devices(directory: MemberDirectory, member: Member) -> bool:
-    """An ephemeral peer cannot, because its devices would expire with it."""
+def _is_suitable(directory: MemberDirectory, member: Member) -> bool:
+    """An ephemeral peer is not, because its devices would expire with it."""
     record = member.record
     is_diallable = member.role is Role.PEER and record.diallable and not record.client and bool(record.wireguard)
     return is_diallable and not member.is_ephemeral and directory.is_up(member.key)

@@ -193,9 +193,8 @@ class DeviceCommands:
         after = replace(client, details=client.details.with_disabled(disabled))
         spare = self._context.directory.members.get(NodeKey(client.details.spare))
         response = SwitchedDevice(name=client.name, spare=spare.record.name if spare else None, changed=after != client)
-        return self._list_change(
-            tuple(after if each is client else each for each in self._committer.stored.statics), response
-        )
+        clients = tuple(after if each is client else each for each in self._committer.stored.statics)
+        return self._list_change(clients, response)
 
     def _own_device(self, text: str) -> StaticClient:
         """The valid device of this node that is called NAME or NAME.PEER. Raises `LocalError`."""

@@ -22,17 +22,15 @@ from smeg.model.membership.name_resolution import names_of
 from smeg.replacing import replace
 
 
-def prepare_config(
-    context: MeshContext, arguments: PrepareDeviceRequest, renewed: StaticClient | None
-) -> PreparedDevice:
-    """`renewed` is the existing device, if it is getting a new key. Raises `LocalError`."""
-    name = renewed.name if renewed is not None else label_or_text(arguments.get("name", ""))
-    details = (renewed.details if renewed is not None else None) or DeviceDetails(b"")
+def prepare_config(context: MeshContext, arguments: PrepareDeviceRequest, old: StaticClient | None) -> PreparedDevice:
+    """`old` is the existing device, if it is getting a new key. Raises `LocalError`."""
+    name = old.name if old is not None else label_or_text(arguments.get("name", ""))
+    details = (old.details if old is not None else None) or DeviceDetails(b"")
     response: PreparedDevice = {
         "name": name,
         "endpoint": best_endpoint(context.publisher.record.wireguard),
         "spare_id": "",
-        "options": (renewed.file_options if renewed is not None else FileOptions()).fields(),
+        "options": (old.file_options if old is not None else FileOptions()).fields(),
         "exit": details.exit,
         "namesakes": _others_with_name(context, name),
         "warnings": [],
@@ -41,8 +39,8 @@ def prepare_config(
         response["warnings"].append(f"{name} stays disabled until you run `smeg-cli device enable {name}`")
     if peer := better_peer(context.directory, context.publisher.record):
         response["better_peer"] = peer
-    if renewed is not None:
-        response["wireguard"] = wireguard_text(renewed.wireguard)
+    if old is not None:
+        response["wireguard"] = wireguard_text(old.wireguard)
     spare_name = arguments.get("spare")
     if spare_name is None and details.spare:
         if details.spare in context.directory.members:
@@ -50,7 +48,7 @@ def prepare_config(
         else:
             response["warnings"].append("the spare peer is no longer a member, so there is no second file; see --spare")
     if spare_name:
-        spare = find_backup_peer(context, spare_name, renewed)
+        spare = find_backup_peer(context, spare_name, old)
         response["spare"], response["spare_id"] = describe_backup_peer(spare), node_id(spare.key)
     return response
 

@@ -31,16 +31,15 @@ def inherit_details(context: MeshContext, details: DeviceDetails, old: StaticCli
     details = replace(details, typed_name=old.details.typed_name).with_disabled(old.details.disabled)
     # The annexes may not yet show this node's latest changes, but its files do.
     own, address = context.directory.own, overlay_address(context.mesh, old.wireguard)
-    others = {
-        at: (peer, each) for at, (peer, each) in context.facts.devices.items() if (each.first_peer or peer) != own
-    }
+    devices = context.facts.devices
+    others = {at: (peer, each) for at, (peer, each) in devices.items() if (each.first_peer or peer) != own}
     if address not in device_addresses(context.facts.network, {**others, address: (own, old)}):
         return with_address(context, details)
     return replace(details, ipv4=old.details.ipv4, added=old.details.added)
 
 
 def carry_over(
-    context: MeshContext, old: StaticClient, new: StaticClient, more_tags: Iterable[str]
+    context: MeshContext, old: StaticClient, new: StaticClient, new_tags: Iterable[str]
 ) -> tuple[bytes, ...]:
     """The documents that move the tags and the rules from the old key to the new key. Raises `LocalError`."""
     own = context.directory.own
@@ -54,7 +53,7 @@ def carry_over(
             "`smeg-cli device remove` locks out a lost device at once"
         )
         raise LocalError("not-an-admin", message, hint)
-    documents, _ = change_tags(context, own, new, (*old_tags, *more_tags))
+    documents, _ = change_tags(context, own, new, (*old_tags, *new_tags))
     documents += change_tags(context, own, old, old_tags, revoke=True)[0]
     if rules is not None:
         state = context.directory.setting(SETTING)

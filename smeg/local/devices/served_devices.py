@@ -42,9 +42,7 @@ class ServedDevices(Behaviour):
         self._seen = m.DevicesSeen(context.mesh, {}, {})
         self._sightings: Mapping[bytes, Sighting] = {}
         """The contents of the annex, which may not be published yet."""
-        self._takeover_limits = TokenBuckets(
-            1 / TURN_INTERVAL_SECONDS, TURNS_AT_ONCE, None, MAX_STATIC + MAX_BACKUP_DEVICES
-        )
+        self._takeovers = TokenBuckets(1 / TURN_INTERVAL_SECONDS, TURNS_AT_ONCE, None, MAX_STATIC + MAX_BACKUP_DEVICES)
         self._is_outdated = False
         self._update_at: float | None = None
         self._problems: list[Problem] = []
@@ -105,7 +103,7 @@ class ServedDevices(Behaviour):
     def _advance_sighting(self, key: bytes, last: Sighting, wall: int, now: float) -> Sighting:
         turn, other_turn = last.turn, self._served.standby.get(key)
         if other_turn is not None and self._seen.calling.get(key) == other_turn and turn <= other_turn:
-            if self._takeover_limits.take(key, now):
+            if self._takeovers.take(key, now):
                 turn = min(other_turn + 1, MAX_TURN)
             else:
                 self._schedule_update(now + TURN_INTERVAL_SECONDS)

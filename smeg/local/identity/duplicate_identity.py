@@ -152,7 +152,7 @@ class DuplicateDetector:
     def _respond(self, state: _MeshState, request: IdentityMessage, reflector: Contact, now: float) -> list[Message]:
         """A challenge may be a replay, so it does not prove that a duplicate exists."""
         mesh = state.config.mesh
-        out: list[Message] = [self._message_to(state, reflector, MessageKind.RESPONSE, request.nonce, now)]
+        out: list[Message] = [self._message(state, reflector, MessageKind.RESPONSE, request.nonce, now)]
         if request.purpose is MessageKind.CHALLENGE:
             # The sender may be the older daemon. Only its response to a challenge from here can show that.
             state.reset_backoff()
@@ -177,8 +177,7 @@ class DuplicateDetector:
         return []
 
     def _is_younger(self, response: IdentityMessage, sent_at: float, now: float) -> bool:
-        """The duplicate measured its uptime between `sent_at` and now. If that leaves the order open, the ids
-        decide."""
+        """The duplicate read its uptime between `sent_at` and now. If that leaves the order open, the ids decide."""
         if response.age > now - self._started_at:
             return True
         return response.age >= sent_at - self._started_at and response.daemon < self._id
@@ -211,14 +210,12 @@ class DuplicateDetector:
         nonce = self._random.randbytes(RANDOM_BYTES)
         self._sent[nonce] = _SentChallenge(now)
         purpose = MessageKind.CHALLENGE if self.pause is None else MessageKind.PAUSED_CHALLENGE
-        return [self._message_to(state, reflector, purpose, nonce, now) for reflector in state.config.contacts]
+        return [self._message(state, reflector, purpose, nonce, now) for reflector in state.config.contacts]
 
-    def _message_to(
-        self, state: _MeshState, reflector: Contact, purpose: MessageKind, nonce: bytes, now: float
-    ) -> Message:
+    def _message(self, state: _MeshState, to: Contact, purpose: MessageKind, nonce: bytes, now: float) -> Message:
         own, mesh = state.config, state.config.mesh
         message = IdentityMessage(purpose, self._id, nonce, now - self._started_at, own.restored, own.counter)
         # A connection with this node's own key leads straight to the duplicate.
-        kind = PayloadKind.DUPLICATE_HELLO_FORWARDED if reflector.curve == self._curve else PayloadKind.DUPLICATE_HELLO
+        kind = PayloadKind.DUPLICATE_HELLO_FORWARDED if to.curve == self._curve else PayloadKind.DUPLICATE_HELLO
         payload = pack(kind, [seal(message, mesh, self._identity)])
-        return m.SendToKeyHolders(mesh, reflector.curve, reflector.endpoints, payload)
+        return m.SendToKeyHolders(mesh, to.curve, to.endpoints, payload)

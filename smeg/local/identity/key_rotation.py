@@ -86,9 +86,8 @@ class KeyRotation(Behaviour):
             hint = "remove them first: `smeg-cli device remove` on their peer, or `smeg-cli evict` on an admin"
             raise LocalError("has-devices", message, hint)
         if stored.former is not None and stored.former.until > self._wall():
-            message = (
-                f"the key was replaced recently, and the old one stays valid for {self._time_left(stored.former)} more"
-            )
+            time_left = self._time_left(stored.former)
+            message = f"the key was replaced recently, and the old one stays valid for {time_left} more"
             hint = "wait until then, or end it now with `smeg-cli rotate-key --end-old`"
             raise LocalError("key-changing", message, hint)
         planned = PlannedKey(new_secret(self._context.entropy), arguments.get("overlap", DAY))
@@ -136,9 +135,7 @@ class KeyRotation(Behaviour):
 
     def _response(self, planned: PlannedKey) -> Rotated:
         stored = self._committer.stored
-        old = [
-            member.record.name for member in self._directory.members.values() if member.record.protocol < Since.NEW_KEYS
-        ]
+        old = [each.record.name for each in self._directory.members.values() if each.record.protocol < Since.NEW_KEYS]
         return {
             "mesh": stored.name,
             "address": str(overlay_address(stored.id, x25519_public(planned.secret))),

@@ -92,9 +92,8 @@ class PresenceReporter(Behaviour):
         if self._clock_was_wrong and last is not None and today > last.day + LONG_ABSENCE:
             self._up_since = today
         self._clock_was_wrong = False
-        writer.set_presence_report(
-            PresenceReport(today, min(self._up_since, today), self._last_seen_days(today)).packed()
-        )
+        report = PresenceReport(today, min(self._up_since, today), self._last_seen_days(today))
+        writer.set_presence_report(report.packed())
 
     def _today(self) -> int | None:
         """The date in days since 1970. If this host's clock is certainly behind, it is the second latest date in the
@@ -106,8 +105,7 @@ class PresenceReporter(Behaviour):
         return days[0] if days and days[0] >= self._admission_day else None
 
     def _last_seen_days(self, today: int) -> dict[bytes, int]:
-        """`PresenceReport.seen`: by key prefix, the day on which each of this node's successors in key order was last
-        seen."""
+        """By key prefix, the day on which each of this node's successors in key order was last seen."""
         members = self._directory.members.ranks.keys
         own = bisect_left(members, self._own)
         seen_days: dict[bytes, int] = {}

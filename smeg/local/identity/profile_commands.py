@@ -111,9 +111,8 @@ class OwnProfile(Behaviour):
         if failure is None:
             return None
         mesh = context.directory.mesh_name
-        return replace(
-            failure, message=f"the configured alias or services are not in force in {mesh}: {failure.message}"
-        )
+        message = f"the configured alias or services are not in force in {mesh}: {failure.message}"
+        return replace(failure, message=message)
 
     def problems(self) -> list[Problem]:
         return [] if self._problem is None else [self._problem]
