@@ -1,4 +1,4 @@
-"""The actor that finds out who is alive in one mesh, and who leads: owns `smeg.liveness.core.Heartbeat`."""
+"""Runs the failure detector and the leader election of one mesh (`smeg.liveness.core`) as an actor."""
 
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import CoreActor

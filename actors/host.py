@@ -1,15 +1,15 @@
-"""The actor that owns everything on this host beside the WireGuard interfaces: tables of nftables, IPv4 addresses and
-routes, routing rules, forwarding, and the openings in other firewalls.
+"""Reconciles the host's network setup around the WireGuard interfaces: nftables, IPv4 addresses and routes, policy
+routing, forwarding, and accept rules in foreign firewalls.
 
 1. `HostMeshes` collects the settings, and the routes that the routing table has chosen.
-2. `_check` reads the host's own networks, makes a plan (`smeg/host/plan.py`), and has `HostReconciler` apply it.
-3. `Outcome` judges the result. The problems go to `status`, and `PendingCommands` answers the command that waits.
-   `AdvertisementsChecked` tells the routing table which shares and exits it may advertise.
-4. `_check` runs again when an input changes, when `HostWatch` sees a change of the host, and when `CheckTimes` says so.
-5. A plan that was applied may still not work beside other programs. So `RouteCheck` asks the kernel where packets go,
-   and `CounterCheck` reads counters that show where packets vanish.
+2. `_reconcile` reads the host's state, computes the desired state (`plan_host`), and has `HostReconciler` apply it.
+3. `Outcome` evaluates the result: the problems for `status`, and which shared subnets and exit nodes may be advertised.
+   `PendingCommands` then answers the commands that wait for it.
+4. `_reconcile` runs again when an input changes, after netlink events, and periodically.
+5. Foreign routes and firewalls can still break the setup. So `RouteCheck` asks the kernel where sample packets would
+   go, and `CounterCheck` reads nftables counters that show where packets are dropped.
 
-The Rules actor makes the table for the rules of each mesh, and this actor loads and restores it, too.
+This actor also loads and restores the tables with the access rules, which the Rules actor compiles.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from smeg.replacing import replace
 from smeg.schedule import Schedule
 
 STARTUP = 10.0
-"""Seconds after the start in which the meshes and their exits are still being found."""
+"""Seconds after the start in which the meshes and their exit nodes may still be unknown."""
 _NO_INTERNET = "its users get no answer from the internet"
 
 
@@ -65,35 +65,39 @@ class HostActor(Actor):
         self._route_check = RouteCheck()
         self._tunnels: TunnelPackets = {}
         self._descriptors: tuple[int, ...] = ()
-        self._keeper = HostReconciler(folder, self._log_setting)
+        self._reconciler = HostReconciler(folder, self._log_setting)
         self._counters = CounterCheck()
         self._direct_access = DirectAccessCheck()
-        self._overtaking = {4: RulePreemption(), 6: RulePreemption()}
+        self._preemption = {4: RulePreemption(), 6: RulePreemption()}
         self._inherited = mesh_interfaces()
-        """The interfaces that an earlier daemon has left, until the first check."""
+        """The interfaces that an earlier daemon has left, until the first reconciliation."""
         self._startup_ends = runtime.now() + STARTUP
         self._exit_due_at = self._startup_ends
-        """Until then, traffic that has to take an exit may wait for its first exit without a problem."""
+        """Until then, it is not reported as a problem that the kill switch kill_switch_problems traffic for lack of an
+        exit node."""
         self._inputs: object = None
-        """The inputs of the last check."""
+        """The inputs of the last reconciliation."""
         self._times = CheckTimes()
         self._outcome: Outcome | None = None
         self._filters: dict[str, m.FilterWanted] = {}
         self._new_filters: set[str] = set()
-        self._without_table: set[str] = set()
-        """The interfaces that are gone, and whose table for the rules was removed."""
+        self._cleaned_interfaces: set[str] = set()
+        """The interfaces that are gone, and whose table of access rules has been removed."""
         self._problems: dict[str, Problem] = {}
         """By code."""
-        self._replies = PendingCommands(self._meshes)
+        self._commands = PendingCommands(self._meshes)
         self._is_released = False
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.Request():
-                self._replies.waiting.append((message, now))
+                self._commands.waiting.append((message, now))
                 self._times.check_by(now)
-            case m.Readable() if any([self._watch.has_changed(), self._route_changes.has_changed(now)]):
-                self._times.check_after_pause(now)
+            case m.Readable():
+                # Drain both sockets.
+                events = [self._watch.has_changed(), self._route_changes.has_changed(now)]
+                if any(events):
+                    self._times.check_after_pause(now)
             case m.InterfaceReady() | m.ForwardingNeeded():
                 # The interface may be a new one, or have got its addresses.
                 self._times.check_by(now)
@@ -119,8 +123,8 @@ class HostActor(Actor):
         yield from self._load_filters(self._filters.keys() if is_due else self._new_filters)
         if self._awaits_meshes(schedule):
             self._times.next = None
-        elif is_due or self._present_inputs() != self._inputs:
-            interval = interval_after(self._check(), self._has_rules())
+        elif is_due or self._current_inputs() != self._inputs:
+            interval = interval_after(self._reconcile(), self._has_rules())
             self._times.checked(schedule.now, self.runtime.now(), interval)
         if self._outcome is not None:
             self._route_check.act(self._outcome.layout, self._tunnels, schedule)
@@ -128,21 +132,21 @@ class HostActor(Actor):
                 self._times.check_after_pause(self._route_check.needs_layout_at)
             schedule.wake_at(self._times.next)
             self._counters.act(schedule)
-        self._listen(schedule)
+        self._poll_descriptors(schedule)
         yield from self._report(schedule)
         if self._outcome is not None:
-            yield from self._replies.act(self._outcome, schedule)
+            yield from self._commands.act(self._outcome, schedule)
 
     def problems(self) -> Iterable[Problem]:
         checks = (self._route_check, self._counters, self._direct_access)
         return [*self._problems.values(), *(problem for check in checks for problem in check.problems)]
 
     def release(self) -> None:
-        """While an interface is left, packets of members still arrive, and everything stays."""
+        """Undo the host's setup, unless a mesh interface still exists and so still receives packets."""
         if not self._is_released and not mesh_interfaces() & self._meshes.interfaces:
             self._filters.clear()
             self._meshes.settings = replace(self._meshes.settings, answers_containers=False)
-            for problem in self._check().exit_problems():
+            for problem in self._reconcile().exit_problems():
                 self.runtime.log("warning", "the host's settings were not fully restored", problem=str(problem))
         self._is_released = True
 
@@ -150,28 +154,26 @@ class HostActor(Actor):
         self.address.watch(())
         self._watch.close()
         self._route_changes.close()
-        self._keeper.close()
+        self._reconciler.close()
 
-    def _listen(self, schedule: Schedule) -> None:
+    def _poll_descriptors(self, schedule: Schedule) -> None:
         descriptors = (*self._watch.descriptors, *self._route_changes.descriptors(schedule))
         if descriptors != self._descriptors:
             self._descriptors = descriptors
             self.address.watch(descriptors)
 
-    # Setting up the host.
-
     def _awaits_meshes(self, schedule: Schedule) -> bool:
-        """Packets still use the routes and tables of an earlier daemon. A plan without its meshes would end that."""
+        """Whether to delay reconciling after a restart. Without all meshes, it would remove routes that are in use."""
         inherited = self._inherited & mesh_interfaces() if self._inherited else ()
         if (
-            self._replies.waiting
+            self._commands.waiting
             or self._meshes.has_kill_switch != self._has_kill_switch
             or self._meshes.has_inputs_for(inherited)
         ):
             return False
         return not schedule.is_due(self._startup_ends)
 
-    def _present_inputs(self) -> object:
+    def _current_inputs(self) -> object:
         meshes = self._meshes
         return (
             meshes.settings,
@@ -185,19 +187,21 @@ class HostActor(Actor):
     def _has_rules(self) -> bool:
         return any(each.filter is not None and each.filter.is_held for each in self._filters.values())
 
-    def _check(self) -> Outcome:
+    def _reconcile(self) -> Outcome:
         """Set up what is missing, and remove what is no longer needed."""
         meshes, existing = self._meshes, mesh_interfaces()
         self._inherited = set()
-        self._inputs = self._present_inputs()
+        self._inputs = self._current_inputs()
         facts = self._read_facts()
         present = [mesh for mesh in meshes.on_host() if mesh.interface in existing]
-        make = partial(
+        compute_plan = partial(
             plan_host, meshes.settings, present, facts, meshes.has_kill_switch, self._has_rules(), meshes.gossip_ports
         )
-        layout, plan = make()
+        layout, plan = compute_plan()
         opens_firewalls = meshes.settings.opens_firewalls
-        applied = self._keeper.apply(plan, lambda: make(False)[1], facts, meshes.interfaces, opens_firewalls)
+        applied = self._reconciler.apply(
+            plan, lambda: compute_plan(is_filtered=False)[1], facts, meshes.interfaces, opens_firewalls
+        )
         before = self._outcome.applied.firewall_failures if self._outcome is not None else ()
         for failure in set(applied.firewall_failures) - set(before):
             self.runtime.log("warning", "another program's firewall was not changed", problem=failure)
@@ -205,10 +209,11 @@ class HostActor(Actor):
         self._counters.host_checked(self._outcome)
         self._check_direct_access(layout)
         unused = meshes.interfaces - existing - {each.interface for each in self._filters.values()}
-        self._without_table &= unused
-        self._without_table |= {
-            each for each in unused - self._without_table if not self._keeper.tables.remove_rules(each)
-        }
+        self._cleaned_interfaces &= unused
+        for interface in unused - self._cleaned_interfaces:
+            error = self._reconciler.tables.remove_rules(interface)
+            if not error:
+                self._cleaned_interfaces.add(interface)
         if meshes.has_kill_switch and not self._has_kill_switch:
             self.runtime.log("info", "the kill switch is on")
         self._has_kill_switch = meshes.has_kill_switch
@@ -226,18 +231,18 @@ class HostActor(Actor):
         self._tunnels = self._meshes.tunnel_packets()
         endpoints = (ip_network(packet.destination) for packets in self._tunnels.values() for packet in packets)
         networks = [*monitored_networks(self._meshes.on_host()), *endpoints]
-        facts, overtaken = self._keeper.read(networks), {}
+        facts, overtaken = self._reconciler.read(networks), {}
         self._route_changes.follow([*networks, *map(ip_network, facts.resolvers)])
         for family, rules in facts.other_rules.items():
-            if (priority := self._overtaking[family].update(rules.diversion, self.runtime.now())) is not None:
+            if (priority := self._preemption[family].update(rules.diversion, self.runtime.now())) is not None:
                 overtaken[family] = priority
-        can_rewrite = bool(self._meshes.settings.shared.ipv4) and self._keeper.tables.can_rewrite_packets()
+        can_rewrite = bool(self._meshes.settings.shared.ipv4) and self._reconciler.tables.can_rewrite_packets()
         return replace(facts, overtaken=overtaken, can_rewrite_packets=can_rewrite)
 
     def _load_filters(self, meshes: Iterable[str]) -> Iterator[Message]:
-        """Load the tables with the rules of these meshes, where they differ from those in the kernel."""
+        """Load the access rules of these meshes, where they differ from the tables in the kernel."""
         for wanted in [self._filters[mesh] for mesh in meshes if mesh in self._filters]:
-            error = self._keeper.tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
+            error = self._reconciler.tables.ensure_rules(wanted.interface, wanted.filter, wanted.former_interface)
             yield m.InterfaceFirewalled(wanted.mesh, wanted.interface)
             if wanted.filter is not None:
                 instead = fallback_filtering(wanted.interface) if error else FallbackPolicy.OPEN
@@ -251,14 +256,12 @@ class HostActor(Actor):
         else:
             self.runtime.log("info", "changed a sysctl", setting=setting, found=before, value=value)
 
-    # Telling the others.
-
     def _report(self, schedule: Schedule) -> Iterator[Message]:
-        """Report the offers that were checked, and collect the problems."""
+        """Send the result of the last reconciliation to the other actors, and update the problems."""
         problems: dict[str, Problem] = {}
-        blocks = [self._meshes.blocked_problem()]
+        kill_switch_problems = [self._meshes.blocked_problem()]
         if self._outcome is not None:
-            blocks.append(self._outcome.devices_blocked)
+            kill_switch_problems.append(self._outcome.devices_blocked)
             yield from (checked for checked, _ in self._outcome.offers)
             yield from self._outcome.for_devices
             yield self._outcome.closed_to_users
@@ -266,7 +269,7 @@ class HostActor(Actor):
             yield m.ContainerBridges(self._outcome.layout.facts.container_bridges)
             problems = {problem.code: problem for problem in reversed(self._outcome.problems)}
         yield m.ExitDegraded(self.kind.value, _NO_INTERNET if self._counters.internet.is_down else "")
-        for blocked in filter(None, blocks):
+        for blocked in filter(None, kill_switch_problems):
             if self._meshes.last_exit or not self._meshes.has_kill_switch or schedule.now >= self._exit_due_at:
                 problems[blocked.code] = blocked
             else:

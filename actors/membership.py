@@ -1,4 +1,4 @@
-"""The actor of the documents of one mesh, a CRDT of its members: owns `smeg.membership.core.Membership`."""
+"""Runs the membership CRDT of one mesh, with its gossip and anti-entropy (`smeg.membership.core`), as an actor."""
 
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import CoreActor

@@ -1,4 +1,4 @@
-"""The actor of this node's own part in one mesh: owns `smeg.local.core.Mesh`."""
+"""Runs this node's own actions in one mesh (`smeg.local.core`), such as joining, inviting and leaving, as an actor."""
 
 from actors.runtimes.address import ActorKind
 from actors.runtimes.base import CoreActor

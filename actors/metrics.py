@@ -1,6 +1,6 @@
-"""The actor that serves metrics by HTTP. The Control actor makes the page.
+"""Serves Prometheus metrics over HTTP. The Control actor, which has the data, renders the page on request.
 
-This actor has a thread of its own, so that HTTP clients cannot delay the commands of users.
+This is an actor of its own, so that HTTP clients cannot delay the commands of users.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
-"""Seconds between two attempts to listen. An address of a mesh exists only while its interface does."""
+"""Seconds between two attempts to bind. A mesh address exists only while its interface does."""
 PAGE_TIMEOUT = 5.0
 """Seconds after which a request is answered without a page."""
 
@@ -33,7 +33,7 @@ class MetricsActor(Actor):
         self._open_at = 0.0
         self._problem: Problem | None = None
         self._page_deadline: float | None = None
-        """Set while Control is making a page."""
+        """Set while the Control actor renders a page."""
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         if self._server is None:

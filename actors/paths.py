@@ -1,4 +1,4 @@
-"""The actor of one mesh's paths: owns `smeg.paths.agreements.core.Paths`."""
+"""Runs the negotiation of paths and preshared keys with a mesh's members (`smeg.paths.agreements.core`) as an actor."""
 
 from __future__ import annotations
 

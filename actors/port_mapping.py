@@ -1,6 +1,6 @@
-"""The actor that asks the router to keep ports open for this host. Each mesh gets the public endpoints to publish.
+"""Keeps port mappings (PCP, UPnP) open on the router, and gives each mesh the external endpoints to publish.
 
-`smeg/edges/routers/port_mapping.py` talks to the router. That blocks, so it runs in a thread of its own.
+The calls to the router (`smeg/edges/routers/port_mapping.py`) block, so they run on a worker thread.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ from smeg.errors import LocalError, Problem
 from smeg.schedule import Schedule
 
 FIRST_RETRY = 15.0
-"""Seconds until a router that did not open the ports is asked again. The time doubles with each failure."""
+"""Seconds until a failed request is retried. The time doubles with each failure."""
 LONGEST_RETRY = 300.0
 REQUEST_DELAY = 0.5
-"""Seconds before the router is asked. More meshes may start meanwhile, and routers repeat their announcements."""
+"""Debounces requests, in seconds. More meshes may start meanwhile, and routers repeat their announcements."""
 
 
 class RouterAnswered(Struct, frozen=True):
@@ -52,7 +52,7 @@ class PortMappingActor(Actor):
         self._is_waiting = False
         self._backoff = Backoff(None, FIRST_RETRY, LONGEST_RETRY, inf)
         self._problem: Problem | None = None
-        """The first failure since the router opened the ports last."""
+        """The first failure since the last success."""
 
     def begin(self, now: float) -> Iterable[Message]:
         if self._announcements is not None:
@@ -100,8 +100,7 @@ class PortMappingActor(Actor):
     def _ask_router(self, gossip: InternalPort) -> None:
         self._is_waiting = True
         self._request_at = inf
-        # Heartbeats come as datagrams to the UDP port with the number of the gossip port. If they cannot, they come
-        # over connections.
+        # UDP heartbeats use the number of the gossip port. That mapping is optional, because they fall back to TCP.
         heartbeats = ("UDP", gossip[1])
         call = self._thread.submit(self._mappings.keep_open, (gossip, *self._tunnels.values()), optional=(heartbeats,))
         call.add_done_callback(lambda done: self.address.tell(RouterAnswered(done)))
@@ -117,7 +116,7 @@ class PortMappingActor(Actor):
         self._problem = None
         self._backoff.succeeded()
         self._request_at = min(self._request_at, now + self._mappings.seconds_until_check())
-        # A port that has been wanted only since the router was asked is missing. The next request has it.
+        # Skip the ports that were added while the request was running. The next request maps them.
         return [
             m.PortsMapped(mesh, (opened[self._gossip], opened[port]))
             for mesh, port in self._tunnels.items()

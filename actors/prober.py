@@ -1,7 +1,7 @@
-"""The actor that tests whether this node still reaches what it offers to members.
+"""Runs the health checks of what this node advertises. The routing table withdraws the advertisements that fail.
 
-It connects to the targets of `exitProbe`, and checks that the host has routes to the networks behind this node.
-`smeg.routing.probing` decides when failures count. The routing table then withdraws the advertisements.
+The uplink is checked by TCP connections to the targets of `exitProbe`, and an advertised network by looking for a route
+to it. `smeg.routing.probing` debounces the results.
 """
 
 from __future__ import annotations
@@ -25,8 +25,7 @@ from smeg.schedule import Schedule
 POLL_EVERY = 0.1
 """Seconds between two polls of a running probe."""
 PAUSE_FACTOR = 50.0
-"""The pause between two readings of the host's routes, as a multiple of the time that one takes. A router may have a
-million routes."""
+"""The pause between two dumps of the host's routes, as a multiple of a dump's duration. A router may have a million."""
 
 
 class ProberActor(Actor):
@@ -40,23 +39,23 @@ class ProberActor(Actor):
     ) -> None:
         super().__init__(runtime)
         self._targets = targets
-        self._probing = HealthCheck()
+        self._uplink_health = HealthCheck()
         self._probe: TcpProbe | None = None
         self._probe_at = 0.0 if targets else None
         self._timeout_at = 0.0
         self._networks = frozenset(networks)
-        self._offered = OfferedNetworks(self._networks)
+        self._network_health = OfferedNetworks(self._networks)
         self._check_at = 0.0 if self._networks else None
         self._last_cost = 0.0
-        """The seconds that the last reading of the routes took."""
+        """The seconds that the last dump of the routes took."""
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         return []
 
     def problems(self) -> Iterator[Problem]:
-        if self._probing.reached is False:
+        if self._uplink_health.reached is False:
             yield NO_TARGET_ANSWERS
-        if lost := self._offered.lost:
+        if lost := self._network_health.lost:
             yield networks_lost(lost)
 
     def close(self) -> None:
@@ -77,15 +76,14 @@ class ProberActor(Actor):
         return out
 
     def _check_routes(self, now: float) -> list[Message]:
-        """Check whether the host has routes to the networks."""
-        before = self._offered.lost
-        changed = self._offered.record(read_route_coverage(self._networks), now)
-        # A single slow reading says nothing about the next reading, because the host may have stood still during it.
+        before = self._network_health.lost
+        changed = self._network_health.record(read_route_coverage(self._networks), now)
+        # Use the faster of the last two dumps, because the host may have been suspended during one.
         cost = self.runtime.now() - now
         self._check_at, self._last_cost = now + max(PROBE_INTERVAL, PAUSE_FACTOR * min(cost, self._last_cost)), cost
         if not changed:
             return []
-        lost = self._offered.lost
+        lost = self._network_health.lost
         if lost != before:
             without = " ".join(map(str, sorted(lost))) or "none"
             self.runtime.log("warning" if lost else "info", "networks without a route", networks=without)
@@ -94,8 +92,8 @@ class ProberActor(Actor):
     def _end_probe(self, probe: TcpProbe, now: float) -> list[Message]:
         probe.close()
         self._probe = None
-        if not self._probing.record(probe.reached, now):
+        if not self._uplink_health.record(probe.reached, now):
             return []
-        reached = self._probing.reached is True
+        reached = self._uplink_health.reached is True
         self.runtime.log("info" if reached else "warning", "uplink", reached=reached)
         return [m.UplinkChanged(reached)]

@@ -1,4 +1,4 @@
-"""The actor of the routes of all meshes: owns `smeg.routing.core.RoutingTable`."""
+"""Runs the path-vector routing of all meshes (`smeg.routing.core`) as an actor."""
 
 from __future__ import annotations
 

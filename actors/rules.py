@@ -1,4 +1,4 @@
-"""The actor of the rules of all meshes: owns `smeg.host.rules_core.Rules`."""
+"""Runs the compiler of all meshes' access rules (ACLs) into nftables tables (`smeg.host.rules_core`) as an actor."""
 
 from __future__ import annotations
 

@@ -1,13 +1,12 @@
-"""The actor that owns the state folder. It saves what other actors send it, and answers when that is on disk.
+"""Persists the daemon's state: the Store actor owns the state folder, and does all other actors' reads and writes.
 
-- This node's own documents (`SaveOwn`) and the keys of a mesh (`SaveMesh`) are written immediately, because the sender
-  waits for `Saved` or `SaveFailed`.
-- Documents from the Membership actor (`DocumentsLearned`) are collected until the inbox is empty, and then written in
-  one transaction for each mesh. If the disk fails, they stay in memory, and the write is retried. A mesh's manifest
-  (`SaveManifest`) is written after them, so that it lists nothing that was never saved.
+- Documents that this node has signed (`SaveOwn`) and the keys of a mesh (`SaveMesh`) are written immediately, because
+  the sender waits for `Saved` or `SaveFailed`.
+- Gossiped documents (`DocumentsLearned`) are batched until the inbox is empty, and written in one transaction for each
+  mesh. A failed write is retried. The mesh's manifest, the list by which lost documents are detected, is written after
+  them, so that it lists nothing that was never saved.
 
-If a mesh cannot be saved, loaded or forgotten, the Node actor gets `DiskFailed`. `smeg/edges/disk/store.py` does the
-reading and writing.
+If a mesh cannot be saved, loaded or deleted, the Node actor gets `DiskFailed`.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ RETRY_INTERVAL = 5.0
 
 
 class Disk(Protocol):
-    """The methods of `smeg.edges.disk.store.Store`, which the simulator replaces by memory. They raise `LocalError`."""
+    """The methods of `smeg.edges.disk.store.Store`, which the simulator fakes in memory. They raise `LocalError`."""
 
     def load(self) -> m.Loaded: ...
 
@@ -111,13 +110,13 @@ class StoreActor(Actor):
     def begin(self, now: float) -> Iterable[Message]:
         self._disk = self._open_disk()
         loaded = self._disk.load()
-        return [loaded, *self._report_keys_only_here()]
+        return [loaded, *self._report_unbacked_keys()]
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         match message:
             case m.SaveMesh(mesh, request_id, forget_root):
                 answer = self._save(mesh.id, request_id, lambda: self._save_mesh(mesh, forget_root))
-                return [*answer, *self._report_keys_only_here()]
+                return [*answer, *self._report_unbacked_keys()]
             case m.SaveOwn(mesh_id, documents, request_id):
                 return self._save(mesh_id, request_id, lambda: self.disk.replace_documents(mesh_id, (), documents))
             case m.DocumentsLearned():
@@ -133,7 +132,7 @@ class StoreActor(Actor):
             case m.LoadMesh(mesh_id):
                 return self._load(mesh_id, now)
             case m.ForgetMesh(mesh_id, ended):
-                return [*self._forget(mesh_id, ended), *self._report_keys_only_here()]
+                return [*self._forget(mesh_id, ended), *self._report_unbacked_keys()]
             case m.SetStateAside():
                 return self._set_aside(now)
             case m.TakeBackup(request_id):
@@ -184,7 +183,7 @@ class StoreActor(Actor):
                 if pending.manifest is not None:
                     self.disk.save_manifest(mesh, pending.manifest)
             except LocalError as error:
-                # Documents may still arrive for a mesh that was just forgotten. They are dropped.
+                # Documents may still arrive for a mesh that was just deleted. They are dropped.
                 if error.problem.code != "mesh-unknown":
                     self._write_at = now + RETRY_INTERVAL
                     return [m.DiskFailed(mesh, error.problem)]
@@ -228,10 +227,10 @@ class StoreActor(Actor):
             changed = before != (self.disk.only_here(), self.disk.roots_only_here())
         except LocalError as error:
             return [m.Reply(request_id, problem=error.problem)]
-        return [m.Reply(request_id, Changed(changed=changed)), *self._report_keys_only_here()]
+        return [m.Reply(request_id, Changed(changed=changed)), *self._report_unbacked_keys()]
 
-    def _report_keys_only_here(self) -> Iterable[Message]:
-        """Report which keys exist only on this node."""
+    def _report_unbacked_keys(self) -> Iterable[Message]:
+        """Report the root and admin keys that exist only on this node, in no backup."""
         try:
             return [m.KeysWithoutBackup(self.disk.only_here(), self.disk.roots_only_here())]
         except LocalError:

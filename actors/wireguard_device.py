@@ -1,7 +1,7 @@
-"""The actor of one WireGuard interface. `smeg/interface/controller.py` decides what the interface looks like.
+"""Owns the WireGuard interface of one mesh, and runs the user's hooks (`preUp` to `postDown`, as in wg-quick).
 
-This file runs the user's hooks around it: before and after the interface is created, and before and after it is removed
-on `Release`. Hooks run in the background, one at a time. The interface stays when the actor is only restarted.
+`InterfaceController` keeps the interface in its desired state. Hooks run in the background, one at a time. The
+interface is removed on `Release`, and survives a restart of the actor.
 """
 
 from __future__ import annotations
@@ -47,9 +47,9 @@ class InterfaceSettings(Struct, frozen=True):
     handshake_interval: float
     """Seconds between two polls of WireGuard. 0 for a backend without handshakes."""
     former: PreviousKey | None = None
-    """The key that this node had before, and its interface."""
+    """The key from before a key rotation, whose interface stays up during the overlap."""
     worked: tuple[Endpoint, ...] = ()
-    """The endpoints at which earlier daemons reached others, after other endpoints had failed."""
+    """Fallback endpoints at which earlier daemons reached other members."""
     awaits_firewall: bool = False
     """Whether a new interface gets no tunnels until the Host actor has sent `InterfaceFirewalled`."""
 
@@ -100,7 +100,7 @@ class WireGuardDeviceActor(Actor):
     def begin(self, now: float) -> Iterable[Message]:
         self._underlay.listen(lambda: self.address.tell(m.HostnameResolved()))
         if self._registry is not None and not self._registry.slots:
-            # With an empty directory, this actor was started only to remove an interface that a failed one has left.
+            # An empty registry means that this actor only has to remove the interface of a failed predecessor.
             return self._controller.open(now)
         return self._bring_up(now)
 
@@ -125,17 +125,17 @@ class WireGuardDeviceActor(Actor):
             self._hooks.reset()
         if any(isinstance(message, m.InterfaceApplied) for message in out):
             self._hooks.addresses = tuple(map(str, self._interface.addresses))
-            self._hooks.begin(Hook.POST_UP, now)
+            self._hooks.try_start(Hook.POST_UP, now)
         return out
 
     def _bring_up(self, now: float) -> list[Message]:
-        """Run the hook that precedes the interface, and then create the interface."""
-        if self._hooks.is_running or self._hooks.begin(Hook.PRE_UP, now):
+        """Start the `preUp` hook. Without one, create the interface at once."""
+        if self._hooks.is_running or self._hooks.try_start(Hook.PRE_UP, now):
             return []
         return self._controller.open(now)
 
     def _after_hook(self, hook: Hook, now: float) -> list[Message]:
-        """A hook has ended. Do the step that follows it."""
+        """Take the step that follows a finished hook."""
         problem = self._hooks.failures.get(hook)
         if problem is not None:
             self.runtime.log("warning", "hook failed", mesh=self.mesh, problem=str(problem))
@@ -157,23 +157,23 @@ class WireGuardDeviceActor(Actor):
         self._descriptors.close()
         now = self.runtime.now()
         if not self._interface.is_open and self._hooks.is_running:
-            # The first hook is still running, but an earlier daemon may have left the interface.
+            # `preUp` is still running. Open the interface anyway, to remove one that an earlier daemon has left.
             self._hooks.close()
             self._controller.open(now)
-        if not self._interface.is_open or not self._hooks.begin(Hook.PRE_DOWN, now):
+        if not self._interface.is_open or not self._hooks.try_start(Hook.PRE_DOWN, now):
             self._take_down(now)
         # `settle` has to poll the hooks, even if the next message is `Stop`.
         self._deadline = now
 
     def _take_down(self, now: float) -> None:
-        """Remove the interface, and start the hook that follows."""
+        """Remove the interface, and start the `postDown` hook."""
         was_open = self._interface.is_open
         self._controller.remove()
         if was_open:
-            self._hooks.begin(Hook.POST_DOWN, now)
+            self._hooks.try_start(Hook.POST_DOWN, now)
 
     def end(self) -> None:
-        """The actor ends only after the hooks for the removal of the interface."""
+        """Postpone the exit until the `preDown` and `postDown` hooks have finished."""
         self._stopping = True
         if not self._released or not self._hooks.is_running:
             super().end()
@@ -208,9 +208,9 @@ class InterfaceHooks:
         self._hooks = hooks
         self.failures = {hook: problem for hook, problem in self.failures.items() if hooks.commands.get(hook)}
 
-    def begin(self, hook: Hook, now: float) -> bool:
-        """Start a hook, but only once for each time that the interface is created. A hook that is still running is
-        killed. Returns whether a hook was started."""
+    def try_start(self, hook: Hook, now: float) -> bool:
+        """Start a hook, at most once in an interface's lifetime, killing any running hook. Returns whether it
+        started."""
         if hook in self._started:
             return False
         self._started.add(hook)
@@ -222,7 +222,7 @@ class InterfaceHooks:
         return True
 
     def poll(self, schedule: Schedule) -> Hook | None:
-        """The hook that has just ended, if any."""
+        """Reap the running hook. Returns it if it has just finished."""
         run = self._run
         if run is None or not schedule.is_due(self._poll_at):
             return None

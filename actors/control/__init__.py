@@ -1,1 +1,1 @@
-"""The Control actor (`actor.py`), which serves the control socket, and its parts."""
+"""Holds the Control actor (`actor.py`), which serves the control socket, and its helpers."""

@@ -1,12 +1,10 @@
-"""The actor behind the control socket, at which every command of `smeg-cli` and of the API arrives.
+"""Serves the control socket, at which every command of `smeg-cli` and of the REST API arrives.
 
-A command that only shows something is answered here, from the newest snapshots of the other actors
-(`smeg/answers/queries.py`). So `status` works even while another actor is stuck. Every other command goes to Node as a
-`Request` with a ticket, and the `Reply` with that ticket goes back to the client. Only `exit-check` goes to
-`exit_check.py` instead.
+Read-only commands are answered from the `Dashboard`, a cache of the other actors' latest states, so `status` works even
+while an actor is stuck. `exit-check` goes to `exit_check.py`. Every other command goes to the Node actor as a
+`Request`, and the `Reply` with the same request id goes back to the client.
 
-This actor also writes the events of `smeg/answers/events/journal.py` to the log, and each change that a command makes.
-It feeds the watchdog of the service manager, unless an actor is stuck (`stuck_actors.py`).
+This actor also logs events and the changes that commands make. It feeds systemd's watchdog, unless an actor is stuck.
 """
 
 from __future__ import annotations
@@ -56,7 +54,7 @@ REQUEST_TIMEOUT = 60.0
 MAX_WAITING = 256
 """Requests that may wait for an answer."""
 LOADING_TIMEOUT = 5.0
-"""Seconds that a request waits for the first snapshots of a mesh."""
+"""Seconds that a request waits for the first states of a starting mesh."""
 
 
 class _Pending(Struct, frozen=True):
@@ -70,7 +68,9 @@ class _Pending(Struct, frozen=True):
 class ControlActor(Actor):
     kind = ActorKind.CONTROL
 
-    def __init__(self, runtime: Runtime, keys: Keys, config: Config, rights: DaemonPrivileges | None = None) -> None:
+    def __init__(
+        self, runtime: Runtime, keys: Keys, config: Config, privileges: DaemonPrivileges | None = None
+    ) -> None:
         super().__init__(runtime)
         self._path = config.control_socket
         self._group = config.control_group
@@ -78,18 +78,18 @@ class ControlActor(Actor):
         self._dashboard = Dashboard(
             node, config.name, runtime.now(), config.routes, config.keep_alive_wg, run, config.dns_zone
         )
-        self._dashboard.rights = rights
+        self._dashboard.rights = privileges
         self._exit_checker = exit_check.ExitChecker(self._dashboard, config.has_interfaces)
         self._has_interfaces = config.has_interfaces
         self._watchdog = Watchdog()
         self._stuck_actors = StuckActors()
         self._server: ControlServer | None = None
-        # An answer to a request of an earlier Control actor must not match a ticket of this one.
-        self._ticket = int.from_bytes(runtime.entropy(4)) << 32
+        # Start at a random id, so that a late reply to an earlier Control actor matches no request of this one.
+        self._last_request_id = int.from_bytes(runtime.entropy(4)) << 32
         self._forwarded: dict[int, _Pending] = {}
-        """The requests that other actors have to answer, by ticket."""
+        """The requests that other actors have to answer, by request id."""
         self._deferred: list[_Pending] = []
-        """The requests that wait for the first snapshots of a mesh."""
+        """The requests that wait for the first states of a starting mesh."""
 
     def begin(self, now: float) -> Iterable[Message]:
         self._server = ControlServer(self._path, self._group)
@@ -101,7 +101,7 @@ class ControlActor(Actor):
             case m.Reply():
                 if pending := self._forwarded.pop(message.request_id, None):
                     self._log_change(pending.command, message)
-                    problem = message.problem and self._naming_admins(message.problem, pending.command)
+                    problem = message.problem and self._with_admin_hint(message.problem, pending.command)
                     self._reply(pending.client, problem or message.result or {})
             case m.MetricsAsked():
                 return [m.MetricsPage(self._metrics(now))]
@@ -123,11 +123,11 @@ class ControlActor(Actor):
         out: list[Message] = []
         deferred, self._deferred = self._deferred, []
         for pending in deferred:
-            out += self._request(pending, schedule)
-        # This comes last: after an answer, the socket's descriptor no longer reports the requests that came before.
+            out += self._handle_request(pending, schedule)
+        # Receive last: ZeroMQ's descriptor is edge-triggered, and sending a reply can swallow the edge.
         while (received := self._server.receive()) is not None:
             client, command = received
-            out += self._request(_Pending(client, command, schedule.now), schedule)
+            out += self._handle_request(_Pending(client, command, schedule.now), schedule)
         return out
 
     def problems(self) -> Iterable[Problem]:
@@ -149,21 +149,21 @@ class ControlActor(Actor):
         if not self._stuck_actors.found:
             self._watchdog.act(schedule)
 
-    def _request(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
-        """Defer a request, answer it, or forward it."""
+    def _handle_request(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
+        """Dispatch a request, and turn any exception into an error reply."""
         try:
-            return self._carry_out(pending, schedule)
+            return self._dispatch(pending, schedule)
         except LocalError as error:
             self._reply(pending.client, error.problem)
         except Exception as failure:
-            # This actor only reads its snapshots for a request. If it ended, one request could lock everybody out.
+            # A request only reads the cache, so it is safe to go on. A crash would lock all clients out.
             self.runtime.failed(self.name, failure)
             message = f"smeg-node failed to answer {pending.command.name}: {type(failure).__name__}"
             self._reply(pending.client, Problem("internal", message, "the log of smeg-node has the details"))
         return []
 
-    def _carry_out(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
-        """Raises `LocalError`. No code sees the arguments before they have the types that the command declares."""
+    def _dispatch(self, pending: _Pending, schedule: Schedule) -> Iterable[Message]:
+        """Validate the arguments, then defer, answer or forward the request. Raises `LocalError`."""
         command, now = find(pending.command.name, pending.command.arguments), schedule.now
         arguments = validate_arguments(command, pending.command.arguments)
         query, mesh = Query(self._dashboard, now, self.runtime.wall()), arguments.get("mesh", "")
@@ -189,19 +189,19 @@ class ControlActor(Actor):
         return []
 
     def _forward(self, pending: _Pending, now: float) -> m.Request:
-        """The request for the actor that has to answer. Raises `LocalError`."""
+        """Assign a request id, and remember the client that waits for the reply. Raises `LocalError`."""
         if len(self._forwarded) >= MAX_WAITING:
             raise LocalError("busy", f"too many requests are waiting ({MAX_WAITING})", "try again in a moment")
-        self._ticket += 1
-        self._forwarded[self._ticket] = replace(pending, since=now)
-        return m.Request(self._ticket, pending.command.name, pending.command.arguments)
+        self._last_request_id += 1
+        self._forwarded[self._last_request_id] = replace(pending, since=now)
+        return m.Request(self._last_request_id, pending.command.name, pending.command.arguments)
 
     def _metrics(self, now: float) -> str:
         addresses = self._registry.slots if self._registry is not None else {}
         queues = {short_name(slot): QueueStats(address.waiting, address.dropped) for slot, address in addresses.items()}
         return self._dashboard.metrics(now, queues, own_process())
 
-    def _naming_admins(self, problem: Problem, command: Command) -> Problem:
+    def _with_admin_hint(self, problem: Problem, command: Command) -> Problem:
         with suppress(LocalError):
             if mesh := command.arguments.get("mesh"):
                 return self._dashboard.find(str(mesh)).with_admin_hint(problem)
@@ -233,7 +233,7 @@ class ControlActor(Actor):
 
 
 def _level(event: Event) -> str:
-    """The leader changes with ordinary joins and sleeps, and means nothing to the owner of a mesh."""
+    """Leader changes are logged at debug level, because they are routine and need no action."""
     if event.kind == "problem" and is_problem(event.code):
         return "warning"
     return "debug" if event.kind == "leader" else "info"

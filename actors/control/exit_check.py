@@ -1,7 +1,7 @@
-"""Answers `exit-check`, which `smeg-cli exit use` repeats until the exit works. This is a part of the Control actor.
+"""Answers `exit-check`, which `smeg-cli exit use` repeats until traffic gets through the exit node.
 
-The daemon does the check, because the command line and `smeg-api` may lack the privileges, or run in another network.
-The snapshots say whether there is an exit and whether the rules allow it. Then a thread sends the packets.
+The daemon runs the check, because its clients may lack the privileges or be in another network namespace. Cached state
+shows whether an exit node is in use and the access rules allow it. Then a thread sends DNS queries through it.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from smeg.model.routes.load_balancing import DEFAULT
 from smeg.rules.parser import INTERNET
 
 MAX_PROBES = 8
-"""Probes at the same time."""
+"""The limit of concurrent probe threads."""
 _NO_EXIT = Problem(NO_ANSWER, "no exit node is reachable", "`smeg-cli status` may show why")
 _NOT_TESTED = Problem(
     "exit-ipv6-only",
@@ -33,45 +33,46 @@ _NOT_TESTED = Problem(
 
 
 class ExitChecker:
-    def __init__(self, board: Dashboard, has_interfaces: bool) -> None:
-        self._board = board
+    def __init__(self, dashboard: Dashboard, has_interfaces: bool) -> None:
+        self._dashboard = dashboard
         self._has_interfaces = has_interfaces
-        self._probes = BoundedSemaphore(MAX_PROBES)
+        self._probe_slots = BoundedSemaphore(MAX_PROBES)
 
     def check(self, wall: int, done: Callable[[ExitTest], None]) -> None:
-        """Call `done` with the answer, at once or from another thread. `wall` is in seconds since 1970."""
+        """Call `done` with the result, at once or from another thread. `wall` is the Unix time."""
         if not self._has_interfaces:
             done({"works": None, "problem": None, "notes": []})
             return
-        used = [(view, key) for view in self._board.meshes.values() for key in self._exits_in_use(view)]
-        forbidden = [self._forbidden(view, wall) for view, _ in used]
+        used = [(view, key) for view in self._dashboard.meshes.values() for key in self._exits_in_use(view)]
+        denials = [self._access_problem(view, wall) for view, _ in used]
         with_ipv4 = [key for view, key in used if ipv4.LABEL in view.facts.annexes.get(key, {})]
         if not used:
             done(_failure(_NO_EXIT))
-        elif all(forbidden) and forbidden[0] is not None:
-            done({**_failure(forbidden[0]), "lasting": True})
+        elif all(denials) and denials[0] is not None:
+            # `lasting` tells the client that retrying is useless.
+            done({**_failure(denials[0]), "lasting": True})
         elif not with_ipv4:
             done({"works": None, "problem": None, "notes": [problem_row(_NOT_TESTED)]})
-        elif not self._probes.acquire(blocking=False):
+        elif not self._probe_slots.acquire(blocking=False):
             done(_failure(Problem("busy", "too many tests of the exit node are running", "try again in a moment")))
         else:
-            # An exit that carries only IPv6 answers no queries, and might get those of IPv6.
+            # An IPv6-only exit node answers no DNS queries. If one is in use, an IPv6 probe might go to it.
             versions = (4, 6) if len(with_ipv4) == len(used) else (4,)
             exits = [node_id(key) for key in with_ipv4]
-            Thread(target=self._run, args=(versions, exits, done), name="exit probe", daemon=True).start()
+            Thread(target=self._probe, args=(versions, exits, done), name="exit probe", daemon=True).start()
 
     def _exits_in_use(self, view: MeshView) -> set[NodeKey]:
-        """The exits to which the routes lead. Routes from before the last `exit use` do not count."""
-        settings = self._board.policy.of(view.id, view.name)
+        """The next hops of the default routes, without stale ones from before the last `exit use`."""
+        settings = self._dashboard.policy.of(view.id, view.name)
         chosen = {route.via for route in view.chosen_routes if route.prefix == DEFAULT}
         return {key for key in chosen if settings.accepts_exit(node_id(key), view.record_name(key))}
 
-    def _forbidden(self, view: MeshView, wall: int) -> Problem | None:
-        """The problem if the rules of a mesh keep this node from the internet, or from the exit's DNS."""
-        if self._board.node not in view.table:
+    def _access_problem(self, view: MeshView, wall: int) -> Problem | None:
+        """The problem if the access rules of a mesh deny this node the internet, or DNS through the exit node."""
+        if self._dashboard.node not in view.table:
             return None
-        rules, own = self._board.rules(view.id, wall), node_id(self._board.node)
-        name = view.display_name(self._board.node)
+        rules, own = self._dashboard.rules(view.id, wall), node_id(self._dashboard.node)
+        name = view.display_name(self._dashboard.node)
         if not rules.why(own, INTERNET, "")["allowed"]:
             message, ports = f"the access rules of {view.name} deny this node internet access", ""
         elif not rules.why(own, INTERNET, "53/udp")["allowed"]:
@@ -84,7 +85,7 @@ class ExitChecker:
         hint = f"an admin can add `{{from: {name}, to: internet{ports}}}` with `smeg-cli rules edit`"
         return Problem("exit-forbidden", message, hint)
 
-    def _run(self, versions: tuple[int, ...], exits: list[str], done: Callable[[ExitTest], None]) -> None:
+    def _probe(self, versions: tuple[int, ...], exits: list[str], done: Callable[[ExitTest], None]) -> None:
         try:
             with late_imports():
                 from smeg.edges.underlay.exit_probe import ExitProbe
@@ -93,13 +94,10 @@ class ExitChecker:
         except LocalError as error:
             done(_failure(error.problem))
         except OSError as error:
-            done(
-                _failure(
-                    Problem("system", f"the exit node cannot be tested: {error.strerror}", "see `smeg-cli doctor`")
-                )
-            )
+            message = f"the exit node cannot be tested: {error.strerror}"
+            done(_failure(Problem("system", message, "see `smeg-cli doctor`")))
         finally:
-            self._probes.release()
+            self._probe_slots.release()
 
 
 def _failure(problem: Problem) -> ExitTest:

@@ -1,8 +1,7 @@
-"""Finds the actors that are stuck in one message. Control names them in `status`, and leaves the rest to the watchdog.
+"""Detects actors that are stuck in one message, so that `status` can name them and systemd's watchdog can expire.
 
-The kernel counts the processor time of each thread. That time grows whenever a call returns, so it tells a slow actor
-from an actor that is blocked. Waiting is measured by counting checks, and not by a clock: while the whole machine is
-suspended, there is no check either.
+A thread's CPU time grows whenever a system call returns, which tells a slow actor from a blocked one. Elapsed time is
+measured by counting checks instead of by a clock, so that a suspend of the machine does not count.
 """
 
 from __future__ import annotations
@@ -17,17 +16,17 @@ from smeg.schedule import Schedule
 
 CHECK_SECONDS = 15.0
 MAX_WAIT_SECONDS = 60.0
-"""For one call. The longest legitimate wait is the 45 s that `nft` has to load a table."""
+"""For one blocking call. The longest legitimate wait is the 45 s that `nft` has to load a table."""
 MAX_CPU_SECONDS = 300.0
 """For one message. This limit finds endless loops. A large peer may need several seconds even on a fast machine."""
 MAX_IDLE_SECONDS = 600.0
 """For one message. This limit finds endless loops that mostly sleep."""
 IDLE_SHARE = 0.01
-"""A thread is idle between two checks if it has used less than this share of a processor."""
+"""A thread is idle between two checks if it has used less than this share of a CPU."""
 
 
-class _Watched(Struct):
-    """One message of one actor, since the first check that has seen it."""
+class _Progress(Struct):
+    """The progress of one actor with one message, since the first check that has seen the message."""
 
     first: CurrentMessage
     last: CurrentMessage
@@ -57,8 +56,8 @@ class _Watched(Struct):
 class StuckActors:
     def __init__(self) -> None:
         self._check_at = 0.0
-        self._watched: dict[tuple[Slot, int, int], _Watched] = {}
-        """By the slot and the id of the actor, and the number of the message."""
+        self._progress: dict[tuple[Slot, int, int], _Progress] = {}
+        """By the actor's kind and mesh, its id, and the sequence number of the message."""
         self.found: list[str] = []
         """A sentence about each actor that was stuck at the last check."""
 
@@ -66,15 +65,15 @@ class StuckActors:
         if not schedule.is_due(self._check_at):
             return
         self._check_at = schedule.now + CHECK_SECONDS
-        before, self._watched = self._watched, {}
+        before, self._progress = self._progress, {}
         for slot, address in actors.items():
             if (work := address.work) is not None:
                 key = slot, address.actor_id, work.number
                 if key in before:
                     before[key].update(work)
-                self._watched[key] = before.get(key) or _Watched(work, work)
+                self._progress[key] = before.get(key) or _Progress(work, work)
         self.found = [
             f"the actor {short_name(slot)} is stuck in the message {each.last.message}: {each.symptom}"
-            for (slot, _, _), each in self._watched.items()
+            for (slot, _, _), each in self._progress.items()
             if each.symptom
         ]

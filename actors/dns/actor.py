@@ -1,12 +1,13 @@
-"""The actor that answers DNS queries for the names of members.
+"""Runs the DNS server that resolves the names of members for this host.
 
-1. Names, aliases and services arrive with the members' records, in `FactsChanged`. The `Zone` indexes them.
-2. A `DnsServer` listens at each configured address, by UDP and TCP. It only moves bytes.
-3. `smeg/names/query_routing.py` decides who answers. Mostly the `Responder` does, from the zone.
-4. If systemd-resolved runs, `ResolvedLinks` makes it send the queries for the meshes' zones here. So `dig` and all
-   other programs of this host find the names. Where that would do harm, `ResolvedAvoided` asks for the Hosts actor.
-5. It also sends the queries for accepted outside domains here. `ExternalQueries` passes on what the zone does not have.
-6. `NameCheck` looks up a name in each domain through the host's resolver, so `status` can say whether that works.
+1. `Zone` indexes the members' names, aliases and services, which arrive in `FactsChanged`.
+2. A `DnsServer` listens at each configured address, on UDP and TCP.
+3. `route_query` picks who answers: `Responder` from the zone, or, in a split DNS domain, another server.
+4. If systemd-resolved runs, `ResolvedLinks` registers this server for the meshes' zones and split DNS domains. Where
+   that would disable resolved's fallback servers, `ResolvedAvoided` requests `/etc/hosts` instead.
+5. `NameCheck` looks up a name in each domain through the host's resolver, so that `status` can say whether it works.
+
+A short name is a single label, such as `web`. It is served only if it means nothing else on this host.
 """
 
 from __future__ import annotations
@@ -38,11 +39,11 @@ from smeg.problems.names import RESOLVED_FALLBACK
 from smeg.schedule import Schedule
 
 RETRY_INTERVAL = 5.0
-"""Seconds between two attempts to listen at an address. An address of a mesh exists only while its interface does."""
+"""Seconds between two attempts to bind. A mesh address exists only while its interface does."""
 REPORT_INTERVAL = 10.0
-"""Seconds between two reports of how many queries there were."""
+"""Seconds between two reports of the query counters."""
 SHORT_NAMES_INTERVAL = 5.0
-"""Seconds between two checks of which short names have another meaning on this host."""
+"""Seconds between two checks of the short names for conflicts."""
 SHORT_NAMES_DELAY = 0.5
 """Seconds from a change of the zone until such a check."""
 _ONLY_FALLBACK = RESOLVED_FALLBACK.problem(
@@ -57,7 +58,7 @@ class DnsActor(Actor):
     def __init__(
         self,
         runtime: Runtime,
-        meanings: Path,
+        short_names_path: Path,
         addresses: tuple[IPv4Address | IPv6Address, ...],
         port: int,
         resolved: bool,
@@ -66,39 +67,38 @@ class DnsActor(Actor):
         upstream: tuple[tuple[str, int], ...] = (),
         checks_resolver: bool = False,
     ) -> None:
-        """`meanings` is the file that keeps the meanings of short names. `resolved`: whether to register with
-        systemd-resolved, where it runs. `upstream` is the key `dnsUpstream`. `checks_resolver`: whether to check that
-        the host's resolver asks this server."""
+        """`short_names_path`: the file that remembers what each short name resolves to. `resolved`: whether to register
+        with systemd-resolved. `upstream` is the key `dnsUpstream`. `checks_resolver`: whether to run `NameCheck`."""
         super().__init__(runtime)
         self._addresses = addresses
         self._port = port
         self._resolved = (
-            ResolvedLinks(fallback=FallbackMonitor(self._listening, self._log_unasked)) if resolved else None
+            ResolvedLinks(fallback=FallbackMonitor(self._listening, self._log_resolved_error)) if resolved else None
         )
         self._zone = Zone(addresses, tuple(zone.split(".")))
         self._responder = Responder(self._zone)
-        self._outside = ExternalQueries(upstream, self._listening)
-        self._asked_outside = 0
+        self._external = ExternalQueries(upstream, self._listening)
+        self._forwarded_count = 0
         self._short_names = ShortNameManager(
-            self, self._zone, meanings, overrules_resolver=False, is_metered=is_metered
+            self, self._zone, short_names_path, overrules_resolver=False, is_metered=is_metered
         )
         self._decision = Decision({}, ())
         """The last decision about the short names."""
-        self._check = NameCheck(self, self._is_resolver_told) if checks_resolver else None
-        self._given: frozenset[tuple[str, DnsRecord]] = frozenset()
+        self._check = NameCheck(self, self._is_resolver_ready) if checks_resolver else None
+        self._served_records: frozenset[tuple[str, DnsRecord]] = frozenset()
         self._undecided: frozenset[str] = frozenset()
-        self._in_force_for: object = None
-        """Everything from which `_given`, `_undecided` and the probes were made."""
+        self._records_inputs: object = None
+        """The cache key of `_served_records`, `_undecided` and the probes."""
         self._short_names_at = 0.0
         self._short_names_version = 0
-        """The version of the zone for which the short names were checked last."""
+        """The zone version of the last conflict check."""
         self._domains_version = 0
-        """The version of the zone from which the domains for systemd-resolved were taken last."""
+        """The zone version of the last registration with systemd-resolved."""
         self._servers: dict[IPv4Address | IPv6Address, DnsServer] = {}
-        self._unusable: dict[IPv4Address | IPv6Address, Problem] = {}
+        self._bind_problems: dict[IPv4Address | IPv6Address, Problem] = {}
         self._retry_at: float | None = None
         self._counts = 0, 0
-        """The queries that were asked and dropped, as `status` shows them."""
+        """The received and dropped queries, as last reported."""
         self._count_at = 0.0
 
     def begin(self, now: float) -> Iterable[Message]:
@@ -120,7 +120,7 @@ class DnsActor(Actor):
                     self.runtime.log("warning", "systemd-resolved may still have the accepted domains", problem=error)
                 self._resolved = None
             case m.SleptOrMoved():
-                self._outside.reset()
+                self._external.reset()
                 if self._check is not None:
                     self._check.restart(now)
             case m.HostnameResolved():
@@ -133,27 +133,27 @@ class DnsActor(Actor):
             self._listen(schedule.now)
         for server in self._servers.values():
             server.act(schedule)
-        self._outside.act(schedule)
+        self._external.act(schedule)
         if self._zone.outside.accepted:
-            self._outside.check_upstream(schedule)
+            self._external.check_upstream(schedule)
         out: list[Message] = []
         if self._resolved is not None and self._servers:
             out += self._register(self._resolved, schedule)
-        # `name accept` shows the notes as soon as the acceptance is applied, so the report comes first.
-        out += [*self._report(schedule), self._names_in_force(schedule)]
+        # `name accept` shows the notes as soon as it sees `DomainsApplied`, so the reports come first.
+        out += [*self._report(schedule), self._update_served_records(schedule)]
         if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
             out.append(m.DomainsApplied(self.kind.value, self._zone.outside.accepted))
         return out
 
     def problems(self) -> Iterable[Problem]:
-        untold = self._resolved.problems if self._resolved is not None else ()
+        registration = self._resolved.problems if self._resolved is not None else ()
         avoided = [_ONLY_FALLBACK] if self._avoids_resolved else []
-        return (*self._unusable.values(), *untold, *avoided, *self._outside.problems())
+        return (*self._bind_problems.values(), *registration, *avoided, *self._external.problems())
 
     def close(self) -> None:
         self.address.watch(())
         self._short_names.close()
-        self._outside.close()
+        self._external.close()
         for server in self._servers.values():
             server.close()
         if self._resolved is not None:
@@ -162,28 +162,28 @@ class DnsActor(Actor):
     def _listening(self) -> list[tuple[str, int]]:
         return [(str(address), server.port) for address, server in self._servers.items()]
 
-    def _log_unasked(self, error: str) -> None:
+    def _log_resolved_error(self, error: str) -> None:
         self.runtime.log("warning", "could not ask systemd-resolved for its servers", problem=error)
 
     def _serve(self, now: float) -> None:
-        self._outside.forwarder.receive(now)
+        self._external.forwarder.receive(now)
         for server in self._servers.values():
             for query in server.receive(self._zone.allows_client, now):
                 is_own = query.client.is_loopback or query.client == server.address
                 self._answer(query, ThisHost(self._zone) if is_own else OtherMember(self._zone), now)
 
-    def _answer(self, query: ReceivedQuery, asker: ThisHost | OtherMember, now: float) -> None:
+    def _answer(self, query: ReceivedQuery, client: ThisHost | OtherMember, now: float) -> None:
         if self._check is not None:
             self._check.note_query(query.raw)
-        choice = route_query(query.raw, asker)
-        self._asked_outside += not isinstance(choice, FromZone)
+        choice = route_query(query.raw, client)
+        self._forwarded_count += not isinstance(choice, FromZone)
         match choice:
             case FromZone():
                 query.reply(self._responder.answer(query.raw, query.tcp, now))
             case Reply(raw):
                 query.reply(raw)
             case ToSplitDns() | ToUpstream():
-                self._outside.forward(choice, query, now)
+                self._external.forward(choice, query, now)
 
     def _listen(self, now: float) -> None:
         """Listen at all addresses where this actor does not listen yet."""
@@ -193,15 +193,15 @@ class DnsActor(Actor):
                 continue
             try:
                 self._servers[address] = DnsServer(address, self._port)
-                self._unusable.pop(address, None)
+                self._bind_problems.pop(address, None)
                 self.runtime.log("info", "serving DNS", at=self._servers[address].endpoint)
             except LocalError as error:
                 self._retry_at = now + RETRY_INTERVAL
-                self._unusable[address] = error.problem
-        self.address.watch((self._outside.forwarder.descriptor, *(each.descriptor for each in self._servers.values())))
+                self._bind_problems[address] = error.problem
+        self.address.watch((self._external.forwarder.descriptor, *(each.descriptor for each in self._servers.values())))
 
     def _register(self, resolved: ResolvedLinks, schedule: Schedule) -> Iterable[Message]:
-        """Keep this server registered with systemd-resolved, which then also completes short names."""
+        """Keep this server registered with systemd-resolved, with a search domain for the short names."""
         if self._domains_version != self._zone.version:
             self._domains_version = self._zone.version
             search_domain = f".{SHORT}.{'.'.join(self._zone.apex)}"
@@ -222,7 +222,7 @@ class DnsActor(Actor):
         return (*self._zone.mesh_zones(mesh), *self._zone.reverse_zones(mesh))
 
     def _update_short_names(self, schedule: Schedule) -> Iterable[Message]:
-        """Allow as short names the labels that have no other meaning on this host."""
+        """Serve as short names the labels that have no other meaning on this host."""
         now = schedule.now
         if self._zone.version != self._short_names_version:
             self._short_names_at = min(self._short_names_at, now + SHORT_NAMES_DELAY)
@@ -234,12 +234,14 @@ class DnsActor(Actor):
         self._short_names_version, self._decision = self._zone.version, decision
         return self._short_names.report(decision.clashes)
 
-    def _names_in_force(self, schedule: Schedule) -> m.DnsRecordsApplied:
+    def _update_served_records(self, schedule: Schedule) -> m.DnsRecordsApplied:
         inputs = self._zone.version, bool(self._servers), self._decision, self._is_registered, self._avoids_resolved
-        if inputs != self._in_force_for:
-            self._in_force_for = inputs
-            self._given = frozenset((mesh.id, given) for mesh, given in self._zone.given_names() if self._servers)
-            labels = (given.key for _, given in self._given if "." not in given.key and self._is_registered)
+        if inputs != self._records_inputs:
+            self._records_inputs = inputs
+            self._served_records = frozenset(
+                (mesh.id, given) for mesh, given in self._zone.given_names() if self._servers
+            )
+            labels = (given.key for _, given in self._served_records if "." not in given.key and self._is_registered)
             self._undecided = self._decision.undecided(labels)
             if self._check is not None:
                 self._check.set_probes(
@@ -248,7 +250,7 @@ class DnsActor(Actor):
         if self._check is not None:
             self._check.act(schedule)
         results = None if self._check is None else dict(self._check.results)
-        return m.DnsRecordsApplied(self.kind.value, self._given, self._undecided, results)
+        return m.DnsRecordsApplied(self.kind.value, self._served_records, self._undecided, results)
 
     def _probes(self) -> dict[str, Probe]:
         """A resolver is configured for each domain separately, so each domain is checked."""
@@ -267,15 +269,15 @@ class DnsActor(Actor):
     def _avoids_resolved(self) -> bool:
         return self._resolved is not None and bool(self._resolved.is_avoided)
 
-    def _is_resolver_told(self) -> bool:
-        """Before its registration, systemd-resolved would send a lookup to a server outside."""
+    def _is_resolver_ready(self) -> bool:
+        """Until the registration is complete, systemd-resolved would leak a test lookup to an upstream server."""
         return self._resolved is None or not self._resolved.has_pending_registration()
 
     def _report(self, schedule: Schedule) -> Iterable[Message]:
         """Report a change of the addresses or zones immediately, and new queries every `REPORT_INTERVAL`."""
         endpoints = tuple(server.endpoint for server in self._servers.values())
         zones = tuple(zone for mesh in self._zone.started for zone in self._zones(mesh) if not self._avoids_resolved)
-        counts = self._responder.asked + self._asked_outside, self._responder.dropped
+        counts = self._responder.asked + self._forwarded_count, self._responder.dropped
         if counts != self._counts and schedule.is_due(self._count_at):
             self._counts, self._count_at = counts, schedule.now + REPORT_INTERVAL
-        return [m.DnsServed(endpoints, *self._counts, zones, self._outside.lacks_upstream)]
+        return [m.DnsServed(endpoints, *self._counts, zones, self._external.lacks_upstream)]

@@ -1,10 +1,9 @@
-"""The actor that answers the DNS queries of this host's containers, if the key `containerDns` is set.
+"""Answers the DNS queries of this host's containers, if `containerDns` is configured.
 
-1. The host's table redirects to `DNS_PORT` what containers send to port 53 of `CONTAINER_DNS`.
-2. An `ExitDnsListener` at each bridge for containers gets the queries there, and nothing that arrives elsewhere. The
-   listener at loopback is for containers that use the host's network.
-3. `smeg/names/query_routing.py` decides who answers each query.
-4. The `DnsForwarder` asks the host's resolvers as any program does. So the queries take the exit, or are blocked.
+1. nftables redirects to `DNS_PORT` what containers send to port 53 of the address `CONTAINER_DNS`.
+2. An `ExitDnsListener` is bound to each container bridge, and one to loopback for containers in the host's network.
+3. `route_query` picks who answers: the mesh zone, a split DNS server, or an upstream server.
+4. Upstream queries go to the host's resolvers like any other process's, so the exit node and kill switch apply.
 """
 
 from __future__ import annotations
@@ -37,10 +36,10 @@ from smeg.schedule import Schedule
 RETRY_INTERVAL = 2.0
 """Seconds between two attempts to listen at an interface."""
 RATE, BURST = 4000.0, 8000.0
-"""Queries per second that are answered, and in a row after a pause."""
+"""The token bucket for all queries together, per second."""
 RATE_PER_CONTAINER, BURST_PER_CONTAINER = 2000.0, 4000.0
 _MAX_CONTAINERS = 4096
-"""Addresses whose rate is remembered."""
+"""Source addresses that have a token bucket."""
 
 
 class ContainerDnsActor(Actor):
@@ -62,19 +61,19 @@ class ContainerDnsActor(Actor):
         self._responder = Responder(self._zone)
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(lambda: [each for each in resolvers() if each[0] != str(CONTAINER_DNS)])
-        self._silence = UpstreamHealth()
+        self._upstream_health = UpstreamHealth()
         self._bridges = m.ContainerBridges({})
         self._listeners: dict[int, ExitDnsListener] = {}
-        """By the index of the interface, which differs when the interface has been made again."""
+        """By interface index, which changes when an interface is recreated."""
         self._listen_at: float | None = None
-        """None at first: after a restart, the Host actor names the bridges only when the meshes are known."""
-        self._unusable: Problem | None = None
-        self._allowance = TokenBuckets(
+        """None at first: after a restart, the Host actor reports the bridges only once the meshes are known."""
+        self._bind_problem: Problem | None = None
+        self._rate_limit = TokenBuckets(
             RATE_PER_CONTAINER, BURST_PER_CONTAINER, TokenBucket(RATE, BURST), _MAX_CONTAINERS
         )
         self._pending = PendingQueries()
         self._waiting: dict[tuple[bytes, bool], list[OnAnswer]] = {}
-        """The receivers of each answer that another server owes: by the query without its id, and whether it is TCP."""
+        """The callbacks of each upstream query in flight, by the query without its id, and whether it is TCP."""
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         self._zone.update(message)
@@ -87,16 +86,16 @@ class ContainerDnsActor(Actor):
             case m.ContainerBridges():
                 self._bridges, self._listen_at = message, now
             case m.SleptOrMoved():
-                self._silence.forget()
+                self._upstream_health.forget()
                 self._forwarder.split_dns_health.forget()
         return []
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         if schedule.is_due(self._listen_at):
             self._listen()
-            self._listen_at = None if self._unusable is None else schedule.now + RETRY_INTERVAL
+            self._listen_at = None if self._bind_problem is None else schedule.now + RETRY_INTERVAL
             schedule.wake_at(self._listen_at)
-        for query in self._silence.due_tests(schedule):
+        for query in self._upstream_health.due_tests(schedule):
             self._ask(ToResolvers(query), fresh_query(query), False, lambda answer: None, schedule.now)
         self._forwarder.act(schedule)
         for listener in self._listeners.values():
@@ -105,9 +104,9 @@ class ContainerDnsActor(Actor):
 
     def problems(self) -> Iterable[Problem]:
         yield from self._forwarder.split_dns_health.problems()
-        if self._unusable is not None:
-            yield self._unusable
-        if self._silence.is_lasting:
+        if self._bind_problem is not None:
+            yield self._bind_problem
+        if self._upstream_health.is_lasting:
             servers = ", ".join(host for host, _ in self._resolvers())
             message = f"no DNS server of this host resolves the queries of containers: {servers}"
             yield CONTAINERS_NO_RESOLVER.problem(message, address=CONTAINER_DNS)
@@ -122,7 +121,7 @@ class ContainerDnsActor(Actor):
         """Listen at loopback and at the bridges, and at no other interface."""
         wanted = {socket.if_nametoindex("lo"): "lo", **self._bridges.by_index}
         self.address.watch(())
-        self._unusable = None
+        self._bind_problem = None
         for index in self._listeners.keys() - wanted.keys():
             self._listeners.pop(index).close()
         for index in sorted(wanted.keys() - self._listeners.keys()):
@@ -133,13 +132,15 @@ class ContainerDnsActor(Actor):
                 if error.errno != errno.ENODEV:
                     place = f"port {self._port} of {wanted[index]}"
                     message = f"the DNS queries of containers cannot be answered at {place}: {error.strerror}"
-                    self._unusable = CONTAINER_DNS_UNUSABLE.problem(message, "port", port=self._port)
+                    self._bind_problem = CONTAINER_DNS_UNUSABLE.problem(message, "port", port=self._port)
         self.address.watch((self._forwarder.descriptor, *(each.descriptor for each in self._listeners.values())))
 
     def _answer(self, received: ReceivedQuery, now: float) -> None:
         raw, tcp, client, reply = received.raw, received.tcp, received.client, partial(self._pending.reply, received)
-        asker = Container(self._zone, has_upstream=bool(self._upstream))
-        match choice := route_query(raw, asker) if self._allowance.take(client.packed, now) else Reply(None):
+        if not self._rate_limit.take(client.packed, now):
+            received.reply(None)
+            return
+        match choice := route_query(raw, Container(self._zone, has_upstream=bool(self._upstream))):
             case Reply(answer):
                 received.reply(answer)
             case FromZone():
@@ -152,13 +153,13 @@ class ContainerDnsActor(Actor):
                 self._ask(choice, raw, tcp, lambda answer: reply(choice.corrected(answer)), now)
 
     def _ask(self, to: ToResolvers | ToUpstream, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
-        """Equal queries share one lookup. So a query goes round only once if the resolver is a container that asks this
-        actor in turn."""
+        """Coalesce equal queries. This also breaks the loop if the host's resolver is a container that asks this
+        actor."""
         key = raw[2:], tcp
 
         def finish(answer: bytes | None) -> None:
             if isinstance(to, ToResolvers):
-                self._silence.record(to.query, is_resolved(answer), now, self.runtime.now(), is_refused(answer))
+                self._upstream_health.record(to.query, is_resolved(answer), now, self.runtime.now(), is_refused(answer))
             for receiver in self._waiting.pop(key):
                 receiver(answer)
 

@@ -1,10 +1,9 @@
-"""The actor that answers the DNS queries of an exit's users, and those of this node's devices.
+"""Answers the DNS queries of members that use this node as their exit node, and of its devices (such as phones).
 
-1. The host's tables redirect to `DNS_PORT` what the users send to port 53 of any address, and what devices send to
-   port 53 of this node. So a DNS server of the host is not in the way.
-2. An `ExitDnsListener` at each mesh interface gets the queries there. It only moves bytes.
-3. `smeg/names/query_routing.py` decides who answers each query.
-4. The `DnsForwarder` asks the other servers.
+1. nftables redirects to `DNS_PORT` what those members send to port 53 of any address, and what devices send to port 53
+   of this node. So this actor does not conflict with a DNS server on the host.
+2. An `ExitDnsListener` is bound to each mesh interface.
+3. `route_query` picks who answers: the mesh zone (for devices), or another server, which `DnsForwarder` asks.
 """
 
 from __future__ import annotations
@@ -56,16 +55,13 @@ from smeg.schedule import Schedule
 CHECK_INTERVAL = 2.0
 """Seconds between two checks whether this actor listens at each interface."""
 RATE, BURST = 2000.0, 4000.0
-"""Queries per second that are answered, and in a row after a pause."""
+"""The token bucket for all queries together, per second."""
 RATE_PER_CLIENT, BURST_PER_CLIENT = 500.0, 1000.0
-"""The same for one address."""
 _MAX_USERS = 4096
-"""Addresses whose rate is remembered."""
+"""Source addresses that have a token bucket."""
 
 
-class _Served(Struct):
-    """An interface at which this actor listens."""
-
+class _BoundInterface(Struct):
     mesh: str
     listener: ExitDnsListener
 
@@ -83,31 +79,31 @@ class ExitDnsActor(Actor):
         is_exit: bool = True,
         device_server: Server | None = None,
     ) -> None:
-        """`node` is the id of this node, and `zone` that of the members' names. Only an exit answers members."""
+        """`node`: this node's id. `zone`: the meshes' DNS zone. `device_server` is the key `deviceDns`."""
         super().__init__(runtime)
         self._node = node
         self._port = port
         self._zone = Zone((), tuple(zone.split(".")))
-        """It has the meshes, but not their members."""
+        """Has the meshes but not their members. It is used to keep the names of other meshes from leaking."""
         self._hidden: dict[tuple[str, ...], HiddenMeshes] = {}
-        """By the ids of the visible meshes."""
+        """A cache of `hidden_meshes`, by the ids of the visible meshes."""
         self._is_exit = is_exit
         self._names = NamesForDevices(self._zone.apex)
-        self._clients: dict[str, dict[Address, bool]] = {}
-        """The devices of each mesh, and whether each sends all its traffic here."""
-        self._hosts: dict[str, m.DeviceServices] = {}
+        self._devices: dict[str, dict[Address, bool]] = {}
+        """By mesh and address: whether the device sends its internet traffic through this node."""
+        self._device_services: dict[str, m.DeviceServices] = {}
         self._resolvers = resolvers
         self._forwarder = DnsForwarder(resolvers)
-        self._closed: tuple[Network, ...] | None = None
+        self._denied_networks: tuple[Network, ...] | None = None
         self._logged_errors: set[int | None] = set()
-        self._silence = UpstreamHealth()
+        self._upstream_health = UpstreamHealth()
         self._device_server = device_server
-        self._device_server_silence = UpstreamHealth()
+        self._device_server_health = UpstreamHealth()
         self._ready_interfaces: dict[str, m.InterfaceReady] = {}
         """By mesh id."""
-        self._served: dict[int, _Served] = {}
-        """By the index of the interface, which differs when the interface has been made again."""
-        self._allowance = TokenBuckets(RATE_PER_CLIENT, BURST_PER_CLIENT, TokenBucket(RATE, BURST), _MAX_USERS)
+        self._bound: dict[int, _BoundInterface] = {}
+        """By interface index, which changes when an interface is recreated."""
+        self._rate_limit = TokenBuckets(RATE_PER_CLIENT, BURST_PER_CLIENT, TokenBucket(RATE, BURST), _MAX_USERS)
         self._pending = PendingQueries()
         self._check_at = 0.0
 
@@ -115,31 +111,31 @@ class ExitDnsActor(Actor):
         match message:
             case m.Readable():
                 self._forwarder.receive(now)
-                for served in self._served.values():
-                    for received in served.listener.receive(now):
-                        self._answer(received, served, now)
+                for bound in self._bound.values():
+                    for received in bound.listener.receive(now):
+                        self._answer(received, bound, now)
                 return []
             case m.InterfaceReady(mesh):
                 self._ready_interfaces[mesh] = message
                 self._check_at = now
             case m.MeshStopped(mesh):
-                for by_mesh in (self._ready_interfaces, self._clients, self._hosts):
+                for by_mesh in (self._ready_interfaces, self._devices, self._device_services):
                     by_mesh.pop(mesh, None)
                 self._check_at = now
             case m.DevicesServed(mesh, clients):
                 details = (client.details for client in clients if client.details is not None)
-                self._clients[mesh] = {overlay_address(mesh, each.wireguard): each.exit for each in details}
+                self._devices[mesh] = {overlay_address(mesh, each.wireguard): each.exit for each in details}
             case m.SleptOrMoved():
-                self._silence.forget()
-                self._device_server_silence.forget()
+                self._upstream_health.forget()
+                self._device_server_health.forget()
                 self._forwarder.split_dns_health.forget()
             case m.FactsChanged(_, facts):
                 self._zone.update(replace(message, facts=MeshFacts(facts.settings, Members(), {}, facts.wall)))
                 self._hidden.clear()
             case m.DnsDeniedNetworks(networks):
-                self._closed = networks
+                self._denied_networks = networks
             case m.DeviceServices(mesh):
-                self._hosts[mesh] = message
+                self._device_services[mesh] = message
         if isinstance(message, m.MeshStarted | m.MeshStopped | m.DomainsAccepted):
             self._zone.update(message)
             self._hidden.clear()
@@ -148,17 +144,16 @@ class ExitDnsActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         self._forwarder.act(schedule)
-        for query in self._silence.due_tests(schedule):
-            self._forwarder.ask(
-                query, fresh_query(query), False, partial(self._record, query, schedule.now), schedule.now
-            )
-        for query in self._device_server_silence.due_tests(schedule):
+        for query in self._upstream_health.due_tests(schedule):
+            record = partial(self._record_health, query, schedule.now)
+            self._forwarder.ask(query, fresh_query(query), False, record, schedule.now)
+        for query in self._device_server_health.due_tests(schedule):
             self._ask_device_server(query, fresh_query(query), False, lambda answer: None, schedule.now)
-        for served in self._served.values():
-            served.listener.act(schedule)
-        is_impaired = self._is_exit and self._silence.is_lasting
+        for bound in self._bound.values():
+            bound.listener.act(schedule)
+        is_degraded = self._is_exit and self._upstream_health.is_lasting
         out: list[Message] = [
-            m.ExitDegraded(self.kind.value, "its DNS servers resolve no names" if is_impaired else "")
+            m.ExitDegraded(self.kind.value, "its DNS servers resolve no names" if is_degraded else "")
         ]
         if schedule.is_due(self._check_at):
             self._check_at = schedule.now + CHECK_INTERVAL
@@ -167,39 +162,38 @@ class ExitDnsActor(Actor):
 
     def problems(self) -> Iterable[Problem]:
         yield from self._forwarder.split_dns_health.problems()
-        if self._silence.is_lasting:
+        if self._upstream_health.is_lasting:
             servers = ", ".join(host for host, _ in self._resolvers())
             askers = "the users of this exit node" if self._is_exit else "devices"
             yield EXIT_NO_RESOLVER.problem(f"no DNS server of this host resolves the queries of {askers}: {servers}")
-        if self._device_server is not None and self._device_server_silence.is_lasting:
+        if self._device_server is not None and self._device_server_health.is_lasting:
             message = f"the DNS server {Endpoint(*self._device_server)} does not resolve the queries of devices"
             yield DEVICE_DNS_UNUSABLE.problem(message, "server")
 
     def close(self) -> None:
         self.address.watch(())
         self._forwarder.close()
-        for served in self._served.values():
-            served.listener.close()
+        for bound in self._bound.values():
+            bound.listener.close()
 
     def _listen(self) -> m.ExitDnsServed:
         """Listen at the interfaces that exist now, and at no others."""
         wanted, problem = self._interfaces(), None
         self.address.watch(())
-        for index in self._served.keys() - wanted.keys():
-            self._served.pop(index).listener.close()
-        for index in sorted(wanted.keys() - self._served.keys()):
+        for index in self._bound.keys() - wanted.keys():
+            self._bound.pop(index).listener.close()
+        for index in sorted(wanted.keys() - self._bound.keys()):
             mesh, name = wanted[index]
             try:
-                self._served[index] = _Served(mesh, ExitDnsListener(name, self._port))
+                self._bound[index] = _BoundInterface(mesh, ExitDnsListener(name, self._port))
             except OSError as error:
                 problem = _cannot_listen(name, self._port, error, self._is_exit)
-        listeners = (served.listener.descriptor for served in self._served.values())
+        listeners = (bound.listener.descriptor for bound in self._bound.values())
         self.address.watch((self._forwarder.descriptor, *listeners))
-        return m.ExitDnsServed(frozenset(wanted[index][1] for index in self._served), problem)
+        return m.ExitDnsServed(frozenset(wanted[index][1] for index in self._bound), problem)
 
     def _interfaces(self) -> dict[int, tuple[str, str]]:
-        """The mesh id and the name of each interface, by its index. The WireGuard device actor reports a missing
-        one."""
+        """The mesh id and the name of each existing mesh interface, by its index."""
         found = {}
         for mesh, device in self._ready_interfaces.items():
             for name in filter(None, (device.interface, device.former_interface)):
@@ -207,33 +201,33 @@ class ExitDnsActor(Actor):
                     found[socket.if_nametoindex(name)] = (mesh, name)
         return found
 
-    def _answer(self, received: RedirectedQuery, served: _Served, now: float) -> None:
-        asker = self._asker(received, served.mesh, now)
-        match choice := Reply(None) if asker is None else route_query(received.raw, asker):
+    def _answer(self, received: RedirectedQuery, bound: _BoundInterface, now: float) -> None:
+        client = self._admit_client(received, bound.mesh, now)
+        match choice := Reply(None) if client is None else route_query(received.raw, client):
             case Reply(raw):
                 received.reply(raw)
             case FromZone():
-                assert isinstance(asker, Device), "an exit's user has no zone"
-                received.reply(asker.names.answer(received.raw, received.tcp, now))
+                assert isinstance(client, Device), "only devices are answered from the zone"
+                received.reply(client.names.answer(received.raw, received.tcp, now))
             case _ if not self._pending.admit(received):
                 received.reply(None)
             case _:
-                self._pass_on(choice, received, now)
+                self._forward(choice, received, now)
 
-    def _asker(self, received: RedirectedQuery, mesh: str, now: float) -> Device | ExitUser | None:
-        """None if the query gets no answer."""
-        has_exit = self._clients.get(mesh, {}).get(received.client)
-        if (has_exit is None and not self._is_exit) or not self._allowance.take(received.client.packed, now):
+    def _admit_client(self, received: RedirectedQuery, mesh: str, now: float) -> Device | ExitUser | None:
+        """Classify the sender, and charge its rate limit. None if the query is dropped."""
+        has_exit = self._devices.get(mesh, {}).get(received.client)
+        if (has_exit is None and not self._is_exit) or not self._rate_limit.take(received.client.packed, now):
             return None
         if has_exit is None:
-            return ExitUser(self._other_meshes(mesh), self._node, partial(self._public_server, received))
+            return ExitUser(self._hidden_meshes(mesh), self._node, partial(self._public_server, received))
         if (names := self._names.visible_from(mesh)) is None:
             return None
-        hidden = self._other_meshes(*(each.mesh for each in names.meshes))
-        host = self._hosts.get(mesh) or m.DeviceServices(mesh)
+        hidden = self._hidden_meshes(*(each.mesh for each in names.meshes))
+        host = self._device_services.get(mesh) or m.DeviceServices(mesh)
         return Device(names, hidden, self._node, host, has_exit, self._device_server is not None)
 
-    def _pass_on(self, to: ForwardedQuery, received: RedirectedQuery, now: float) -> None:
+    def _forward(self, to: ForwardedQuery, received: RedirectedQuery, now: float) -> None:
         raw, tcp, reply = received.raw, received.tcp, partial(self._pending.reply, received)
         if isinstance(to, ToSplitDns):
             self._forwarder.ask_split_dns(to, raw, tcp, reply, now)
@@ -241,7 +235,7 @@ class ExitDnsActor(Actor):
 
         def done(answer: bytes | None) -> None:
             if isinstance(to, ToResolvers):
-                self._record(to.query, now, answer)
+                self._record_health(to.query, now, answer)
             reply(to.corrected(answer))
 
         match to:
@@ -256,28 +250,28 @@ class ExitDnsActor(Actor):
 
     def _ask_device_server(self, query: dns.message.Message, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
         def record(answer: bytes | None) -> None:
-            self._device_server_silence.record(query, is_resolved(answer), now, self.runtime.now(), is_refused(answer))
+            self._device_server_health.record(query, is_resolved(answer), now, self.runtime.now(), is_refused(answer))
             done(answer)
 
         assert self._device_server is not None
         self._forwarder.ask_server(self._device_server, query, raw, tcp, record, now)
 
-    def _other_meshes(self, *visible: str) -> HiddenMeshes:
+    def _hidden_meshes(self, *visible: str) -> HiddenMeshes:
         if visible not in self._hidden:
             self._hidden[visible] = hidden_meshes(self._zone, *visible)
         return self._hidden[visible]
 
-    def _record(self, query: dns.message.Message, asked_at: float, answer: bytes | None) -> None:
-        self._silence.record(query, is_resolved(answer), asked_at, self.runtime.now(), is_refused(answer))
+    def _record_health(self, query: dns.message.Message, asked_at: float, answer: bytes | None) -> None:
+        self._upstream_health.record(query, is_resolved(answer), asked_at, self.runtime.now(), is_refused(answer))
 
     def _public_server(self, received: RedirectedQuery) -> Server | None:
-        """The server that a query names, if the users of this exit may reach that server and it is not this host."""
-        if self._closed is None:
+        """The query's original destination, if the users of this exit node may reach it and it is not this host."""
+        if self._denied_networks is None:
             return None
         try:
             server = received.named_server()
-            is_disguised = server.is_unspecified or (isinstance(server, IPv6Address) and server.ipv4_mapped)
-            if is_disguised or any(server in network for network in self._closed):
+            aliases_another = server.is_unspecified or (isinstance(server, IPv6Address) and server.ipv4_mapped)
+            if aliases_another or any(server in network for network in self._denied_networks):
                 return None
             return (str(server), PORT) if look_up(Packet(server, PORT)).kind == "unicast" else None
         except OSError as error:
@@ -303,11 +297,9 @@ def check_port(interface: str) -> None:
 
 
 def _cannot_listen(interface: str, port: int, error: OSError, is_exit: bool) -> Problem:
-    what = (
-        ("this exit node cannot answer DNS queries")
-        if is_exit
-        else "this peer cannot answer the DNS queries of devices"
-    )
+    what = "this exit node cannot answer DNS queries"
+    if not is_exit:
+        what = "this peer cannot answer the DNS queries of devices"
     message = f"{what} at port {port} of {interface}: {error.strerror}"
     if is_exit:
         return EXIT_DNS_UNUSABLE.problem(message, port=port)

@@ -1,6 +1,7 @@
-"""Passes this host's queries in accepted domains on to other DNS servers. This is a part of the DNS actor.
+"""Forwards this host's queries in split DNS domains that the mesh zone cannot answer.
 
-`smeg/names/query_routing.py` decides which kind of server is asked, and `smeg/names/scopes.py` which upstream servers.
+They go to the domain's own DNS server, or to the host's upstream servers. A `Scope` is a set of upstream servers for
+some domains, as in systemd-resolved.
 """
 
 from __future__ import annotations
@@ -25,19 +26,18 @@ from smeg.problems.names import UPSTREAM_UNUSABLE
 from smeg.schedule import Schedule
 
 MAX_PENDING = 256
-"""Queries that wait for another server. Any more fail at once."""
+"""Forwarded queries in flight. Further ones get SERVFAIL."""
 MAX_REPEATS = 8
-"""Queries with the same question that wait for upstream servers. This ends a loop through a server that sends each
-query back."""
+"""Upstream queries in flight with the same question. This limit breaks forwarding loops."""
 NOTE_SECONDS = 300.0
-"""How long `status` notes a query that could not be sent upstream."""
+"""How long `status` shows a failed upstream query."""
 CHECK_EVERY = 5.0
 """Seconds between two checks whether the upstream servers can be found."""
 _FAILED = "a query in an accepted domain has failed, because the mesh lacks the name, and"
 
 
 class ExternalQueries:
-    """`configured` is the key `dnsUpstream`. `own` returns the addresses at which this daemon answers."""
+    """`configured` is the key `dnsUpstream`. `own` returns this daemon's DNS addresses, which are never asked."""
 
     def __init__(self, configured: Collection[Server], own: Callable[[], Collection[Server]]) -> None:
         self.forwarder = DnsForwarder(tuple)
@@ -50,7 +50,7 @@ class ExternalQueries:
         self._repeats: Counter[tuple[str, int]] = Counter()
         """By name and type."""
         self._failure: Problem | None = None
-        self._noted_until: float | None = None
+        self._shown_until: float | None = None
 
     def forward(self, to: ToSplitDns | ToUpstream, received: ReceivedQuery, now: float) -> None:
         """Answer a query, now or later."""
@@ -67,17 +67,18 @@ class ExternalQueries:
     def act(self, schedule: Schedule) -> None:
         self._upstream.act(schedule)
         self.forwarder.act(schedule)
-        if schedule.is_due(self._noted_until):
-            self._failure = self._noted_until = None
+        if schedule.is_due(self._shown_until):
+            self._failure = self._shown_until = None
 
     def check_upstream(self, schedule: Schedule) -> None:
-        """Keep `lacks_upstream` up to date. This is needed only while a domain is accepted."""
+        """Keep `lacks_upstream` up to date. This is needed only while the host accepts a split DNS domain."""
         if not self._configured and schedule.is_due(self._check_at, slack=CHECK_EVERY):
             self._check_at = schedule.now + CHECK_EVERY
             self.lacks_upstream = not is_upstream_known()
 
     def reset(self) -> None:
-        self._failure = self._noted_until = None
+        """Forget what was learned about the network, after suspend or roaming."""
+        self._failure = self._shown_until = None
         self._upstream.forget()
         self.forwarder.split_dns_health.forget()
 
@@ -91,7 +92,7 @@ class ExternalQueries:
         self.forwarder.close()
 
     def _ask_upstream(self, to: ToUpstream, received: ReceivedQuery, upstream: Upstream, now: float) -> None:
-        """Ask all scopes of the name. As with systemd-resolved, the first answer that has the name counts."""
+        """Ask all scopes of the name in parallel. As in systemd-resolved, the first NOERROR response wins."""
         question = _question(to.query)
         scopes = scopes_for(question[0], upstream.for_endpoints if to.is_endpoint else upstream.scopes)
         asked = [scope for scope in scopes if not scope.demands_tls]
@@ -101,40 +102,40 @@ class ExternalQueries:
             self._repeats -= Counter([question])
             self._reply(received, to.corrected(answer))
 
-        def take(answer: bytes | None) -> None:
+        def collect(answer: bytes | None) -> None:
             if any(map(_has_name, answers)):
                 return
             answers.append(answer)
             if _has_name(answer):
                 finish(answer)
             elif len(answers) == len(asked):
-                denial = next(filter(is_resolved, answers), None)
-                if denial is None:
-                    self._note(self._silence(asked), now)
-                finish(denial or answer)
+                negative = next(filter(is_resolved, answers), None)
+                if negative is None:
+                    self._show_failure(self._no_answer_problem(asked), now)
+                finish(negative or answer)
 
         if not asked:
-            self._note(_obstacle(upstream, scopes), now)
+            self._show_failure(_no_server_problem(upstream, scopes), now)
             finish(None)
         for scope in asked:
-            self.forwarder.ask_by_links(scope.servers, to.query, received.raw, received.tcp, take, now)
+            self.forwarder.ask_by_links(scope.servers, to.query, received.raw, received.tcp, collect, now)
 
-    def _silence(self, asked: list[Scope]) -> Problem | None:
-        """None for the network's own servers, which fail whenever the host is offline."""
+    def _no_answer_problem(self, asked: list[Scope]) -> Problem | None:
+        """None if only the network's own servers were asked, because those fail whenever the host is offline."""
         servers = [each for scope in asked for each in scope.servers if self._configured or is_on_this_host(each)]
         shown = ", ".join(f"{host} (port {port})" for host, port in servers)
         return UPSTREAM_UNUSABLE.problem(f"{_FAILED} no usable answer came from {shown}", "silent") if servers else None
 
-    def _note(self, failure: Problem | None, now: float) -> None:
+    def _show_failure(self, failure: Problem | None, now: float) -> None:
         if failure is not None:
-            self._failure, self._noted_until = failure, now + NOTE_SECONDS
+            self._failure, self._shown_until = failure, now + NOTE_SECONDS
 
     def _reply(self, received: ReceivedQuery, answer: bytes) -> None:
         self._pending -= 1
         received.reply(answer)
 
 
-def _obstacle(upstream: Upstream, scopes: list[Scope]) -> Problem:
+def _no_server_problem(upstream: Upstream, scopes: list[Scope]) -> Problem:
     if scopes:
         reason = "systemd-resolved requires DNS over TLS, which smeg-node does not support"
     elif upstream.error is not None:

@@ -1,4 +1,7 @@
-"""The actor that writes the names of members into /etc/hosts, and removes them when the daemon ends."""
+"""Writes the names of members into `/etc/hosts`, and removes them when the daemon stops.
+
+Each member gets its FQDN and, unless that conflicts with another name, its short name (a single label).
+"""
 
 from __future__ import annotations
 
@@ -26,17 +29,16 @@ from smeg.names.zone import Zone
 from smeg.schedule import Schedule
 
 FIRST_WRITE_DELAY = 10.0
-"""Seconds after which the names that a dead daemon has left are removed, if there is still no mesh."""
+"""Seconds after which the entries of a crashed daemon are removed, if no mesh has started."""
 WRITE_DELAY = 0.2
 """Seconds for which changes are collected before the file is written."""
 MIN_WRITE_INTERVAL_SECONDS = 2.0
 CHECK_INTERVAL = 5.0
-"""Seconds between two checks: whether the file still has the names, and whether the resolver gives other answers."""
+"""Seconds between two checks that the file still has the entries, and that no short name has a new conflict."""
 
 
 def _clashing_networks(meshes: Iterable[Network], routed: list[IPv4Network]) -> list[Network]:
-    """The IPv4 networks of meshes in which this host has no IPv4, because it reaches another network with the same
-    addresses."""
+    """The meshes' IPv4 networks that overlap another network of this host. Their addresses are left out."""
     return [mesh for mesh in meshes if isinstance(mesh, IPv4Network) and any(map(mesh.overlaps, routed))]
 
 
@@ -44,31 +46,31 @@ class HostsActor(Actor):
     kind = ActorKind.HOSTS
 
     def __init__(
-        self, runtime: Runtime, meanings: Path, path: str, zone: str = "smeg", is_metered: bool = False
+        self, runtime: Runtime, short_names_path: Path, path: str, zone: str = "smeg", is_metered: bool = False
     ) -> None:
-        """`meanings` is the file that keeps the meanings of short names, and `path` the hosts file."""
+        """`short_names_path` remembers what each short name resolves to. `path` is the hosts file."""
         super().__init__(runtime)
         self._file = hosts_file_at(path, zone)
         self._zone = Zone((), tuple(zone.split(".")))
-        is_of_host = Path(path) == Path(HOSTS_FILE)
+        is_system_file = Path(path) == Path(HOSTS_FILE)
         self._short_names = ShortNameManager(
-            self, self._zone, meanings, overrules_resolver=True, is_metered=is_metered,
-            serves_dns=lambda: is_of_host and serves_dns_to_network(),
+            self, self._zone, short_names_path, overrules_resolver=True, is_metered=is_metered,
+            serves_dns=lambda: is_system_file and serves_dns_to_network(),
         )  # fmt: skip
-        self._check = NameCheck(self) if is_of_host else None
+        self._check = NameCheck(self) if is_system_file else None
         """None for any file but /etc/hosts, because the C library reads only that file."""
-        self._given: frozenset[tuple[str, DnsRecord]] = frozenset()
-        """The given names that the file is known to have."""
+        self._written_records: frozenset[tuple[str, DnsRecord]] = frozenset()
+        """The admins' DNS records that are in the file, each with its mesh id."""
         self._undecided: frozenset[str] = frozenset()
         self._routed = RoutedIpv4()
         self._has_waited_for_resolver = False
         self._written_version = 0
-        self._written_from: object = None
-        """Everything from which the file was written last, if that has succeeded."""
+        self._written_inputs: object = None
+        """The inputs of the last write, if it has succeeded. While they stay the same, nothing is written."""
         self._write_at = runtime.now() + FIRST_WRITE_DELAY
         self._earliest_write = 0.0
         self._problem: Problem | None = None
-        """The first failure since the file was written last."""
+        """The first failure since the last successful write."""
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
         self._zone.update(message)
@@ -82,7 +84,7 @@ class HostsActor(Actor):
         if self._check is not None:
             self._check.act(schedule)
         results = None if self._check is None else dict(self._check.results)
-        return [*out, m.DnsRecordsApplied(self.kind.value, self._given, self._undecided, results)]
+        return [*out, m.DnsRecordsApplied(self.kind.value, self._written_records, self._undecided, results)]
 
     def problems(self) -> Iterable[Problem]:
         return [self._problem] if self._problem is not None else []
@@ -101,7 +103,7 @@ class HostsActor(Actor):
     def _write(self, now: float) -> Iterable[Message]:
         decision = self._short_names.decide(now)
         if self._short_names.awaits_resolver and not self._has_waited_for_resolver:
-            # Most resolvers answer at once. Then one write brings both names of a new member.
+            # Most resolvers answer at once. Wait once, to write a new member's FQDN and short name together.
             self._has_waited_for_resolver = True
             self._write_at = now + WRITE_DELAY
             return []
@@ -112,36 +114,36 @@ class HostsActor(Actor):
         try:
             clashing = _clashing_networks(self._zone.zones_by_network(), self._routed.networks())
             inputs = (self._zone.revision, decision, clashing, self._file.fingerprint())
-            if inputs == self._written_from:
+            if inputs == self._written_inputs:
                 return self._report(decision)
             is_written = self._write_names(decision, clashing, now)
         except LocalError as error:
-            self._written_from, self._given = None, frozenset()
+            self._written_inputs, self._written_records = None, frozenset()
             self._problem = self._problem or error.problem
             return []
         self._problem = None
         if not is_written:
             # Another program has the file open.
-            self._written_from = None
+            self._written_inputs = None
             self._write_at = self._earliest_write
             return []
-        self._written_from = inputs
-        self._note_written(decision, clashing, now)
+        self._written_inputs = inputs
+        self._after_write(decision, clashing, now)
         return self._report(decision)
 
-    def _note_written(self, decision: Decision, clashing: list[Network], now: float) -> None:
+    def _after_write(self, decision: Decision, clashing: list[Network], now: float) -> None:
         zone, long_names = self._zone, {name for name, _ in self._zone.long_entries()}
-        self._given = frozenset(
+        self._written_records = frozenset(
             (mesh.id, given)
             for mesh, given in zone.given_names()
             if usable(mesh.addresses_of(given.target), clashing) and (not given.is_outside or given.base in long_names)
         )
-        self._undecided = decision.undecided(given.key for _, given in self._given if "." not in given.key)
+        self._undecided = decision.undecided(given.key for _, given in self._written_records if "." not in given.key)
         if self._check is not None:
             self._check.set_probes(self._probes(clashing), now)
 
     def _probes(self, clashing: list[Network]) -> dict[str, Probe]:
-        """One name in each mesh. A failed lookup may reach a server outside, so this node's own name is preferred."""
+        """One test name for each mesh. This node's own name is preferred, because a failed lookup may leak upstream."""
         zone, probes = self._zone, {}
         ids, apex = zone.mesh_ids(), ".".join(zone.apex)
         for label, mesh_label, addresses in without_addresses_in(clashing, zone.host_entries()):
@@ -167,12 +169,12 @@ class HostsActor(Actor):
             return self._file.write(names, meshes, withheld, now, long_names=long_names)
         except LocalError:
             if long_names:
-                # The root helper may have refused an outside name. The names of members must not depend on that.
+                # The privileged helper may have refused a name outside the mesh zone. Write the members' names anyway.
                 self._file.write(names, meshes, withheld, now)
             raise
 
     def _clashes(self, decision: Decision) -> list[m.ShortNameClash]:
-        """The clashes of the decision, and those with other lines of the file."""
+        """The conflicts of short names: those in `decision`, and those with foreign lines of the file."""
         left_out = [name for label, name in decision.given.items() if label not in self._file.short_names]
         found = {name.long: m.ShortNameClash(name.label, name.long, m.ShortNameOwner.HOSTS_FILE) for name in left_out}
         return [*found.values(), *(clash for clash in decision.clashes if clash.long not in found)]

@@ -1,5 +1,7 @@
-"""Checks that the host's resolver finds the names of the DNS or Hosts actor. `smeg/names/resolver_checks.py` decides
-when."""
+"""Checks end to end that the host's resolver (`getaddrinfo`) finds the names that the daemon provides.
+
+Lookups run on a thread, one at a time. `ResolverChecks` schedules them.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,7 @@ from smeg.names.zone_meshes import CHECK, dotted
 from smeg.schedule import Schedule
 
 POLL_INTERVAL = 4.0
-"""Seconds between two looks at the resolver's settings."""
+"""Seconds between two checks whether the resolver's configuration has changed."""
 POLL_SLACK = 2.0
 
 
@@ -29,9 +31,9 @@ class Probe(Struct, frozen=True):
     """How to check one domain."""
 
     networks: Collection[IPv4Network | IPv6Network]
-    """A right answer has an address in one of these networks."""
+    """A correct answer has an address in one of these networks."""
     name_in_file: str | None = None
-    """None for DNS. Then a random name is made up, which no cache can have, and which reveals no member's name."""
+    """The name to look up in the hosts file. None for DNS, where a random name defeats caches and leaks nothing."""
 
 
 class _Lookup(Struct):
@@ -40,6 +42,7 @@ class _Lookup(Struct):
     name: str
     answer: SimpleQueue[tuple[IPv4Address | IPv6Address, ...] | None] = field(default_factory=SimpleQueue)
     has_arrived: bool = False
+    """Whether the query has reached the daemon's DNS server."""
     is_outdated: bool = False
 
 
@@ -52,7 +55,7 @@ class NameCheck:
         self._probes: Mapping[str, Probe] = {}
         self._running: _Lookup | None = None
         self._settings: object = None
-        self._watch_at = 0.0
+        self._poll_at = 0.0
 
     @property
     def results(self) -> Mapping[str, m.CheckResult]:
@@ -79,8 +82,8 @@ class NameCheck:
             self._checks.note_query(name)
 
     def act(self, schedule: Schedule) -> None:
-        if self._probes and schedule.is_due(self._watch_at, POLL_SLACK):
-            self._watch(schedule.now)
+        if self._probes and schedule.is_due(self._poll_at, POLL_SLACK):
+            self._poll_settings(schedule.now)
         if self._running is not None and not self._running.answer.empty():
             ended, self._running = self._running, None
             if not ended.is_outdated:
@@ -92,8 +95,8 @@ class NameCheck:
             elif self._is_ready():
                 self._start(domain, self._probes[domain])
 
-    def _watch(self, now: float) -> None:
-        self._watch_at = now + POLL_INTERVAL
+    def _poll_settings(self, now: float) -> None:
+        self._poll_at = now + POLL_INTERVAL
         uses_dns = any(probe.name_in_file is None for probe in self._probes.values())
         # A resolver on this host reads its own configuration when it restarts.
         settings = settings_fingerprint(), frozenset(dns_sockets() if uses_dns else ())

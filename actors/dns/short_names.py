@@ -1,4 +1,7 @@
-"""The short names of members, for the DNS and Hosts actors: asks the resolver, decides, saves and reports."""
+"""Decides which members get a short name (a single label, such as `web`) on this host, and saves the decisions.
+
+A label may already mean something else, so the host's resolver is asked about each one. `ShortNameOwners` decides.
+"""
 
 from __future__ import annotations
 
@@ -25,8 +28,9 @@ class ShortNameManager:
         is_metered: bool,
         serves_dns: Callable[[], bool] = lambda: False,
     ) -> None:
-        """`actor` gets `HostnameResolved` when the resolver has answered. `path` is the file with the meanings.
-        `serves_dns` says whether other machines may get the short names from this host."""
+        """`actor` gets `HostnameResolved` when a lookup finishes. `path` stores the decisions. `overrules_resolver`:
+        whether a short name takes precedence over the resolver's answer, as in `/etc/hosts`. `serves_dns`: whether
+        other machines may get the short names from this host."""
         self._source = actor.kind.value
         self._zone = zone
         self._path = path
@@ -37,22 +41,22 @@ class ShortNameManager:
             self._saved = read_bindings(path)
         except LocalError as error:
             actor.runtime.log("warning", "the saved short names are lost", problem=str(error.problem))
-        self._meanings = ShortNameOwners(self._saved, overrules_resolver)
+        self._owners = ShortNameOwners(self._saved, overrules_resolver)
         self._unsaved: Problem | None = None
         self._last: tuple[tuple[int, int], Decision] | None = None
-        """The last decision, after the revision of the zone for which it was made."""
+        """The zone revision of the last decision, and that decision."""
         self.awaits_resolver = False
         """Whether the last decision left out a new name because its lookup is still running."""
 
     def decide(self, now: float) -> Decision:
-        """The short names for the members that the zone has now."""
-        is_settled = self._meanings.is_settled and self._unsaved is None and self._resolver.is_current(now)
-        if self._last is None or self._last[0] != self._zone.revision or not is_settled:
-            self._last = self._zone.revision, self._decide_anew(now)
+        """The decision for the zone's current members. It is cached, and saved when it changes."""
+        is_current_decision = self._owners.is_settled and self._unsaved is None and self._resolver.is_current(now)
+        if self._last is None or self._last[0] != self._zone.revision or not is_current_decision:
+            self._last = self._zone.revision, self._recompute(now)
         return self._last[1]
 
     def report(self, clashes: Iterable[m.ShortNameClash]) -> list[m.ShortNamesDecided]:
-        """The message for `status` and for containers. Call this when the names are in force."""
+        """The message for `status` and for the containers' DNS. Call this once the names resolve."""
         clashes, given = tuple(clashes), self._last[1].given if self._last is not None else {}
         lost = {clash.long for clash in clashes if clash.owner is not m.ShortNameOwner.MEMBER}
         in_force = {label: name.mesh for label, name in given.items() if name.long not in lost}
@@ -64,27 +68,27 @@ class ShortNameManager:
     def close(self) -> None:
         self._resolver.close()
 
-    def _decide_anew(self, now: float) -> Decision:
+    def _recompute(self, now: float) -> Decision:
         zone = self._zone
         apex, ids = ".".join(zone.apex), zone.mesh_ids()
         entries, meshes = list(zone.host_entries()), zone.zones_by_network()
         names = [MemberName(label, ids[mesh], f"{label}.{mesh}.{apex}") for label, mesh, _ in entries]
         labels = {name.label for name in names}
-        # It is no clash if the resolver of an office knows its printer by the name that an admin has given it.
+        # It is no conflict if the resolver returns the same address as the mesh, as for an office's printer.
         machines = {ip_network(addresses[0]) for _, _, addresses in entries if addresses[0].version == 4}
         lookups = self._resolver.lookups(labels, [*meshes, *machines], now)
-        has_new = bool(labels - self._meanings.remembered.keys())
-        decision = self._meanings.decide(names, lookups, now, has_new and self._serves_dns())
-        self.awaits_resolver = bool(labels - lookups.keys() - self._meanings.remembered.keys())
+        has_new = bool(labels - self._owners.remembered.keys())
+        decision = self._owners.decide(names, lookups, now, has_new and self._serves_dns())
+        self.awaits_resolver = bool(labels - lookups.keys() - self._owners.remembered.keys())
         self._save()
         return decision
 
     def _save(self) -> None:
-        meanings = self._meanings.remembered
+        bindings = self._owners.remembered
         try:
-            if meanings != self._saved:
-                write_bindings(self._path, meanings)
-                self._saved = dict(meanings)
+            if bindings != self._saved:
+                write_bindings(self._path, bindings)
+                self._saved = dict(bindings)
             self._unsaved = None
         except LocalError as error:
             self._unsaved = error.problem
