@@ -134,7 +134,7 @@ class DnsActor(Actor):
         for server in self._servers.values():
             server.act(schedule)
         self._external.act(schedule)
-        if self._zone.outside.accepted:
+        if self._zone.external.accepted:
             self._external.check_upstream(schedule)
         out: list[Message] = []
         if self._resolved is not None and self._servers:
@@ -142,7 +142,7 @@ class DnsActor(Actor):
         # `name accept` shows the notes as soon as it sees `DomainsApplied`, so the reports come first.
         out += [*self._report(schedule), self._update_served_records(schedule)]
         if self._servers and (self._resolved is None or self._resolved.is_up_to_date):
-            out.append(m.DomainsApplied(self.kind.value, self._zone.outside.accepted))
+            out.append(m.DomainsApplied(self.kind.value, self._zone.external.accepted))
         return out
 
     def problems(self) -> Iterable[Problem]:
@@ -206,8 +206,8 @@ class DnsActor(Actor):
             self._domains_version = self._zone.version
             search_domain = f".{SHORT}.{'.'.join(self._zone.apex)}"
             for mesh in self._zone.started.values():
-                outside = tuple(self._zone.outside.domains(mesh.id))
-                resolved.add(mesh.id, mesh.interface, (*self._zones(mesh.id), search_domain), outside)
+                external = tuple(self._zone.external.domains(mesh.id))
+                resolved.add(mesh.id, mesh.interface, (*self._zones(mesh.id), search_domain), external)
         first_server = next(iter(self._servers.values()))
         problem = resolved.register(first_server.endpoint, schedule)
         if problem is not None:
@@ -258,7 +258,7 @@ class DnsActor(Actor):
         return {
             domain: Probe(zone.started[mesh].networks)
             for label, mesh in zone.mesh_ids().items()
-            for domain in (".".join((label, *zone.apex)), *zone.outside.domains(mesh))
+            for domain in (".".join((label, *zone.apex)), *zone.external.domains(mesh))
         }
 
     @property

@@ -95,7 +95,7 @@ class ContainerDnsActor(Actor):
             self._listen()
             self._listen_at = None if self._bind_problem is None else schedule.now + RETRY_INTERVAL
             schedule.wake_at(self._listen_at)
-        for query in self._upstream_health.due_tests(schedule):
+        for query in self._upstream_health.take_due_probes(schedule):
             self._ask(ToResolvers(query), fresh_query(query), False, lambda answer: None, schedule.now)
         self._forwarder.act(schedule)
         for listener in self._listeners.values():
@@ -106,7 +106,7 @@ class ContainerDnsActor(Actor):
         yield from self._forwarder.split_dns_health.problems()
         if self._bind_problem is not None:
             yield self._bind_problem
-        if self._upstream_health.is_lasting:
+        if self._upstream_health.is_down:
             servers = ", ".join(host for host, _ in self._resolvers())
             message = f"no DNS server of this host resolves the queries of containers: {servers}"
             yield CONTAINERS_NO_RESOLVER.problem(message, address=CONTAINER_DNS)
@@ -150,7 +150,7 @@ class ContainerDnsActor(Actor):
             case ToSplitDns():
                 self._forwarder.ask_split_dns(choice, raw, tcp, reply, now)
             case ToResolvers() | ToUpstream():
-                self._ask(choice, raw, tcp, lambda answer: reply(choice.corrected(answer)), now)
+                self._ask(choice, raw, tcp, lambda answer: reply(choice.rewrite_answer(answer)), now)
 
     def _ask(self, to: ToResolvers | ToUpstream, raw: bytes, tcp: bool, done: OnAnswer, now: float) -> None:
         """Coalesce equal queries. This also breaks the loop if the host's resolver is a container that asks this

@@ -144,14 +144,14 @@ class ExitDnsActor(Actor):
 
     def act(self, schedule: Schedule) -> Iterable[Message]:
         self._forwarder.act(schedule)
-        for query in self._upstream_health.due_tests(schedule):
+        for query in self._upstream_health.take_due_probes(schedule):
             record = partial(self._record_health, query, schedule.now)
             self._forwarder.ask(query, fresh_query(query), False, record, schedule.now)
-        for query in self._device_server_health.due_tests(schedule):
+        for query in self._device_server_health.take_due_probes(schedule):
             self._ask_device_server(query, fresh_query(query), False, lambda answer: None, schedule.now)
         for bound in self._bound.values():
             bound.listener.act(schedule)
-        is_degraded = self._is_exit and self._upstream_health.is_lasting
+        is_degraded = self._is_exit and self._upstream_health.is_down
         out: list[Message] = [
             m.ExitDegraded(self.kind.value, "its DNS servers resolve no names" if is_degraded else "")
         ]
@@ -162,11 +162,11 @@ class ExitDnsActor(Actor):
 
     def problems(self) -> Iterable[Problem]:
         yield from self._forwarder.split_dns_health.problems()
-        if self._upstream_health.is_lasting:
+        if self._upstream_health.is_down:
             servers = ", ".join(host for host, _ in self._resolvers())
             askers = "the users of this exit node" if self._is_exit else "devices"
             yield EXIT_NO_RESOLVER.problem(f"no DNS server of this host resolves the queries of {askers}: {servers}")
-        if self._device_server is not None and self._device_server_health.is_lasting:
+        if self._device_server is not None and self._device_server_health.is_down:
             message = f"the DNS server {Endpoint(*self._device_server)} does not resolve the queries of devices"
             yield DEVICE_DNS_UNUSABLE.problem(message, "server")
 
@@ -221,7 +221,7 @@ class ExitDnsActor(Actor):
             return None
         if has_exit is None:
             return ExitUser(self._hidden_meshes(mesh), self._node, partial(self._public_server, received))
-        if (names := self._names.visible_from(mesh)) is None:
+        if (names := self._names.refresh_names(mesh)) is None:
             return None
         hidden = self._hidden_meshes(*(each.mesh for each in names.meshes))
         host = self._device_services.get(mesh) or m.DeviceServices(mesh)
@@ -236,7 +236,7 @@ class ExitDnsActor(Actor):
         def done(answer: bytes | None) -> None:
             if isinstance(to, ToResolvers):
                 self._record_health(to.query, now, answer)
-            reply(to.corrected(answer))
+            reply(to.rewrite_answer(answer))
 
         match to:
             case ToResolvers():

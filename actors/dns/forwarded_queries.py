@@ -100,7 +100,7 @@ class ExternalQueries:
 
         def finish(answer: bytes | None) -> None:
             self._repeats -= Counter([question])
-            self._reply(received, to.corrected(answer))
+            self._reply(received, to.rewrite_answer(answer))
 
         def collect(answer: bytes | None) -> None:
             if any(map(_has_name, answers)):

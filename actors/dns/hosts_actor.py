@@ -153,7 +153,7 @@ class HostsActor(Actor):
         return probes
 
     def _report(self, decision: Decision) -> list[Message]:
-        applied = m.DomainsApplied(self.kind.value, self._zone.outside.accepted)
+        applied = m.DomainsApplied(self.kind.value, self._zone.external.accepted)
         return [*self._short_names.report(self._clashes(decision)), applied]
 
     def _write_names(self, decision: Decision, clashing: list[Network], now: float) -> bool:

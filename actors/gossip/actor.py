@@ -44,7 +44,7 @@ from smeg.edges.gossip.zmq_sockets import Limits
 from smeg.edges.system.suspend_time import suspended_seconds
 from smeg.edges.underlay.resolver import Resolver
 from smeg.errors import LocalError, Problem, RemoteError
-from smeg.local.connectivity.suspend_and_roaming import Interruptions
+from smeg.local.connectivity.suspend_and_roaming import SuspendAndRoamingDetector
 from smeg.local.startup import Keys
 from smeg.membership.address_book import AddressBook
 from smeg.replacing import replace
@@ -83,7 +83,7 @@ class GossipActor(Actor):
         self._tunnels = TunnelSockets(lambda mesh, key, data: self.outbox.send_packets(mesh, key, data, runtime.now()))
         self._addresses = OwnAddresses(self._own, self._address_book, self._random, runtime.now())
         self._address_book.is_near = self._addresses.is_on_link
-        self._interruptions = Interruptions(self._addresses.local, suspended_seconds())
+        self._interruptions = SuspendAndRoamingDetector(self._addresses.local, suspended_seconds())
         self._listen_problem: Problem | None = None
         """Why this actor does not listen at the configured address."""
         self._unknown_senders = 0
@@ -119,7 +119,9 @@ class GossipActor(Actor):
         self.address.watch(always if self._heartbeats.is_polled else (*always, self._heartbeats.descriptor))
 
     def handle(self, message: Message, now: float) -> Iterable[Message]:
-        out = self._slept_or_moved(self._interruptions.daemon_runs(now, self.next_deadline(), suspended_seconds()), now)
+        out = self._slept_or_moved(
+            self._interruptions.note_wake_up(now, self.next_deadline(), suspended_seconds()), now
+        )
         match message:
             case m.Readable(descriptors) if descriptors == {self._heartbeats.descriptor}:
                 out += self._heartbeats.read(self.transport, now)

@@ -53,7 +53,7 @@ class OwnAddresses:
 
     def take_changes(self) -> Iterable[Message]:
         """The addresses at which this host seems reachable, if they have changed since the last call."""
-        found = self.local, self.discovery.agreed(self._address_book.curves, self.local)
+        found = self.local, self.discovery.adopt_majority(self._address_book.curves, self.local)
         if found == self._reported:
             return []
         self._reported = found

@@ -17,7 +17,7 @@ from smeg.core import Message
 from smeg.documents.keys import NodeKey
 from smeg.errors import RemoteError
 from smeg.liveness.member_rtts import MemberRtts
-from smeg.local.connectivity.suspend_and_roaming import Interruptions
+from smeg.local.connectivity.suspend_and_roaming import SuspendAndRoamingDetector
 from smeg.membership.address_book import AddressBook
 from smeg.model.tunnels.round_trip import RoundTrip
 from smeg.wire import PayloadKind, pack
@@ -84,7 +84,7 @@ class SimulatedGossip(Actor):
         self._network = network
         self._station = station
         self._addresses = addresses
-        self._interruptions = Interruptions(addresses, 0.0)
+        self._interruptions = SuspendAndRoamingDetector(addresses, 0.0)
         self._address_book = AddressBook()
         self._times = MemberRtts(self._address_book)
         self._random: Random = runtime.random(self.name)
@@ -161,7 +161,7 @@ class SimulatedGossip(Actor):
                 moved = self._interruptions.addresses_read(addresses)
                 return [*filter(None, [moved]), m.AddressesFound(addresses, ())]
             case Continued(stopped_at):
-                return [*filter(None, [self._interruptions.daemon_runs(now, stopped_at, 0.0)])]
+                return [*filter(None, [self._interruptions.note_wake_up(now, stopped_at, 0.0)])]
             case Dialled():
                 return self._dialled(message)
         return []

@@ -119,7 +119,7 @@ def rules_filter(
     from_devices = [
         f"ip saddr {each} goto phone{at}" for at, phone in enumerate(senders.phones) for each in phone.networks
     ]
-    from_this_host = [f"ip daddr {networks} goto peer" for _, networks in _sets(senders.judged)]
+    from_this_host = [f"ip daddr {networks} goto peer" for _, networks in _sets(senders.filtered)]
 
     # A packet to another address was redirected here: a query to a DNS server on the internet, for example.
     to_this_host = [

@@ -41,7 +41,7 @@ class CommandQueue:
         self._waiting.append(request)
         return []
 
-    def is_next_due(self, schedule: Schedule) -> bool:
+    def poll_next_due(self, schedule: Schedule) -> bool:
         """Whether to call `run_next` now. An inactive node does not wait, because it refuses every request."""
         context = self._context
         if not self._waiting or (context.lifecycle.active and self._has_to_wait(self._waiting[0], schedule)):

@@ -163,7 +163,7 @@ class Mesh(Scheduled):
             for behaviour in self._behaviours.in_order:
                 out += self._background.run(behaviour.act, schedule)
         # Run one command per call, so that the background tasks react to it before anything is published.
-        if self._requests.is_next_due(schedule):
+        if self._requests.poll_next_due(schedule):
             return out + self._requests.run_next(schedule.now)
         if lifecycle.state is State.STOPPED:
             return out

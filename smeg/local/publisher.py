@@ -37,7 +37,7 @@ RECORD_INTERVAL = 1.0
 FIRST_PAUSE = 1.0
 """Seconds for which nothing is published after a conflict. The time doubles with each further conflict."""
 LONGEST_PAUSE = 32.0
-ALARM_LASTS = 600.0
+ALARM_DURATION = 600.0
 """Seconds without a conflict after which the problem is cleared."""
 STARTUP_GRACE = 60.0
 """Seconds after the start in which a conflict proves nothing: a node whose disk was lost or restored finds its own
@@ -163,7 +163,7 @@ class ConflictBackoff:
     def __init__(self, name: str) -> None:
         self._name = name
         self._startup_ends_at: float | None = None
-        self._backoff = Backoff(None, FIRST_PAUSE, LONGEST_PAUSE, ALARM_LASTS)
+        self._backoff = Backoff(None, FIRST_PAUSE, LONGEST_PAUSE, ALARM_DURATION)
         self._last_conflict_at: float | None = None
         """None while there is no problem."""
         self.paused_until = 0.0
@@ -186,7 +186,7 @@ class ConflictBackoff:
         self._last_conflict_at, self.paused_until = None, 0.0
 
     def act(self, schedule: Schedule) -> None:
-        if self._last_conflict_at is not None and schedule.is_due(self._last_conflict_at + ALARM_LASTS):
+        if self._last_conflict_at is not None and schedule.is_due(self._last_conflict_at + ALARM_DURATION):
             self._last_conflict_at = None
 
     def problems(self) -> list[Problem]:

@@ -89,7 +89,7 @@ class NamesForDevices:
             self._snapshots.setdefault(message.mesh, {})[type(message)] = message
         self._up_to_date.clear()
 
-    def visible_from(self, mesh: str) -> VisibleNames | None:
+    def refresh_names(self, mesh: str) -> VisibleNames | None:
         """Bring the mesh's names up to date. None until it has started, because a resolver would cache NXDOMAIN."""
         if mesh in self._up_to_date:
             return self._visible[mesh]
@@ -105,7 +105,7 @@ class NamesForDevices:
                 visible.indexed[each, kind] = snapshot
                 visible.zone.update(snapshot)
         accepted = {domain: its_mesh for domain, its_mesh in self._accepted.domains.items() if its_mesh == mesh}
-        if accepted != visible.zone.outside.accepted:
+        if accepted != visible.zone.external.accepted:
             visible.zone.update(m.DomainsAccepted(accepted))
         self._up_to_date.add(mesh)
         return visible

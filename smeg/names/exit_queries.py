@@ -68,9 +68,9 @@ def hidden_meshes(zone: Zone, *visible: str) -> HiddenMeshes:
 
     def has_external_name(name: dns.name.Name) -> bool:
         text = dotted(labels_of(name))
-        return zone.outside.mesh_of(text) not in visible[:1] and zone.outside.find(text) is not None
+        return zone.external.mesh_of(text) not in visible[:1] and zone.external.find(text) is not None
 
-    accepts_any = any(mesh not in visible[:1] for mesh in zone.outside.accepted.values())
+    accepts_any = any(mesh not in visible[:1] for mesh in zone.external.accepted.values())
     zones = tuple(map(dns.name.from_text, sorted(names)))
     return HiddenMeshes(zones, networks, has_external_name if accepts_any else None)
 

@@ -1,6 +1,6 @@
 """Defines the servers to which `query_routing.py` forwards a DNS query, and rewrites their answers.
 
-In each class, `corrected` takes the server's answer, or None after a timeout, and returns the response. It never
+In each class, `rewrite_answer` takes the server's answer, or None after a timeout, and returns the response. It never
 raises.
 
 A split DNS server answers with addresses in its own LAN, which may overlap the requester's LAN. So A records are
@@ -45,7 +45,7 @@ class ToUpstream(Struct, frozen=True):
     is_endpoint: bool = False
     """Whether the name is the host name of a member's endpoint."""
 
-    def corrected(self, answer: bytes | None) -> bytes:
+    def rewrite_answer(self, answer: bytes | None) -> bytes:
         if answer is None:
             return empty_response(self.query, dns.rcode.SERVFAIL).to_wire()
         answer = self.query.id.to_bytes(2) + answer[2:]
@@ -59,7 +59,7 @@ class _FilteredQuery(Struct, frozen=True):
     hidden: HiddenMeshes = HiddenMeshes()
     has_record: bool = False
 
-    def corrected(self, answer: bytes | None) -> bytes:
+    def rewrite_answer(self, answer: bytes | None) -> bytes:
         final = final_answer(self.query, answer, self.hidden)
         return _nxdomain_to_nodata(self.query, final) if self.has_record else final
 
@@ -92,7 +92,7 @@ class ToSplitDns(Struct, frozen=True):
     mesh: NamedMesh
     domain: DnsRecord
 
-    def corrected(self, answer: bytes | None, tcp: bool) -> bytes:
+    def rewrite_answer(self, answer: bytes | None, tcp: bool) -> bytes:
         """SERVFAIL if the server timed out, or if its answer is malformed."""
         query = self.query
         try:
@@ -100,7 +100,7 @@ class ToSplitDns(Struct, frozen=True):
             response.id = query.id
             response.flags &= ~dns.flags.AD
             for section in (response.answer, response.authority, response.additional):
-                section[:] = self._corrected_sets(section)
+                section[:] = self._rewrite_rrsets(section)
             return response.to_wire(max_size=max_answer_size(query, tcp), prefer_truncation=True, want_shuffle=False)
         except dns.message.Truncated:
             response = empty_response(query, dns.rcode.NOERROR)
@@ -109,14 +109,18 @@ class ToSplitDns(Struct, frozen=True):
         except (dns.exception.DNSException, ValueError):
             return empty_response(query, dns.rcode.SERVFAIL).to_wire()
 
-    def _corrected_sets(self, sets: Iterable[dns.rrset.RRset]) -> Iterator[dns.rrset.RRset]:
+    def _rewrite_rrsets(self, sets: Iterable[dns.rrset.RRset]) -> Iterator[dns.rrset.RRset]:
         for rrset in sets:
-            if records := [each for each in map(self._corrected_record, rrset) if each is not None]:
+            if records := [each for each in map(self._rewrite_record, rrset) if each is not None]:
                 yield dns.rrset.from_rdata_list(rrset.name, rrset.ttl, records)
 
-    def _corrected_record(self, record: Rdata) -> Rdata | None:
+    def _rewrite_record(self, record: Rdata) -> Rdata | None:
         if isinstance(record, A):
-            return A(record.rdclass, record.rdtype, str(self.mesh.moved(self.domain, IPv4Address(record.address))))
+            return A(
+                record.rdclass,
+                record.rdtype,
+                str(self.mesh.to_mapped_address(self.domain, IPv4Address(record.address))),
+            )
         if isinstance(record, AAAA):
             is_same_lan = self.mesh.is_reached_directly(self.domain.target)
             return record if is_same_lan or self.mesh.routes_to(IPv6Address(record.address)) else None

@@ -133,7 +133,7 @@ class NamedMesh:
         prefixes = (each.prefix for each in self.routes.routes if each.prefix.prefixlen > _SHARD_BITS)
         return any(address in each for each in (overlay_prefix(self.id), *prefixes))
 
-    def moved(self, domain: DnsRecord, address: IPv4Address) -> IPv4Address:
+    def to_mapped_address(self, domain: DnsRecord, address: IPv4Address) -> IPv4Address:
         """Translate an address from a split DNS answer into the mapped subnet of the first site that covers it. It does
         not matter which of the domain's servers has answered."""
         server_sites = (site for each in domain.servers for site in self.facts.sites_of(each.host))

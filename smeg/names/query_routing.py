@@ -114,7 +114,7 @@ def route_query(raw: bytes, requester: Requester) -> Choice:
         case Container():
             return _for_container(raw, requester)
     zone = requester.zone
-    is_accepted = zone.outside.accepted and zone.accepting_mesh(asked_name(raw)) is not None
+    is_accepted = zone.external.accepted and zone.accepting_mesh(asked_name(raw)) is not None
     if not is_accepted or (query := ordinary_query(raw)) is None:
         return FromZone()
     if isinstance(requester, OtherMember):
@@ -178,8 +178,8 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
         return None
     if question.rdclass != RdataClass.IN or question.rdtype in (RdataType.AXFR, RdataType.IXFR):
         return _error(query, dns.rcode.REFUSED)
-    mesh, record = zone.started.get(mesh_id), zone.outside.find(name)
-    if mesh_id not in zone.outside.given or (record is not None and mesh is None):
+    mesh, record = zone.started.get(mesh_id), zone.external.find(name)
+    if mesh_id not in zone.external.given or (record is not None and mesh is None):
         # The mesh is still starting, and the name may be private.
         return _error(query, dns.rcode.SERVFAIL)
     if record is not None and not record.is_forwarded and question.rdtype in _ADDRESS_TYPES:
@@ -188,7 +188,7 @@ def _in_accepted_domain(query: dns.message.Message, zone: Zone) -> Reply | ToSpl
         return ToSplitDns(query, mesh, forwarded) if record is forwarded else None
     if _is_multicast_name(query):
         return None if record is not None else _error(query, dns.rcode.NXDOMAIN)
-    return ToUpstream(query, record is not None, zone.outside.is_endpoint(name))
+    return ToUpstream(query, record is not None, zone.external.is_endpoint(name))
 
 
 def _is_multicast_name(query: dns.message.Message) -> bool:

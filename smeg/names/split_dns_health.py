@@ -19,9 +19,9 @@ from smeg.names.named_mesh import NamedMesh
 from smeg.problems.names import OFFICE_DNS_SILENT
 from smeg.schedule import Schedule
 
-TEST_SECONDS = 5.0
+PROBE_INTERVAL_SECONDS = 5.0
 """The time between two probes."""
-FAILED_TESTS = 6
+FAILED_PROBES = 6
 """Consecutive failed probes until a problem is reported. By then a member that is switched off counts as dead."""
 WATCH_SECONDS = 300.0
 """How long a server is probed after the last query that timed out."""
@@ -66,11 +66,11 @@ class SplitDnsHealth:
         new = Suspect(to.mesh, to.domain, server, test_at=now)
         self._suspects.setdefault((to.mesh.id, to.domain, server), new).until = now + WATCH_SECONDS
 
-    def due_tests(self, schedule: Schedule) -> list[Suspect]:
+    def take_due_probes(self, schedule: Schedule) -> list[Suspect]:
         """Reschedule and return the servers to probe now. Each result has to be passed to `tested`."""
         due = [each for each in self._suspects.values() if schedule.is_due(each.test_at)]
         for each in due:
-            each.test_at = schedule.now + TEST_SECONDS
+            each.test_at = schedule.now + PROBE_INTERVAL_SECONDS
             if schedule.now >= each.until or not each.is_in_use:
                 self._drop(each)
         return [each for each in due if each in self._suspects.values()]
@@ -83,7 +83,7 @@ class SplitDnsHealth:
 
     def problems(self) -> Iterator[Problem]:
         for each in self._suspects.values():
-            if each.failures >= FAILED_TESTS and each.is_in_use:
+            if each.failures >= FAILED_PROBES and each.is_in_use:
                 yield each.problem()
 
     def _drop(self, suspect: Suspect) -> None:

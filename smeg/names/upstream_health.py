@@ -18,7 +18,7 @@ MIN_FAILURES = 3
 MANY_NAMES = 10
 """Before the first success, the probe queries the root zone. Some working servers refuse that, so a refusal counts only
 if this many different names have failed, too."""
-TEST_SECONDS = 5.0
+PROBE_INTERVAL_SECONDS = 5.0
 """The time between two probes."""
 
 
@@ -26,7 +26,7 @@ class UpstreamHealth:
     """Times are monotonic seconds."""
 
     def __init__(self) -> None:
-        self.is_lasting = False
+        self.is_down = False
         """Whether the servers count as down."""
         self._failures = 0
         self._failing_since = self._test_at = 0.0
@@ -37,7 +37,7 @@ class UpstreamHealth:
 
     def forget(self) -> None:
         """Discard all failures."""
-        self.is_lasting, self._failures, self._failed_names = False, 0, set()
+        self.is_down, self._failures, self._failed_names = False, 0, set()
 
     def record(
         self, query: dns.message.Message, is_resolved: bool, asked_at: float, now: float, is_refused: bool = False
@@ -54,11 +54,11 @@ class UpstreamHealth:
             if len(self._failed_names) < MANY_NAMES:
                 self._failed_names.update(str(question.name) for question in query.question)
         elif self._failures > MIN_FAILURES and now - self._failing_since >= SILENT_SECONDS:
-            self.is_lasting |= not (is_refused and query is self._root) or len(self._failed_names) >= MANY_NAMES
+            self.is_down |= not (is_refused and query is self._root) or len(self._failed_names) >= MANY_NAMES
 
-    def due_tests(self, schedule: Schedule) -> list[dns.message.Message]:
+    def take_due_probes(self, schedule: Schedule) -> list[dns.message.Message]:
         """Reschedule and return the probes to send now. Their results have to be passed to `record`, too."""
         if self._failures < MIN_FAILURES or not schedule.is_due(self._test_at):
             return []
-        self._test_at = schedule.now + TEST_SECONDS
+        self._test_at = schedule.now + PROBE_INTERVAL_SECONDS
         return [self._last_success, self._last_failure]

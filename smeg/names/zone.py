@@ -112,7 +112,7 @@ class Zone(ZoneMeshes):
     # Forward look-ups.
 
     def _find_external(self, mesh_id: str, name: Name) -> LookupResult | None:
-        mesh, given = self.started.get(mesh_id), self.outside.find(dotted(name))
+        mesh, given = self.started.get(mesh_id), self.external.find(dotted(name))
         if mesh is not None and is_check(name):
             return replace(self._with_addresses(mesh.own_addresses), apex=name[1:])
         if mesh is None or given is None or given.is_forwarded:

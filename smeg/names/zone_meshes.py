@@ -26,7 +26,7 @@ class ZoneMeshes:
 
     def __init__(self, apex: Name, for_devices: bool) -> None:
         self.apex = apex
-        self.outside = ExternalDomains()
+        self.external = ExternalDomains()
         self._for_devices = for_devices
         self._meshes: dict[str, NamedMesh] = {}
         self.started: dict[str, NamedMesh] = {}
@@ -43,7 +43,7 @@ class ZoneMeshes:
 
     def update(self, message: Message) -> None:
         """Apply a state update from another actor. Other messages are ignored."""
-        if self.outside.update(message):
+        if self.external.update(message):
             self.version += 1
         match message:
             case m.FactsChanged(mesh_id, facts):
@@ -86,7 +86,7 @@ class ZoneMeshes:
 
     def accepting_mesh(self, name: Name) -> str | None:
         """The id of the mesh for which this host accepts the name's external domain. None within a mesh's own zone."""
-        mesh_id = self.outside.mesh_of(dotted(name)) if self.outside.accepted else None
+        mesh_id = self.external.mesh_of(dotted(name)) if self.external.accepted else None
         if mesh_id is None:
             return None
         labels = (SHORT, *self.started, *(mesh.name for mesh in self.started.values()))
@@ -146,7 +146,7 @@ class ZoneMeshes:
             mesh_zone = dotted((self._mesh_label(mesh), *self.apex))
             for key, given in mesh.given.by_key.items():
                 is_in_force = not given.is_outside or (
-                    self.accepting_mesh(tuple(given.base.split("."))) == mesh.id and self.outside.find(given.base)
+                    self.accepting_mesh(tuple(given.base.split("."))) == mesh.id and self.external.find(given.base)
                 )
                 if given.is_exact and "." in key and is_in_force:
                     yield full_name(key, mesh_zone), mesh.addresses_of(given.target)

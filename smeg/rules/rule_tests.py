@@ -34,8 +34,8 @@ def run_tests(access: Access, rules: Rules) -> Iterator[Finding]:
 def _findings(evaluator: Evaluator, rules: Rules, test: Test) -> Iterator[Finding]:
     services_text = "anything" if test.services == EVERYTHING else listed(test.services)
     expectation = f"expected `reach: {'yes' if test.reach else 'no'}`, but"
-    sources = [each for each in evaluator.ends(test.source, is_source=True) if each.entity.can_initiate]
-    destinations = evaluator.ends(test.destination, is_source=False)
+    sources = [each for each in evaluator.sides(test.source, is_source=True) if each.entity.can_initiate]
+    destinations = evaluator.sides(test.destination, is_source=False)
     if test.reach and not (sources and destinations):
         yield Finding(test.line, f"tests: {expectation} {test.destination if sources else test.source} is nobody")
         return

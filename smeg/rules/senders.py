@@ -25,7 +25,7 @@ class Senders(Struct, frozen=True):
     """One target for each device of this node."""
     own: Target | None = None
     """None if this node serves no device."""
-    judged: Sources = frozenset()
+    filtered: Sources = frozenset()
     """The destinations to filter: those that could mistake this node for one of its devices."""
 
 

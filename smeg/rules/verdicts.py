@@ -69,7 +69,7 @@ class Evaluator:
 
     # From names to sides.
 
-    def ends(self, name: str, is_source: bool) -> list[Side]:
+    def sides(self, name: str, is_source: bool) -> list[Side]:
         """The sources or the destinations that a name stands for."""
         found: list[Side] = []
         for leaf in self._access.leaves([name]):
@@ -79,14 +79,14 @@ class Evaluator:
                 meshes = (each for each in self._access.networks_of(leaf) if is_source)
                 found += (Side(Entity(Kind.OUTSIDE, str(each), leaf, (each,)), None) for each in meshes)
             else:
-                found += map(self.end, indexes(self._access.bitmap(leaf) & (self._real_mask if leaf == ALL else -1)))
+                found += map(self.side, indexes(self._access.bitmap(leaf) & (self._real_mask if leaf == ALL else -1)))
         return list(dict.fromkeys(found))
 
-    def end(self, index: int) -> Side:
+    def side(self, index: int) -> Side:
         return Side(self._entities[index], index)
 
-    def is_stand_in(self, end: Side) -> bool:
-        return end.index is not None and not self._real_mask >> end.index & 1
+    def is_placeholder(self, side: Side) -> bool:
+        return side.index is not None and not self._real_mask >> side.index & 1
 
     def at(self, network: Network, is_source: bool) -> list[Side]:
         """The sides with addresses in a network. If one of them contains all of it, that is the first."""
@@ -96,9 +96,9 @@ class Evaluator:
         if is_source and isinstance(network, IPv6Network):
             return [Side(Entity(Kind.OUTSIDE, str(network), str(network), (network,)), None), *found]
         if has_public(network):
-            internet = replace(self.end(self._access.bitmap(INTERNET).bit_length() - 1), address=network)
+            internet = replace(self.side(self._access.bitmap(INTERNET).bit_length() - 1), address=network)
             return found if is_source else [internet, *found]
-        placeholders = (self.end(at) for at in indexes(self._access.bitmap(str(network)) & ~self._real_mask))
+        placeholders = (self.side(at) for at in indexes(self._access.bitmap(str(network)) & ~self._real_mask))
         return found or [each for each in placeholders if each.entity.networks == (network,)]
 
     def _sides_in(self, network: Network) -> list[Side]:
@@ -184,7 +184,7 @@ class Evaluator:
     def _matched_as(self, source: Side, destination: Entity) -> int:
         """The bitmap of the entities that a source's addresses match in the filter of the destination's member."""
         ownership, at = self._real_access.ownership, destination.via
-        if source.address is not None and not self.is_stand_in(source):
+        if source.address is not None and not self.is_placeholder(source):
             found, addresses = 0, [source.address]
         else:
             found = 0 if source.index is None else 1 << source.index
@@ -218,7 +218,7 @@ class Evaluator:
                 permitted |= each.sources if intersection(each.rule.services, services) else 0
             for key in destination.entity.via:
                 permitted |= self._members.get(key, 0) if allowed else 0
-            for source in (*map(self.end, indexes(ordinary & (permitted if allowed else ~permitted))), *others):
+            for source in (*map(self.side, indexes(ordinary & (permitted if allowed else ~permitted))), *others):
                 verdict = self.verdict(source, destination, services)
                 if verdict.allowed == allowed:
                     yield source, destination, verdict

@@ -62,7 +62,7 @@ def test_the_member_that_shares_a_network_gets_plain_addresses_but_its_devices_d
         zone.update(message)
         devices.update(message)
     assert meaning(zone, "printer.home.smeg") == NAS.address
-    assert meaning(devices.visible_from(HOME.id).zone, "printer.home.smeg") == MOVED
+    assert meaning(devices.refresh_names(HOME.id).zone, "printer.home.smeg") == MOVED
 
 
 def test_an_outside_name_counts_only_in_a_domain_that_is_accepted_for_its_mesh() -> None:

@@ -16,9 +16,9 @@ from tests.names.office import GATE, MOVED, NAS, WEB, zone_with
 QUERY = dns.message.make_query("nas.office.lan", "A")
 
 
-def corrected(answer: bytes | None, server: object = NAS, **details: object) -> dns.message.Message:
+def rewrite_answer(answer: bytes | None, server: object = NAS, **details: object) -> dns.message.Message:
     zone = zone_with(DnsRecord("office.lan.", server, True, Forwarding(**details)), accepted=("office.lan",))
-    return dns.message.from_wire(route_query(QUERY.to_wire(), ThisHost(zone)).corrected(answer, False))
+    return dns.message.from_wire(route_query(QUERY.to_wire(), ThisHost(zone)).rewrite_answer(answer, False))
 
 
 @pytest.mark.parametrize("server", [NAS, GATE.key], ids=["machine", "sharing member"])
@@ -33,7 +33,7 @@ def test_an_answer_has_no_address_that_would_lead_past_the_office(server: object
         dns.rrset.from_text("disk.lan.", 60, "IN", "HTTPS", "1 . mandatory=ipv4hint port=8 ipv4hint=192.168.1.20"),
     ]
     answer.additional = [dns.rrset.from_text("ns.lan.", 60, "IN", "A", "192.168.1.21")]
-    found = corrected(answer.to_wire(want_shuffle=False), server)
+    found = rewrite_answer(answer.to_wire(want_shuffle=False), server)
     records = [str(record) for rrset in (*found.answer, *found.additional) for record in rrset]
     assert records == ["disk.lan.", str(MOVED), "192.168.2.20", str(WEB.address), '1 . port="8"', str(MOVED + 1)]
     assert not found.flags & dns.flags.AD
@@ -47,20 +47,20 @@ def test_an_answer_has_no_address_that_would_lead_past_the_office(server: object
 def test_the_answers_of_a_member_that_shares_nothing_are_moved_if_its_site_is_known(details: dict, address) -> None:
     answer = dns.message.make_response(QUERY)
     answer.answer = [dns.rrset.from_text("nas.office.lan.", 60, "IN", "A", "192.168.1.20")]
-    assert corrected(answer.to_wire(), WEB.key, **details).answer[0][0].address == str(address)
+    assert rewrite_answer(answer.to_wire(), WEB.key, **details).answer[0][0].address == str(address)
 
 
 def test_an_answer_that_cannot_be_corrected_is_not_passed_on() -> None:
     answer = dns.message.make_response(QUERY)
     answer.answer = [dns.rrset.from_text("nas.office.lan.", 60, "IN", "A", "192.168.1.20", "192.168.1.21")]
-    assert corrected(None).rcode() == corrected(answer.to_wire()[:-1]).rcode() == dns.rcode.SERVFAIL
+    assert rewrite_answer(None).rcode() == rewrite_answer(answer.to_wire()[:-1]).rcode() == dns.rcode.SERVFAIL
     answer.flags |= dns.flags.TC
-    truncated = corrected(answer.to_wire()[:-1])
+    truncated = rewrite_answer(answer.to_wire()[:-1])
     assert (bool(truncated.flags & dns.flags.TC), truncated.answer) == (True, [])
 
 
 def test_an_upstream_server_cannot_deny_that_a_given_name_exists() -> None:
     answer = dns.message.make_response(QUERY)
     answer.set_rcode(dns.rcode.NXDOMAIN)
-    passed_on = (ToUpstream(QUERY, has_record).corrected(answer.to_wire()) for has_record in (True, False))
+    passed_on = (ToUpstream(QUERY, has_record).rewrite_answer(answer.to_wire()) for has_record in (True, False))
     assert [dns.message.from_wire(each).rcode() for each in passed_on] == [dns.rcode.NOERROR, dns.rcode.NXDOMAIN]

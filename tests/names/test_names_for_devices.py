@@ -31,7 +31,7 @@ def names_of(*meshes: tuple[MadeMesh, str, str], bridged: tuple[MadeMesh, ...] =
 
 def owner(names: NamesForDevices, name: str) -> str | None:
     """The name that has the address in the answer. Empty if there is none, and None if the peer has to ask others."""
-    visible, query = names.visible_from(HOME.id), dns.message.make_query(name, "AAAA")
+    visible, query = names.refresh_names(HOME.id), dns.message.make_query(name, "AAAA")
     if not visible.has(query):
         return None
     answer = dns.message.from_wire(visible.answer(query.to_wire(), False, 0.0))
@@ -62,4 +62,4 @@ def test_another_mesh_with_the_same_name_does_not_take_the_search_domain() -> No
 
 
 def test_nothing_is_answered_before_the_mesh_has_started() -> None:
-    assert names_of().visible_from(HOME.id) is None
+    assert names_of().refresh_names(HOME.id) is None

@@ -39,7 +39,7 @@ def device(host: m.DeviceServices = DIRECT, has_exit: bool = False, has_device_d
     names = NamesForDevices(APEX)
     for message in snapshots(*GIVEN, accepted=ACCEPTED):
         names.update(message)
-    return Device(names.visible_from(HOME.id), HiddenMeshes(), "peer", host, has_exit, has_device_dns)
+    return Device(names.refresh_names(HOME.id), HiddenMeshes(), "peer", host, has_exit, has_device_dns)
 
 
 @pytest.mark.parametrize(

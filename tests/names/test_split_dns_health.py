@@ -28,7 +28,7 @@ class Watched:
 
     def notes_after(self, seconds: int, is_silent: bool = True) -> list[str]:
         for _ in range(seconds):
-            for suspect in self.silence.due_tests(Schedule(self.now)):
+            for suspect in self.silence.take_due_probes(Schedule(self.now)):
                 self.tests += 1
                 self.silence.tested(suspect, is_silent)
             self.now += 1

@@ -13,9 +13,9 @@ def lasting_seconds(asked, is_resolved, is_refused=False):
     silence, found = UpstreamHealth(), []
     for now in range(120):
         of_user = [dns.message.make_query(asked[now], "A")] if now in asked else []
-        for query in (*of_user, *silence.due_tests(Schedule(now))):
+        for query in (*of_user, *silence.take_due_probes(Schedule(now))):
             silence.record(query, is_resolved(str(query.question[0].name), now), now, now, is_refused)
-        found += [now] if silence.is_lasting else []
+        found += [now] if silence.is_down else []
     return found
 
 

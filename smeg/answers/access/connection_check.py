@@ -49,7 +49,7 @@ class ConnectionCheck:
         sender = self._find(evaluator, names[0], is_source=True)
         receiver = self._find(evaluator, names[1], is_source=False)
         verdict = evaluator.verdict(sender, receiver, services)
-        missing = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_stand_in(each))
+        missing = dict.fromkeys(each.entity.id for each in (sender, receiver) if evaluator.is_placeholder(each))
         rule = verdict.rule
         lines = LINE_BREAK.split(self._signed.text or "")[rule.line - 1 : rule.last] if rule is not None else []
         stale = [] if verdict.allowed else [self._stale_binding_note(each.entity) for each in (sender, receiver)]
@@ -116,25 +116,25 @@ class ConnectionCheck:
     def _candidates(self, evaluator: Evaluator, name: str, is_source: bool) -> list[Side]:
         """Everything that an address, a network, a keyword, a group, a host name or `mesh:NAME` may stand for."""
         if (network := as_network(name)) is not None:
-            found = [each for each in evaluator.at(network, is_source) if not evaluator.is_stand_in(each)]
+            found = [each for each in evaluator.at(network, is_source) if not evaluator.is_placeholder(each)]
             is_single = found and (found[0].index is None or found[0].address == network)
             return found[:1] if is_single else _without_subranges(found)
         if name == INTERNET:
-            return evaluator.ends(name, is_source)
+            return evaluator.sides(name, is_source)
         if name == ALL or name in self._access.groups:
-            return _without_subranges(evaluator.ends(name, is_source))
+            return _without_subranges(evaluator.sides(name, is_source))
         if hosts := find_hosts(self._access.entities, name):
-            return [evaluator.end(self._access.entities.index(each)) for each in hosts]
+            return [evaluator.side(self._access.entities.index(each)) for each in hosts]
         meshes = [each for each, its_name in self._other_meshes.items() if name in (f"mesh:{each}", f"mesh:{its_name}")]
         if meshes and is_source:
             return [evaluator.at(overlay_prefix(each), is_source)[0] for each in meshes]
         # Any other name in the rules is bound to the node that had it when the rules were signed.
-        return _without_subranges(evaluator.ends(name, is_source)) if name.startswith(PREFIXES) else []
+        return _without_subranges(evaluator.sides(name, is_source)) if name.startswith(PREFIXES) else []
 
-    def _shown(self, end: Side) -> str:
-        entity = end.entity
-        if entity.kind is Kind.NETWORK and end.address is not None:
-            return str(end.address)
+    def _shown(self, side: Side) -> str:
+        entity = side.entity
+        if entity.kind is Kind.NETWORK and side.address is not None:
+            return str(side.address)
         for mesh, name in self._other_meshes.items():
             if entity.kind is Kind.OUTSIDE and entity.networks == (overlay_prefix(mesh),):
                 return f"mesh:{name}"
@@ -154,6 +154,6 @@ def _canonical(text: str) -> str:
         return text
 
 
-def _without_subranges(ends: Iterable[Side]) -> list[Side]:
+def _without_subranges(sides: Iterable[Side]) -> list[Side]:
     """Leave out the pieces into which the rules have split a network."""
-    return [each for each in ends if not each.entity.is_part]
+    return [each for each in sides if not each.entity.is_part]

@@ -165,7 +165,7 @@ class CertificateRenewer(Behaviour):
         left = own.certified.expires - self._context.wall() if own is not None else 0
         return min(MAX_INTERVAL, max(MIN_INTERVAL, left / CHECKS_BEFORE_EXPIRY))
 
-    def _responsibility_test(self) -> Callable[[NodeKey], bool]:
+    def _renews_predicate(self) -> Callable[[NodeKey], bool]:
         """Returns a predicate: whether this admin renews the certificate of a node. It renews its own. The first
         admin that is up also renews those of all nodes that are no admins."""
         admin_nodes, first = self._directory.admin_nodes(), self._directory.first_admin_up()
@@ -243,7 +243,7 @@ class CertificateRenewer(Behaviour):
         nodes = sorted(node for node in (self._pending.keys() | self._key_requests.keys()) if node in all_members)
         if not nodes:
             return
-        is_responsible_for = self._responsibility_test()
+        is_responsible_for = self._renews_predicate()
         for node in nodes:
             member, pending = all_members[node], self._pending.get(node)
             request = self._key_request(member)
@@ -261,7 +261,7 @@ class CertificateRenewer(Behaviour):
         """Renew certificates past half their lifetime, the most urgent first, while they fit into the annex."""
         wall = self._context.wall()
         until = min(wall + TERM, admin.grant.expires)
-        is_responsible_for = self._responsibility_test()
+        is_responsible_for = self._renews_predicate()
         due = [
             member
             for member in self._directory.members.values()

@@ -99,8 +99,8 @@ def members_denied_access(context: MeshContext, server: DnsServer) -> list[str]:
     evaluator, ports = Evaluator(access, ()), (read_service(f"{server.port}/udp"), read_service(f"{server.port}/tcp"))
     return [
         entity.name
-        for end in evaluator.at(ip_network(address), is_source=False)[:1]
+        for side in evaluator.at(ip_network(address), is_source=False)[:1]
         for index, entity in enumerate(access.entities)
         if entity.kind is Kind.MEMBER
-        and not all(evaluator.verdict(evaluator.end(index), end, each).allowed for each in ports)
+        and not all(evaluator.verdict(evaluator.side(index), side, each).allowed for each in ports)
     ]

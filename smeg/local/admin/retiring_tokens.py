@@ -24,7 +24,7 @@ from smeg.schedule import Schedule
 
 CHECK_INTERVAL = 60.0
 """Seconds between two checks, while tokens or their users change."""
-CHECKS_IN_TOUCH = 3
+CONNECTED_CHECKS = 3
 """Consecutive checks at which the daemon has to be well connected before it signs."""
 
 
@@ -47,7 +47,7 @@ class TokenRetirement(Behaviour):
         lists = self._poll_due_lists()
         self._check_at = schedule.now + CHECK_INTERVAL if lists else None
         self._connected_checks = self._connected_checks + 1 if lists and self._is_well_connected() else 0
-        if self._connected_checks >= CHECKS_IN_TOUCH:
+        if self._connected_checks >= CONNECTED_CHECKS:
             self._connected_checks = 0
             for latest, in_use in lists:
                 self._context.committer.commit(Change(documents=_sign(self._context, latest, in_use)))

@@ -27,7 +27,7 @@ from smeg.schedule import Schedule
 
 PAUSE = 1.0
 """Seconds that an admin waits for further documents before it signs a copy, and again after it has signed one."""
-TURN = 3.0
+STAGGER = 3.0
 """Seconds that an admin waits for each longer-serving admin that is up, so that usually only one of them signs."""
 
 
@@ -105,7 +105,7 @@ class SettingCopies(Behaviour):
         if any(each.settings[0].by == own and summary(each.settings[0]).until for each in states.inputs()):
             return 0.0
         up = [key for key in self._directory.admin_nodes() if self._directory.is_up(key)]
-        return PAUSE + TURN * (up.index(self._directory.own) if self._directory.own in up else len(up))
+        return PAUSE + STAGGER * (up.index(self._directory.own) if self._directory.own in up else len(up))
 
 
 def _is_simple(state: MergedState) -> bool:

@@ -55,7 +55,7 @@ class AddressDiscovery:
         """Drop a member's report, because the connection to it has closed."""
         self._reports.pop(curve, None)
 
-    def agreed(self, members: Container[bytes], local: Collection[str]) -> tuple[str, ...]:
+    def adopt_majority(self, members: Container[bytes], local: Collection[str]) -> tuple[str, ...]:
         """Count the votes, adopt any new majority, and return the adopted addresses, IPv4 first. `members` are the
         gossip keys of the members, `local` this host's own addresses."""
         reported = self._reported_addresses(members, local)

@@ -124,7 +124,7 @@ class Round:
             out.append(m.SendMember(self._mesh, m.Channel.DIAL_BACK, tester, payload))
         return out
 
-    def add_answer(self, message: m.Received, now: float) -> None:
+    def add_result(self, message: m.Received, now: float) -> None:
         """Raises `RemoteError` if the answer is malformed."""
         _, items = unpack(message.payload)
         lengths = (NUMBER_BYTES, None, 1) if len(items) == 3 else (NUMBER_BYTES, None)

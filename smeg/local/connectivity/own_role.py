@@ -170,7 +170,7 @@ class OwnRole(Behaviour):
         try:
             if message.payload[:1] == PayloadKind.DIAL_BACK_REQUEST.value:
                 return self._responder.start_test(message, self._context.directory.members, now)
-            self._reachability.add_answer(message, now)
+            self._reachability.add_result(message, now)
         except RemoteError:
             pass
         return []

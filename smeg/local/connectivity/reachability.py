@@ -262,10 +262,10 @@ class Reachability:
         self._round.request_ids.append(request_id)
         return self._round.requests(self._entropy)
 
-    def add_answer(self, message: m.Received, now: float) -> None:
+    def add_result(self, message: m.Received, now: float) -> None:
         """Raises `RemoteError` if the answer is malformed."""
         if self._round is not None:
-            self._round.add_answer(message, now)
+            self._round.add_result(message, now)
 
     def _new_round(self, testers: list[NodeKey], now: float) -> Round:
         self._round_number += 1

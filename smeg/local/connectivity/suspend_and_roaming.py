@@ -21,7 +21,7 @@ REPORTED_MOVE_INTERVAL = 60.0
 another address, and a member may lie."""
 
 
-class Interruptions:
+class SuspendAndRoamingDetector:
     """`suspended_seconds` is the time for which the host has been suspended since its boot."""
 
     def __init__(self, own_addresses: Collection[str], suspended_seconds: float) -> None:
@@ -32,7 +32,7 @@ class Interruptions:
         """The source address that each member reported last, by its gossip key (`curve`) and the IP version."""
         self._move_reported_at = -inf
 
-    def daemon_runs(self, now: float, deadline: float | None, suspended_seconds: float) -> m.SleptOrMoved | None:
+    def note_wake_up(self, now: float, deadline: float | None, suspended_seconds: float) -> m.SleptOrMoved | None:
         """Record a wake-up of the daemon, which was scheduled for `deadline`. Returns an event if it was suspended.
 
         The monotonic clock stops while the host is suspended. It keeps running while a virtual machine is paused or the

@@ -28,8 +28,8 @@ GONE_AFTER_SECONDS = 600
 """A device without a handshake for so long is no longer connected. One that is switched on has one every 2 minutes."""
 REFRESH_SECONDS = 3600
 """The published time of a connected device is at most about this old."""
-TURN_INTERVAL_SECONDS = 10.0
-TURNS_AT_ONCE = 10
+TAKEOVER_INTERVAL_SECONDS = 10.0
+TAKEOVER_BURST = 10
 """A token bucket limits the takeovers of one device: this many at once, then one in each interval."""
 
 
@@ -42,7 +42,9 @@ class ServedDevices(Behaviour):
         self._seen = m.DevicesSeen(context.mesh, {}, {})
         self._sightings: Mapping[bytes, Sighting] = {}
         """The contents of the annex, which may not be published yet."""
-        self._takeovers = TokenBuckets(1 / TURN_INTERVAL_SECONDS, TURNS_AT_ONCE, None, MAX_STATIC + MAX_BACKUP_DEVICES)
+        self._takeovers = TokenBuckets(
+            1 / TAKEOVER_INTERVAL_SECONDS, TAKEOVER_BURST, None, MAX_STATIC + MAX_BACKUP_DEVICES
+        )
         self._is_outdated = False
         self._update_at: float | None = None
         self._problems: list[Problem] = []
@@ -106,7 +108,7 @@ class ServedDevices(Behaviour):
             if self._takeovers.take(key, now):
                 turn = min(other_turn + 1, MAX_TURN)
             else:
-                self._schedule_update(now + TURN_INTERVAL_SECONDS)
+                self._schedule_update(now + TAKEOVER_INTERVAL_SECONDS)
         at = self._seen.handshakes.get(key, last.at)
         remaining = at + GONE_AFTER_SECONDS - wall if 0 < at <= wall else 0
         if remaining > 0:

@@ -26,7 +26,7 @@ def agreed_on(
     discovery = AddressDiscovery()
     for number, address in enumerate(reports):
         discovery.add_report(bytes([number]), ip_address(address).packed)
-    return discovery.agreed(members, local)
+    return discovery.adopt_majority(members, local)
 
 
 @pytest.mark.parametrize(
@@ -45,8 +45,8 @@ def agreed_on(
         (["fe80::1", "fe80::1", "ff02::1", "ff02::1", "::", "::"], ()),
     ],
 )
-def test_a_majority_of_at_least_two_decides(reports: list[str], agreed: tuple[str, ...]) -> None:
-    assert agreed_on(*reports) == agreed
+def test_a_majority_of_at_least_two_decides(reports: list[str], adopt_majority: tuple[str, ...]) -> None:
+    assert agreed_on(*reports) == adopt_majority
 
 
 @QUICK
@@ -60,12 +60,12 @@ def test_one_lying_member_cannot_change_the_agreed_address(
             discovery.add_report(bytes([number]), ip_address(TRUE).packed)
     for lie in lies:
         hostile.add_report(bytes([99]), lie.packed)
-        agreed = hostile.agreed(EVERYBODY, ())
+        adopt_majority = hostile.adopt_majority(EVERYBODY, ())
         # A liar can prevent an agreement of two members that are not the majority, but its own address is never
         # accepted.
-        assert set(agreed) <= {TRUE, *([str(lie)] if str(lie) == TRUE else [])}
+        assert set(adopt_majority) <= {TRUE, *([str(lie)] if str(lie) == TRUE else [])}
     if len({number for number, _ in honest}) >= 2:
-        assert hostile.agreed(EVERYBODY, ()) == without.agreed(EVERYBODY, ()) == (TRUE,)
+        assert hostile.adopt_majority(EVERYBODY, ()) == without.adopt_majority(EVERYBODY, ()) == (TRUE,)
 
 
 def test_reports_of_strangers_do_not_count() -> None:
@@ -76,21 +76,21 @@ def test_the_agreed_address_stays_until_another_is_agreed_on() -> None:
     discovery = AddressDiscovery()
     for number in (1, 2):
         discovery.add_report(bytes([number]), ip_address(TRUE).packed)
-    assert discovery.agreed(EVERYBODY, ()) == (TRUE,)
+    assert discovery.adopt_majority(EVERYBODY, ()) == (TRUE,)
     for number in (1, 2):
         discovery.forget(bytes([number]))
-    assert discovery.agreed(EVERYBODY, ()) == (TRUE,)
+    assert discovery.adopt_majority(EVERYBODY, ()) == (TRUE,)
     discovery.add_report(bytes([1]), ip_address(LIE).packed)
-    assert discovery.agreed(EVERYBODY, ()) == (TRUE,)
+    assert discovery.adopt_majority(EVERYBODY, ()) == (TRUE,)
     discovery.add_report(bytes([2]), ip_address(LIE).packed)
-    assert discovery.agreed(EVERYBODY, ()) == (LIE,)
+    assert discovery.adopt_majority(EVERYBODY, ()) == (LIE,)
 
 
 def test_a_single_new_report_makes_the_node_dial_a_few_other_members() -> None:
     discovery = AddressDiscovery()
 
     def asked() -> int:
-        discovery.agreed(EVERYBODY, (LOCAL,))
+        discovery.adopt_majority(EVERYBODY, (LOCAL,))
         return sum(discovery.try_extra_dial(EVERYBODY, (LOCAL,)) for _ in range(10 * MAX_EXTRA_DIALS))
 
     assert asked() == 0

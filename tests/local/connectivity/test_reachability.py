@@ -122,7 +122,7 @@ class Wire:
                 for answer in self.others[message.to].report_result(found, self.members, self.reach[message.to]):
                     assert isinstance(answer, m.SendMember)
                     back = m.Received(MESH.id, answer.channel, message.to, b"", answer.payload)
-                    self.asker.add_answer(back, self.now)
+                    self.asker.add_result(back, self.now)
 
 
 def test_an_unreachable_node_becomes_a_client_in_seconds_and_then_tests_seldom() -> None:
@@ -420,7 +420,7 @@ def test_a_tester_that_gave_up_before_a_slow_handshake_could_end_does_not_count(
                 number = unpack(message.payload)[1][0]
                 answer = pack(PayloadKind.DIAL_BACK_RESULT, [number, bytes((False, True, True))])
                 received = m.Received(MESH.id, message.channel, message.to, b"", answer, "192.0.2.1", slow)
-                asker.add_answer(received, now + waited)
+                asker.add_result(received, now + waited)
         now = now + waited if asked else at
     assert asker.outcome is (Outcome.NO_TCP if counts else Outcome.DIALLABLE)
 

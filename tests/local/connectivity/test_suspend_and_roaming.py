@@ -5,14 +5,14 @@ from __future__ import annotations
 from ipaddress import ip_address
 
 from smeg import messages as m
-from smeg.local.connectivity.suspend_and_roaming import LONGEST_DELAY, REPORTED_MOVE_INTERVAL, Interruptions
+from smeg.local.connectivity.suspend_and_roaming import LONGEST_DELAY, REPORTED_MOVE_INTERVAL, SuspendAndRoamingDetector
 
 SLEPT, MOVED = m.SleptOrMoved(has_slept=True, has_moved=False), m.SleptOrMoved(has_slept=False, has_moved=True)
 SERVER, OTHER = b"s" * 32, b"o" * 32
 
 
-def at_home() -> Interruptions:
-    return Interruptions(["192.168.1.20"], suspended_seconds=500.0)
+def at_home() -> SuspendAndRoamingDetector:
+    return SuspendAndRoamingDetector(["192.168.1.20"], suspended_seconds=500.0)
 
 
 def reported(host, member, address, now=0.0):
@@ -21,18 +21,18 @@ def reported(host, member, address, now=0.0):
 
 def test_a_suspension_is_noticed_although_the_monotonic_clock_has_stood_still() -> None:
     host = at_home()
-    assert [host.daemon_runs(1.0, 2.0, seconds) for seconds in (500.001, 503.0, 503.0)] == [None, SLEPT, None]
+    assert [host.note_wake_up(1.0, 2.0, seconds) for seconds in (500.001, 503.0, 503.0)] == [None, SLEPT, None]
 
 
 def test_a_daemon_that_was_stopped_has_slept_once_however_many_messages_wait() -> None:
     host = at_home()
-    assert [host.daemon_runs(now, 2.0, 500.0) for now in (1.0, 62.0, 62.1)] == [None, SLEPT, None]
+    assert [host.note_wake_up(now, 2.0, 500.0) for now in (1.0, 62.0, 62.1)] == [None, SLEPT, None]
 
 
 def test_a_daemon_that_is_idle_or_late_or_busy_has_not_slept() -> None:
     host = at_home()
-    assert host.daemon_runs(100.0, 100.0, 500.0) is None
-    assert not any(host.daemon_runs(101.0 + step * LONGEST_DELAY, 101.0, 500.0) for step in range(10))
+    assert host.note_wake_up(100.0, 100.0, 500.0) is None
+    assert not any(host.note_wake_up(101.0 + step * LONGEST_DELAY, 101.0, 500.0) for step in range(10))
 
 
 def test_losing_and_gaining_an_address_are_moves() -> None:

@@ -13,7 +13,7 @@ from scenarios.simulated.simulation import Host, World
 from smeg import messages as m
 from smeg.documents.keys import wireguard_text
 from smeg.local.devices.backup_peers import devices_backed_by
-from smeg.local.devices.served_devices import GONE_AFTER_SECONDS, TURN_INTERVAL_SECONDS, TURNS_AT_ONCE
+from smeg.local.devices.served_devices import GONE_AFTER_SECONDS, TAKEOVER_BURST, TAKEOVER_INTERVAL_SECONDS
 from smeg.membership.core import Membership
 from smeg.model.devices.details import DeviceDetails
 from smeg.model.devices.sightings import LABEL, sighting
@@ -85,7 +85,7 @@ def test_a_device_that_calls_both_peers_all_the_time_causes_few_turns() -> None:
             shakes_hands(peer, other)
             world.run(0.2)
     turns = sighting(annexes(admin), first.key, KEY).turn
-    assert 2 * TURNS_AT_ONCE <= turns <= 2 * (TURNS_AT_ONCE + 40 / TURN_INTERVAL_SECONDS)
+    assert 2 * TAKEOVER_BURST <= turns <= 2 * (TAKEOVER_BURST + 40 / TAKEOVER_INTERVAL_SECONDS)
 
 
 def test_a_device_that_stays_connected_causes_no_gossip_until_it_is_gone() -> None:

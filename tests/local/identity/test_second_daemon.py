@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from smeg.documents.endpoints import Endpoint
 from smeg.documents.records import OwnRecord
-from smeg.local.publisher import ALARM_LASTS, LONGEST_PAUSE, STARTUP_GRACE, ConflictBackoff
+from smeg.local.publisher import ALARM_DURATION, LONGEST_PAUSE, STARTUP_GRACE, ConflictBackoff
 from smeg.local.record import OwnRecordWriter
 from smeg.schedule import Schedule
 from tests.helpers.builders import QUICK, MadeMesh, NodeLedger
@@ -41,7 +41,7 @@ def test_the_alarm_ends_without_conflicts_and_may_come_again() -> None:
     second.begin(0.0)
     second.note_conflict(STARTUP_GRACE)
     assert codes(second, STARTUP_GRACE) == ["second-daemon"]
-    schedule, at = Schedule(STARTUP_GRACE), STARTUP_GRACE + ALARM_LASTS
+    schedule, at = Schedule(STARTUP_GRACE), STARTUP_GRACE + ALARM_DURATION
     second.act(schedule)
     assert schedule.deadline == at
     assert codes(second, at - 1.0) == ["second-daemon"]
