@@ -297,8 +297,7 @@ class MeshView(Struct):
         return {"node": node_id(key), "name": self.display_name(key)}
 
     def advertiser(self, key: NodeKey, own: NodeKey) -> Advertiser:
-        """The response fields for an exit node or subnet router. With only its daemon down, it still forwards
-        packets."""
+        """The row for an exit node or subnet router. With only its daemon down, it still forwards packets."""
         state = "self" if key == own else self.state_of(key)
         return {**self.node_reference(key), "mesh": self.name, "state": "alive" if state == "daemon-down" else state}
 
@@ -314,7 +313,7 @@ class MeshView(Struct):
             if admin.key in self.table:
                 keys.add(NodeKey(admin.key))
             elif len(founders := [key for key, each in self.table.items() if is_founder(each.certified, admin)]) == 1:
-                keys.update(founders)
+                keys.update(founders)  # The admin key of the mesh's creator is not its node key.
         return sorted(map(self.display_name, keys - self.pruned - self.down or keys))
 
     def with_admin_hint(self, problem: Problem) -> Problem:
@@ -332,9 +331,8 @@ class MeshView(Struct):
 def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
     """Find a mesh by its name, its id or a unique prefix of either. Both dicts are by mesh id. Raises `LocalError`."""
     text = label_or_text(text)
-    exact = NameResolver((Candidate(mesh, mesh, (name,)) for mesh, name in names.items()), SHORT_ID_LENGTH).meanings(
-        text
-    )
+    resolver = NameResolver((Candidate(mesh, mesh, (name,)) for mesh, name in names.items()), SHORT_ID_LENGTH)
+    exact = resolver.meanings(text)
     found = exact or [mesh for mesh, name in names.items() if text and (mesh.startswith(text) or name.startswith(text))]
     if not found:
         known = ", ".join(sorted(names.values()))
@@ -343,12 +341,9 @@ def find_mesh(names: dict[str, str], text: str, values: dict[str, V]) -> V:
         raise LocalError("unknown-mesh", f"this node is not in a mesh called {text!r}", hint)
     if len(found) > 1:
         candidates = ", ".join(f"{names[mesh]} ({mesh[:SHORT_ID_LENGTH]})" for mesh in sorted(found))
-        same_name = len({names[mesh] for mesh in found}) == 1
-        hint = (
-            f"give the id instead, such as {min(found)[:SHORT_ID_LENGTH]}"
-            if same_name
-            else "type the whole name, or the id"
-        )
+        hint = "type the whole name, or the id"
+        if len({names[mesh] for mesh in found}) == 1:
+            hint = f"give the id instead, such as {min(found)[:SHORT_ID_LENGTH]}"
         raise LocalError("ambiguous-mesh", f"{text!r} could be any of {candidates}", hint)
     return values[found[0]]
 
